@@ -1,9 +1,8 @@
-//! Who a node is: its data directory, the ids kept there, and the lock on it.
+//! A node's data directory: its identity file and its lock.
 //!
-//! A data directory belongs to one process at a time. It holds the cluster's id, the node's id
-//! and a boot counter that grows with every start, all synced before they are used. The lock file
-//! tells others who holds the directory, so that `rainstorm fs` and `rainstorm jobs` find the
-//! process that does.
+//! One process at a time owns a data directory. It stores the cluster id, the node id and a boot
+//! counter, all synced before they are used. The lock file names the owner, so that `rainstorm fs`
+//! and `rainstorm jobs` can find that process.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -17,10 +16,11 @@ use crate::disk::{Disk, DiskRef, RealDisk, write_atomically};
 use crate::format::Format;
 use crate::ids::unique_id;
 
-/// Where a master has the cluster's files, in its directory.
+/// The subdirectory of a data directory that holds SDFS.
 pub const FILES_DIRECTORY: &str = "sdfs";
 const IDENTITY_FILE: &str = "identity";
-/// Holds room for the few small files that a start writes: a node on a full disk goes on reading and deleting.
+/// Reserves space for the few small files written at startup, so that a node with a full disk can
+/// still start, read and delete.
 const RESERVE_FILE: &str = "reserve";
 const RESERVE_BYTES: usize = 128 << 10;
 const LOCK_FILE: &str = "lock";
@@ -29,19 +29,18 @@ const MAGIC: &str = "rainstorm data directory";
 const VERSION: u32 = 1;
 const FORMAT: Format = Format::new("identity", VERSION);
 
-/// What can be wrong with a data directory. Nothing was started and nothing was changed.
+/// An error in opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// Another process holds the directory. The caller reaches it at its address or gives up.
+    /// Another process owns the directory. The caller can connect to that process instead.
     #[error("data directory {} is in use by {owner}", path.display())]
     InUse {
         /// The directory.
         path: PathBuf,
-        /// The process that holds it.
+        /// The process that owns it.
         owner: Owner,
     },
-    /// The identity file is not one, or of a newer version. The caller needs another directory or
-    /// a newer program.
+    /// The identity file is malformed, or a newer release wrote it.
     #[error("read identity of data directory {}: {reason}", path.display())]
     Damaged {
         /// The identity file.
@@ -52,20 +51,20 @@ pub enum IdentityError {
     /// The directory cannot be read or written.
     #[error("{context}")]
     Io {
-        /// What was being done, as a verb phrase with the path.
+        /// The failed operation, as a verb phrase with the path.
         context: String,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
 }
 
-/// The process that holds a data directory.
+/// The process that owns a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Owner {
-    /// Its process id, once it has written it.
+    /// The process id, once the process has written it.
     pub pid: Option<u32>,
-    /// `HOST:PORT` where its master listens, once it does.
+    /// The `HOST:PORT` of its master, once that is listening.
     pub address: Option<String>,
 }
 
@@ -82,11 +81,12 @@ impl std::fmt::Display for Owner {
 /// The ids of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster that the directory belongs to; `None` until a worker has joined one.
+    /// The cluster that the directory belongs to. `None` until the node has joined one.
     pub cluster_id: Option<Uuid>,
-    /// The node; a wiped directory is a new node.
+    /// The node id. Wiping the directory creates a new node.
     pub node_id: Uuid,
-    /// How often the directory has been opened, from 1: the base of the incarnation.
+    /// The number of times the directory has been opened, from 1. It is the major part of the SWIM
+    /// incarnation.
     pub boot: u64,
 }
 
@@ -110,7 +110,7 @@ struct IdentityFile {
     boot: u64,
 }
 
-/// A UUID as text, for uuid is built without serde.
+/// A UUID that serializes as a string, because `uuid` is built without serde.
 #[derive(Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[derive(Clone)]
@@ -130,17 +130,17 @@ impl From<UuidString> for String {
     }
 }
 
-/// Writes the reserve anew beside itself, and gives its room away where there is none for that.
+/// Rewrites the reserve file, or frees its space if the disk has no room for a second copy.
 fn renew_reserve(directory: &Path) {
     let reserve = directory.join(RESERVE_FILE);
     let new = reserve.with_extension("new");
     let has_room = fs::write(&new, vec![0; RESERVE_BYTES]).is_ok();
-    // Whatever else is wrong with the directory, the next write tells.
+    // The next write reports any other problem with the directory.
     let _ = fs::remove_file(&reserve);
     let _ = if has_room { fs::rename(new, reserve) } else { fs::remove_file(new) };
 }
 
-/// An open data directory. Others are kept out until it is dropped or its process ends.
+/// An open data directory. It stays locked until it is dropped or the process exits.
 #[derive(Debug)]
 pub struct DataDirectory {
     path: PathBuf,
@@ -150,10 +150,10 @@ pub struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// Opens a directory, making it where there is none, and counts the boot.
+    /// Opens a directory, creating it if necessary, and increments the boot counter.
     ///
     /// # Errors
-    /// `InUse` where another process holds it, `Damaged`, `Io`.
+    /// `InUse` if another process owns it, `Damaged`, `Io`.
     pub fn open(path: &Path) -> Result<Self, IdentityError> {
         let disk = RealDisk::default();
         if !path.is_dir() {
@@ -172,17 +172,17 @@ impl DataDirectory {
         Ok(Self { path: path.to_owned(), identity, lock, disk })
     }
 
-    /// Opens a directory for its files alone, which is no boot of the node and, where there is one
-    /// already, writes nothing that a full disk could refuse.
+    /// Opens a directory only to access its files. For an existing directory this does not count as
+    /// a boot, and works on a full disk.
     ///
     /// # Errors
-    /// `InUse` where another process holds it, `Damaged`, `Io`.
+    /// `InUse` if another process owns it, `Damaged`, `Io`.
     pub fn open_files(path: &Path) -> Result<Self, IdentityError> {
         if !path.join(IDENTITY_FILE).exists() {
             return Self::open(path);
         }
         let mut lock = Self::lock(path)?;
-        // Only for the message of those that are kept out.
+        // This only improves the error message of other processes.
         let _ = write_owner(&mut lock, None);
         let identity = read_identity(&path.join(IDENTITY_FILE))?;
         let missing = || failed("read identity in", path)(io::ErrorKind::NotFound.into());
@@ -190,10 +190,10 @@ impl DataDirectory {
         Ok(Self { path: path.to_owned(), identity, lock, disk: RealDisk::default() })
     }
 
-    /// Tells who holds a directory; `None` where nobody does.
+    /// Returns the process that owns a directory, if any.
     ///
     /// # Errors
-    /// `Io` where its lock file cannot be read.
+    /// `Io` if its lock file cannot be read.
     pub fn owner(path: &Path) -> Result<Option<Owner>, IdentityError> {
         if !path.join(LOCK_FILE).exists() {
             return Ok(None);
@@ -205,27 +205,27 @@ impl DataDirectory {
         }
     }
 
-    /// Tells others where this process can be reached.
+    /// Writes this process's address to the lock file.
     ///
     /// # Errors
-    /// `Io` where the lock file cannot be written.
+    /// `Io` if the lock file cannot be written.
     pub fn publish_address(&mut self, address: &str) -> Result<(), IdentityError> {
         write_owner(&mut self.lock, Some(address)).map_err(failed("write lock file in", &self.path))
     }
 
-    /// Makes a cluster of its own, unless the directory belongs to one.
+    /// Creates a new cluster id, unless the directory already belongs to a cluster.
     ///
     /// # Errors
-    /// `Io` where the identity cannot be written.
+    /// `Io` if the identity cannot be written.
     pub fn found_cluster(&mut self) -> Result<(), IdentityError> {
         let cluster_id = self.identity.cluster_id.unwrap_or_else(unique_id);
         self.join_cluster(cluster_id)
     }
 
-    /// Notes the cluster that the directory belongs to from now on.
+    /// Records that the directory belongs to `cluster_id`.
     ///
     /// # Errors
-    /// `Io` where the identity cannot be written.
+    /// `Io` if the identity cannot be written.
     pub fn join_cluster(&mut self, cluster_id: Uuid) -> Result<(), IdentityError> {
         if self.identity.cluster_id == Some(cluster_id) {
             return Ok(());
@@ -236,10 +236,10 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Makes it the directory of a new node of the same cluster.
+    /// Assigns a new node id and keeps the cluster id.
     ///
     /// # Errors
-    /// `Io` where the identity cannot be written.
+    /// `Io` if the identity cannot be written.
     pub fn renew_node(&mut self) -> Result<(), IdentityError> {
         let identity = Identity { node_id: unique_id(), ..self.identity };
         write_identity(&self.path, &identity).map_err(failed("write identity in", &self.path))?;
@@ -253,24 +253,24 @@ impl DataDirectory {
         &self.path
     }
 
-    /// Returns where the node's files are.
+    /// Returns the path of the SDFS subdirectory.
     #[must_use]
     pub fn files_path(&self) -> PathBuf {
         self.path.join(FILES_DIRECTORY)
     }
 
-    /// Returns the disk for the node's files, which changes nothing once the directory is released.
+    /// Returns the disk for SDFS. It rejects changes once the directory is released.
     pub fn disk(&self) -> DiskRef {
         Arc::new(self.disk.clone())
     }
 
-    /// Returns where it is kept which other masters there are.
+    /// Returns the saved list of other masters.
     #[must_use]
     pub fn contacts(&self) -> Contacts {
         Contacts(self.path.clone())
     }
 
-    /// Returns the ids kept in the directory.
+    /// Returns the ids stored in the directory.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity
@@ -296,23 +296,23 @@ impl DataDirectory {
     }
 }
 
-/// Where the other masters listened when they were last known, for a master that starts again.
+/// The last known addresses of the other masters, which a master contacts after a restart.
 #[derive(Debug, Clone)]
 pub struct Contacts(PathBuf);
 
 impl Contacts {
-    /// Returns their addresses; none where nothing is known.
+    /// Returns the saved addresses, or none if the file cannot be read.
     #[must_use]
     pub fn read(&self) -> Vec<String> {
         let text = fs::read_to_string(self.0.join(MASTERS_FILE)).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
-    /// Keeps their addresses in mind. What cannot be written is asked of people when it is missed.
+    /// Saves the addresses. A failure is only logged, since `--join` can supply them later.
     pub fn write(&self, addresses: &[String]) {
         let text = addresses.join("\n");
         if let Err(error) = write_atomically(&self.0, MASTERS_FILE, text.as_bytes()) {
-            tracing::warn!(error = %error, "the addresses of other masters are not kept");
+            tracing::warn!(error = %error, "cannot save the addresses of the other masters");
         }
     }
 }
@@ -320,7 +320,7 @@ impl Contacts {
 impl Drop for DataDirectory {
     fn drop(&mut self) {
         self.disk.close();
-        // Only tidiness: what counts is the lock, which goes with the file handle.
+        // Cosmetic: closing the file handle releases the lock.
         let _ = self.lock.set_len(0);
     }
 }
@@ -330,8 +330,8 @@ fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> IdentityError {
     move |source| IdentityError::Io { context, source }
 }
 
-/// The lock file has two lines, pid and address. One write puts both, so that a reader sees all
-/// of it or nothing.
+/// The lock file has two lines, pid and address. They go in one write, so that a reader sees both
+/// or neither.
 fn write_owner(lock: &mut File, address: Option<&str>) -> io::Result<()> {
     let text = format!("{}\n{}\n", std::process::id(), address.unwrap_or_default());
     lock.seek(SeekFrom::Start(0))?;
@@ -363,7 +363,7 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
     }
     FORMAT.check(version).map_err(|newer| damaged(newer.to_string()))?;
     if let Some(feature) = features.first() {
-        return Err(damaged(format!("it needs the feature '{feature}'; use a newer release")));
+        return Err(damaged(format!("it requires the feature '{feature}'; use a newer release")));
     }
     let file: IdentityFile = serde_json::from_slice(&bytes).map_err(malformed)?;
     let cluster_id = file.cluster_id.map(|UuidString(id)| id);
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn looking_into_the_files_is_no_boot() {
+    fn opening_only_the_files_is_not_a_boot() {
         let directory = tempfile::tempdir().unwrap();
         let first = DataDirectory::open_files(directory.path()).unwrap().identity();
         let held = DataDirectory::open_files(directory.path()).unwrap();

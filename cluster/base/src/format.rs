@@ -1,7 +1,7 @@
 //! Versions of the formats that a node stores or replicates.
 //!
-//! A missing version means 1. Readers check the version before anything else, because data in a newer format looks
-//! damaged, and damaged data is set aside or overwritten.
+//! A missing version means 1. Readers check the version before anything else, because data in a
+//! newer format looks damaged, and damaged data is set aside or overwritten.
 
 /// A stored format and the newest version of it that this release reads.
 #[derive(Debug, Clone, Copy)]
@@ -10,7 +10,7 @@ pub struct Format {
     version: u32,
 }
 
-/// Data that a newer release wrote.
+/// The error for data that a newer release wrote.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "it has version {found} of the format '{name}', and this release reads versions up to {known}; \
@@ -26,17 +26,25 @@ impl Format {
     /// The most bytes that [`check_header`](Self::check_header) needs.
     pub const HEADER_BYTES_MAX: u64 = 64;
 
+    /// Declares a format and the newest version that this release reads.
     pub const fn new(name: &'static str, version: u32) -> Self {
         Self { name, version }
     }
 
     /// Refuses a version that is newer than this release.
+    ///
+    /// # Errors
+    /// If the version is newer than this release reads.
     pub fn check(self, found: u32) -> Result<(), NewerFormat> {
         let Self { name, version: known } = self;
         if found > known { Err(NewerFormat { name, found, known }) } else { Ok(()) }
     }
 
-    /// Checks the version in a first line `rainstorm NAME VERSION`. Data without that line has version 1.
+    /// Checks the version in a first line `rainstorm NAME VERSION`. Data without that line has
+    /// version 1.
+    ///
+    /// # Errors
+    /// If the version is newer than this release reads.
     pub fn check_header(self, bytes: &[u8]) -> Result<(), NewerFormat> {
         let version = || {
             let rest = bytes.strip_prefix(format!("rainstorm {} ", self.name).as_bytes())?;

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-/// Makes an id that no other call returns, on any machine.
+/// Returns a random, globally unique id.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "the one home of unique ids")]
 pub fn unique_id() -> Uuid {

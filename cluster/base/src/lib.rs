@@ -1,4 +1,9 @@
-//! Foundations that every other crate may use: the clock, ids, disk access, the data directory and format versions.
+//! Foundations that every other crate may use.
+//!
+//! - [`time`]: the clock; [`ids`]: unique ids; [`units`]: parsers for durations and sizes
+//! - [`disk`]: file access that tests can simulate; [`data_directory`]: a node's identity and lock
+//! - [`mod@format`]: versions of stored formats; [`timeline`]: Raft terms across forced recoveries
+//! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
 
 pub mod data_directory;
 pub mod disk;

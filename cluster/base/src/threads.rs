@@ -9,13 +9,15 @@ use tokio::task::JoinHandle;
 /// the used part of a stack takes memory.
 pub const PLAN_STACK_BYTES: usize = 256 << 20;
 
-/// After so many allocations of more than a kibibyte mimalloc takes back what other threads have freed of a thread's.
+/// mimalloc reclaims a thread's memory that other threads have freed once per this many allocations
+/// of more than 1 KiB.
 const ALLOCATIONS_PER_COLLECTION: usize = 100;
 
-/// Does work on one of a runtime's blocking threads.
+/// Runs `work` on a blocking thread of `runtime`.
 ///
-/// Such a thread makes few allocations, and those large and for others: a chunk, a block of a file. The allocator would
-/// keep a hundred of them on each thread after they were freed, so it is made to look first, which takes microseconds.
+/// Such a thread makes a few large allocations, such as chunks, that other threads free. The
+/// allocator would retain a hundred of them per thread, so this first makes it reclaim them, which
+/// takes microseconds.
 pub fn spawn_blocking<T: Send + 'static>(
     runtime: &Handle,
     work: impl FnOnce() -> T + Send + 'static,

@@ -12,31 +12,31 @@ use async_trait::async_trait;
 /// Milliseconds since 1970-01-01 00:00:00 UTC.
 pub type TimestampMs = i64;
 
-/// A point on a clock that never goes back and that nobody sets: for time-outs, pauses and
-/// detectors. It tells no time of day, and no other process has the same.
+/// A point in monotonic time, for timeouts and failure detectors. It is unrelated to the time of
+/// day, and meaningless in another process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instant {
     us: i64,
 }
 
 impl Instant {
-    /// Before all others.
+    /// The distant past.
     pub const MIN: Self = Self { us: i64::MIN };
-    /// Never.
+    /// The distant future, for a deadline that never comes.
     pub const MAX: Self = Self { us: i64::MAX };
 
-    /// Returns the point so many milliseconds after the clock's beginning.
+    /// Returns the instant `ms` milliseconds after the clock's origin.
     #[must_use]
     pub const fn from_millis(ms: i64) -> Self {
         Self { us: ms.saturating_mul(1000) }
     }
 
-    /// Returns the first whole millisecond that is not before it.
+    /// Returns the instant in milliseconds, rounded up.
     fn in_ms(self) -> i64 {
         self.us.div_euclid(1000) + i64::from(self.us.rem_euclid(1000) > 0)
     }
 
-    /// Returns the time that has passed since another point, none where that comes later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(u64::try_from(self.us.saturating_sub(earlier.us)).unwrap_or(0))
@@ -59,24 +59,25 @@ impl Sub<Duration> for Instant {
     }
 }
 
-/// The one source of the current time. Nothing in the engine reads a clock but through this, so
-/// that tests run on simulated time.
+/// The source of the current time. All code reads the time through this trait, so that tests can
+/// simulate it.
 #[async_trait]
 pub trait Clock: Debug + Send + Sync {
-    /// Returns the wall clock's time, which may be set at any moment: for event time, for windows of
-    /// processing time and for people.
+    /// Returns the wall-clock time, which can jump. Use it for event time, processing-time windows
+    /// and display.
     fn now_ms(&self) -> TimestampMs;
 
-    /// Returns the time for waiting.
+    /// Returns the monotonic time. Use it for timeouts.
     fn instant(&self) -> Instant;
 
-    /// Returns when the wall clock shows a time, or when to look again, as it may be set before.
+    /// Returns the instant at which the wall clock reaches `time`, or an earlier instant at which
+    /// to check again, because the wall clock can jump.
     fn instant_at(&self, time: TimestampMs) -> Instant;
 
     /// Returns once [`instant`](Self::instant) is at least `deadline`.
     async fn sleep_until(&self, deadline: Instant);
 
-    /// Returns after a length of time.
+    /// Sleeps for `time`.
     async fn sleep(&self, time: Duration) {
         self.sleep_until(self.instant() + time).await;
     }
@@ -85,12 +86,12 @@ pub trait Clock: Debug + Send + Sync {
 /// A shared [`Clock`].
 pub type ClockRef = Arc<dyn Clock>;
 
-/// The machine's clocks.
+/// The operating system's clocks.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct SystemClock;
 
 impl SystemClock {
-    /// How long nobody looks whether the wall clock has been set.
+    /// The longest wait before checking whether the wall clock has jumped.
     const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Returns the wall clock's time in microseconds since 1970, for logs.
@@ -124,26 +125,26 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock that stands still until it is [advanced](Self::advance_to): for tests. Both its times are
-/// the same.
+/// A test clock that moves only when it is [advanced](Self::advance_to). Its wall-clock time and
+/// monotonic time are equal.
 #[derive(Debug)]
 pub struct SimulatedClock {
     now: tokio::sync::watch::Sender<TimestampMs>,
 }
 
 impl SimulatedClock {
-    /// Makes a clock that shows `now`.
+    /// Creates a clock that shows `now`.
     #[must_use]
     pub fn new(now: TimestampMs) -> Self {
         Self { now: tokio::sync::watch::Sender::new(now) }
     }
 
-    /// Sets the time, never backwards, and wakes the sleepers whose deadline has come.
+    /// Sets the time, never backwards, and wakes the sleepers whose deadline has passed.
     pub fn advance_to(&self, now: TimestampMs) {
         self.now.send_modify(|current| *current = (*current).max(now));
     }
 
-    /// Does so by the time for waiting.
+    /// Advances the clock to a monotonic `deadline`.
     pub fn wait_until(&self, deadline: Instant) {
         self.advance_to(deadline.in_ms());
     }
@@ -170,8 +171,9 @@ impl Clock for SimulatedClock {
     }
 }
 
-/// A simulated clock that goes on by itself: it stands still while anybody looks at it, and then
-/// goes to the next time that somebody waits for. For tests of jobs whose tasks share one thread.
+/// A simulated clock that advances by itself, for tests whose tasks share one thread.
+///
+/// It stands still while any task reads it. Once all tasks are idle, it jumps to the next deadline.
 #[derive(Debug)]
 pub struct QuietClock {
     clock: SimulatedClock,
@@ -180,25 +182,25 @@ pub struct QuietClock {
 }
 
 impl QuietClock {
-    /// Rounds of all tasks without a look at the clock, after which none has anything to do.
+    /// All tasks count as idle after this many scheduler rounds without a read of the clock.
     const QUIET_ROUNDS: u32 = 100;
-    /// Rounds after which a job hangs that waits for nothing.
+    /// A job counts as deadlocked after this many idle rounds without a deadline.
     const DEADLOCK_ROUNDS: u32 = 10_000;
 
-    /// Makes a clock that shows `now`.
+    /// Creates a clock that shows `now`.
     #[must_use]
     pub fn new(now: TimestampMs) -> Self {
         let clock = SimulatedClock::new(now);
         Self { clock, reads: AtomicU64::new(0), deadlines: Mutex::default() }
     }
 
-    /// Returns the time that it shows, without a look that keeps it standing.
+    /// Returns the current time without counting as a read.
     #[must_use]
     pub fn shown_ms(&self) -> TimestampMs {
         self.clock.now_ms()
     }
 
-    /// Moves the clock until it shows `until`, or everybody hangs.
+    /// Advances the clock until it reaches `until` or all tasks are deadlocked.
     pub async fn go_until(&self, until: TimestampMs) {
         let (mut quiet, mut reads) = (0, 0);
         while self.shown_ms() < until && quiet < Self::DEADLOCK_ROUNDS {

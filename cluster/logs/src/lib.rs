@@ -1,13 +1,14 @@
-//! What nodes say, kept as records where it can be found.
+//! Structured logs: capture, storage and search, on one node or across the cluster.
 //!
-//! In the order in which a line goes through them:
-//! - [`capture`]: takes the events of this process from `tracing`; [`queue`]: where they wait
-//! - [`files`]: puts lines of other services' files there; [`lines`], [`mod@format`], [`stamp`]: how they are read
-//! - [`writer`]: puts them into the node's log on its disk, the [`journal`]
-//! - [`record`], [`block`], [`segment`]: one line, some thousand of them, and a file of these
-//! - [`archive`]: the logs of all nodes in the cluster's files
-//! - [`query`], [`pattern`]: what is looked for; [`ngrams`], [`prefilter`]: what leaves out blocks and lines without it
-//! - [`search`]: finds it, in order
+//! In the order in which a line passes through them:
+//!
+//! - `record`: one line, with its level and fields
+//! - `ingest`: from `tracing` ([`Capture`]) and log files ([`Follower`]), through a [`Queue`], to
+//!   the [`Writer`]
+//! - `storage`: blocks and segments in a node's [`Journal`], and their copies in SDFS
+//!   ([`Archiver`])
+//! - `search`: filters and regular expressions over one log
+//! - [`distributed`]: searches all nodes and merges their lines
 
 pub mod distributed;
 mod ingest;
@@ -30,9 +31,8 @@ pub use search::query::OPERATOR_SEPARATOR;
 pub use storage::archive::Archiver;
 pub use storage::journal::{Config, Journal, OfflineLog};
 
-/// The directory of a node's log in that of its data.
+/// The subdirectory of a data directory that holds the node's log.
 pub const DIRECTORY: &str = "logs";
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use {Archiver as Keeper, OfflineLog as AtRest};

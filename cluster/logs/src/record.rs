@@ -5,18 +5,23 @@ use std::fmt::{self, Write as _};
 
 use crate::varint::{Reader, put};
 
-/// Bytes of a message or of a value; of what is longer the beginning is kept.
+/// The longest message or field value. A longer one is truncated.
 const PART_BYTES_MAX: usize = 64 << 10;
-/// Room beyond that for saying so: what has been cut is not cut again on its way.
+/// Extra room for the truncation note, so that a truncated value is not truncated again.
 const NOTE_BYTES: usize = 40;
 
-/// How grave a line is, the gravest first.
+/// The severity of a line, most severe first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
+    /// An operation has failed.
     Error,
+    /// Something is wrong, but work continues.
     Warn,
+    /// A normal event.
     Info,
+    /// Detail for diagnosis.
     Debug,
+    /// The finest detail.
     Trace,
 }
 
@@ -24,7 +29,7 @@ impl Level {
     /// All levels, by their numbers.
     pub const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
 
-    /// Returns the name that people see.
+    /// Returns the display name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Error => "ERROR",
@@ -36,14 +41,16 @@ impl Level {
     }
 }
 
-/// Something that was said: when, how grave it is, by whom, and what.
+/// A log line: its time, level, origin and text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     /// µs since 1970.
     pub time_us: i64,
+    /// Its severity.
     pub level: Level,
-    /// The part of the program that said it, or the file that it stood in.
+    /// The module that logged it, or the file that it was read from.
     pub target: Cow<'static, str>,
+    /// Its message and fields.
     pub text: Text,
 }
 
@@ -54,16 +61,17 @@ impl Record {
     }
 }
 
-/// A message and its fields as people read and search them: `message name=value name=value`.
+/// A message and its fields, as they are displayed and searched: `message name=value name=value`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
+    /// The message, followed by the fields.
     pub line: String,
-    /// Bytes of the message, and of each field's name and value.
+    /// The lengths of the message and of each field's name and value, as varints.
     pub(crate) lengths: Vec<u8>,
 }
 
 impl Text {
-    /// Writes a message.
+    /// Creates a text with a message and no fields.
     pub fn new(message: fmt::Arguments<'_>) -> Self {
         let mut line = String::with_capacity(128);
         write(&mut line, message);
@@ -84,11 +92,12 @@ impl Text {
         put(&mut self.lengths, (self.line.len() - start) as u64);
     }
 
-    /// Returns all of it.
+    /// Returns the message with its fields.
     pub fn line(&self) -> &str {
         &self.line
     }
 
+    /// Returns the message without the fields.
     pub fn message(&self) -> &str {
         let length = Reader(&self.lengths).size().unwrap_or(0);
         self.line.get(..length).unwrap_or_default()
@@ -120,11 +129,11 @@ pub(crate) fn fields<'a>(
     })
 }
 
-/// Adds a part to a line, and says how much of it there was no room for.
+/// Appends a part to a line. If it is too long, it is truncated with a note.
 fn write(line: &mut String, text: fmt::Arguments<'_>) {
     let start = line.len();
     let mut room = BoundedWriter { line, bytes: PART_BYTES_MAX + NOTE_BYTES, missing: 0 };
-    // What can be said of a value that fails to be written has been written.
+    // If formatting fails, the output so far is kept.
     let _ = room.write_fmt(text);
     let BoundedWriter { line, missing, .. } = room;
     if missing > 0 {
@@ -132,7 +141,7 @@ fn write(line: &mut String, text: fmt::Arguments<'_>) {
     }
 }
 
-/// Cuts the last part of a line, which begins at `start` and lacks some bytes already.
+/// Truncates the last part of a line, which starts at `start` and has already lost `missing` bytes.
 pub(crate) fn cut(line: &mut String, start: usize, missing: usize) {
     let end = line.floor_char_boundary(start + PART_BYTES_MAX);
     let missing = missing + line.len() - end;
@@ -158,7 +167,7 @@ impl fmt::Write for BoundedWriter<'_> {
         }
         let kept = &text[..kept];
         if kept.contains('\0') {
-            // It stands between lines.
+            // NUL is the line terminator in a block.
             self.line.extend(
                 kept.chars().map(|c| if c == '\0' { char::REPLACEMENT_CHARACTER } else { c }),
             );
@@ -174,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_knows_its_parts() {
+    fn a_text_returns_its_message_and_fields() {
         let mut text = Text::new(format_args!("a job = {}", 1));
         text.add("job_id", format_args!("my job=2"));
         text.add("error", format_args!(""));
@@ -185,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_line_the_beginning_is_kept_and_the_rest_is_counted() {
+    fn a_long_line_is_truncated_and_the_rest_is_counted() {
         let mut text = Text::new(format_args!("{}{}", "ä".repeat(5_000_000), "end"));
         text.add("job_id", format_args!("a"));
         assert!(text.line().len() < PART_BYTES_MAX + 100);
@@ -194,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_separates_lines_is_in_none() {
+    fn the_line_terminator_never_occurs_within_a_line() {
         assert_eq!(Text::new(format_args!("a\0b\nc")).line(), "a\u{fffd}b\nc");
     }
 }

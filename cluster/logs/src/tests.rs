@@ -1,4 +1,4 @@
-//! A search in segments finds what one in plain lines does.
+//! Tests that searching segments finds the same as searching plain lines.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -65,7 +65,7 @@ fn pattern() -> impl Strategy<Value = &'static str> {
     ])
 }
 
-/// What is asked, with the text of its pattern.
+/// A query, with the text of its pattern.
 fn query() -> impl Strategy<Value = (Query, Option<&'static str>)> {
     let job = option::of(Just("flights".to_owned()));
     let selection = (0..5_usize, option::of(0..50_i64), option::of(0..50_i64), job);
@@ -85,7 +85,7 @@ fn query() -> impl Strategy<Value = (Query, Option<&'static str>)> {
     )
 }
 
-/// Returns what plain lines have: each with its place, and whether it matches.
+/// Searches plain lines, and returns each result's position and whether it matches.
 fn plainly(lines: &[Record], query: &Query, text: Option<&str>, last: usize) -> Vec<(usize, bool)> {
     let regex =
         text.map(|text| RegexBuilder::new(text).dot_matches_new_line(true).build().unwrap());
@@ -130,7 +130,7 @@ fn blocks(lines: &[Record], size: usize) -> Vec<Block> {
     lines.chunks(size).map(make).collect()
 }
 
-/// Makes a log of complete segments, an open one, and lines in memory.
+/// Creates a log of complete segments, an open one, and lines in memory.
 fn parts(lines: &[Record]) -> Vec<Part> {
     let blocks = blocks(lines, 3);
     let third = blocks.len() / 3;
@@ -159,7 +159,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn what_is_found_in_segments_is_what_is_found_in_plain_lines(
+    fn searching_segments_equals_searching_plain_lines(
         lines in vec(record(), 1..40),
         (query, text) in query(),
         last in option::of(1..5_usize),
@@ -184,7 +184,7 @@ proptest! {
     }
 
     #[test]
-    fn of_a_damaged_segment_the_rest_is_found_and_the_damage_is_told(
+    fn a_damaged_segment_yields_its_intact_lines_and_reports_the_damage(
         lines in vec(record(), 12..30),
         place in any::<prop::sample::Index>(),
         is_torn in any::<bool>(),

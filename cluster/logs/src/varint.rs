@@ -1,4 +1,4 @@
-//! Whole numbers in as few bytes as they need.
+//! Variable-length integers (LEB128).
 
 /// Writes a number, seven bits a byte, the lowest first.
 pub(crate) fn put(bytes: &mut Vec<u8>, mut number: u64) {
@@ -9,18 +9,18 @@ pub(crate) fn put(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number as u8);
 }
 
-/// Writes a number that may be below zero.
+/// Writes a signed integer in zigzag encoding.
 pub(crate) fn put_signed(bytes: &mut Vec<u8>, number: i64) {
     put(bytes, (number << 1 ^ number >> 63) as u64);
 }
 
-/// Writes bytes behind their number.
+/// Writes bytes, prefixed with their length.
 pub(crate) fn put_bytes(bytes: &mut Vec<u8>, content: &[u8]) {
     put(bytes, content.len() as u64);
     bytes.extend(content);
 }
 
-/// Reads what was written. All methods return `None` where there is nothing such.
+/// Decodes values from a byte slice. All methods return `None` on malformed or truncated input.
 #[derive(Debug, Clone)]
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_come_back() {
+    fn varints_round_trip() {
         let mut bytes = Vec::new();
         let numbers = [0, 1, -1, 63, 64, -65, 1 << 40, i64::MAX, i64::MIN];
         for number in numbers {

@@ -1,8 +1,12 @@
-//! Who is in the cluster.
+//! Cluster membership and failure detection.
 //!
-//! [`Membership`] is what the master and people ask. [`Gossip`] fills it: every node runs [`swim`], tells
-//! the others by packets of the gossip-based protocol (`codec`), and now and then exchanges all that it knows
-//! with one of them. Membership advises and never decides correctness.
+//! Membership is advisory: it decides when to fail over, but correctness never depends on it.
+//!
+//! - `member`: [`Member`], [`Event`] and the [`Membership`] trait that other crates use
+//! - `release`: which versions can be members of one cluster
+//! - [`swim`]: the SWIM protocol, as a state machine without I/O
+//! - `gossip`: [`Gossip`], which runs SWIM over the network
+//! - `seeds`: the addresses through which a node finds its cluster
 
 mod gossip;
 mod member;

@@ -8,18 +8,18 @@ use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-/// Names a node of the cluster.
+/// The name of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct NodeId(Arc<str>);
 
 impl NodeId {
-    /// Makes an id of a name that is unique in the cluster.
+    /// Creates an id from a name that is unique in the cluster.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self(name.into())
     }
 
-    /// Returns the id as text.
+    /// Returns the id as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -32,82 +32,83 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// What a node does for the cluster.
+/// A role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Role {
-    /// Can lead: takes jobs and runs their control.
+    /// Stores metadata and can become the leader, which coordinates jobs.
     Master,
     /// Runs tasks.
     Worker,
 }
 
-/// How long a node may not answer before its tasks start anew elsewhere: long enough for one that is falsely
-/// suspected to say so.
+/// How long a node may be unreachable before its tasks restart elsewhere. It gives a falsely
+/// suspected node time to refute the suspicion.
 pub const GRACE: Duration = Duration::from_secs(2);
 
-/// A node and what it tells about itself.
+/// A node, as it describes itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The node.
+    /// Its name.
     pub id: NodeId,
     /// The UUID of its data directory, which no other node has.
     pub uuid: Uuid,
-    /// Grows with every start of the node.
+    /// Its boot counter, which grows with every start.
     pub incarnation: u64,
     /// `host:port` of its services.
     pub address: Arc<str>,
     /// The number of task slots; 0 unless it is a worker.
     pub slots: usize,
-    /// What it does, sorted.
+    /// Its roles, sorted.
     pub roles: Vec<Role>,
-    /// What it shares a fate with, such as a rack; empty where nobody said.
+    /// Its failure domain, such as a rack. Empty if none is configured.
     pub zone: Arc<str>,
-    /// Its share of the chunks, in comparison with others.
+    /// Its relative share of the chunks.
     pub weight: u8,
-    /// Of its program.
+    /// Its release version.
     pub version: Arc<str>,
-    /// The term in which it leads the masters; 0 where it does not.
+    /// The term in which it is the Raft leader, or 0.
     pub leading_term: u64,
 }
 
-/// How a member is doing.
+/// The health of an active member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
-    /// It answers.
+    /// It answers probes.
     Alive,
-    /// It has not been heard of for a while: nothing new is given to it.
+    /// It is suspected, and gets no new work.
     Unreachable,
 }
 
 /// A change of the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A node is there, or has come back after it was given up or has started anew. What ran on it before
-    /// is gone.
+    /// A node has joined, restarted, or returned after being declared dead. Its earlier tasks are
+    /// gone.
     Joined(Member),
-    /// A node has left on purpose.
+    /// A node has left gracefully.
     Left(NodeId),
-    /// A node does not answer: stop giving work to it.
+    /// A node is suspected. Stop assigning work to it.
     Unreachable(NodeId),
-    /// An unreachable node answers again.
+    /// A suspected node has refuted the suspicion.
     Reachable(NodeId),
-    /// A node has not answered for so long that it is given up: fail over.
+    /// A node has been declared dead. Fail over its work.
     Dead(NodeId),
 }
 
-/// Tells who is in the cluster.
+/// A node's view of the cluster's members.
 pub trait Membership: Send + Sync + fmt::Debug {
-    /// Lists the members, by id, with how they are doing.
+    /// Returns the active members, sorted by name, with their health.
     fn members(&self) -> Vec<(Member, Health)>;
 
-    /// Returns where the master listens that leads, as far as is known.
+    /// Returns the address of the leader, if one is known.
     fn leader(&self) -> Option<Arc<str>>;
 
-    /// Lists them for people, with those that were given up or left.
+    /// Returns the status of all known nodes for display, including those that are dead or have
+    /// left.
     fn list(&self) -> Vec<MemberStatus>;
 
-    /// Returns the members of now together with all events that come after, in order and without
-    /// gaps. A subscriber that does not read costs memory for every change of the membership.
+    /// Returns the current members and a channel of all later events, in order and without gaps.
+    /// The channel is unbounded, so the subscriber must keep reading.
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>);
 }
 

@@ -1,7 +1,7 @@
 //! Which releases can be members of one cluster.
 //!
-//! Every node advertises its version by gossip, and the version determines the commands and formats that it
-//! supports. Clients are not members, so they are not checked.
+//! Every node advertises its version by gossip, and the version determines the commands and formats
+//! that it supports. Clients are not members, so they are not checked.
 
 /// The last release whose nodes accept only their own version.
 const LAST_WITHOUT_ROLLING_UPGRADE: Release = Release { major: 0, minor: 1 };
@@ -82,6 +82,6 @@ mod tests {
     fn the_refusal_of_the_first_release_gets_the_remedy() {
         let explained = explain_refusal("it is of version 0.2.0, the cluster of version 0.1.0");
         assert!(explained.unwrap().contains("needs a full stop"));
-        assert_eq!(explain_refusal("its name is that of the node at host:1"), None);
+        assert_eq!(explain_refusal("its name is in use by the node at host:1"), None);
     }
 }

@@ -1,7 +1,8 @@
 //! The addresses through which a node finds its cluster, without I/O.
 //!
-//! SWIM only probes nodes that it knows. After a restart of all nodes, groups can form that have never heard of each
-//! other, so a node contacts every seed that is not a member for as long as it runs.
+//! SWIM only probes nodes that it knows. After a restart of all nodes, groups can form that have
+//! never heard of each other, so a node contacts every seed that is not a member for as long as it
+//! runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +15,18 @@ use crate::member::{Member, Role};
 pub struct Seeds {
     named: Vec<String>,
     remembered: Vec<String>,
-    /// The node that last answered at an address. A seed may be an alias of a member's advertised address.
+    /// The node that last answered at an address. A seed may be an alias of a member's advertised
+    /// address.
     answered: BTreeMap<String, Uuid>,
 }
 
 impl Seeds {
+    /// Creates the seeds from the addresses of `--join` and the saved ones.
     pub fn new(named: Vec<String>, remembered: Vec<String>) -> Self {
         Self { named, remembered, answered: BTreeMap::new() }
     }
 
-    /// Tells whether an address was given with `--join`.
+    /// Returns whether an address was given with `--join`.
     pub fn is_named(&self, address: &str) -> bool {
         self.named.iter().any(|named| named == address)
     }
@@ -42,9 +45,11 @@ impl Seeds {
         self.answered.insert(address, node);
     }
 
-    /// Remembers the masters among the members, except `own`, and returns the addresses if they changed.
+    /// Remembers the masters among the members, except `own`, and returns the addresses if they
+    /// changed.
     ///
-    /// An address is forgotten only while all voters are members. Until then it may lead to a missing voter.
+    /// An address is forgotten only while all voters are members. Until then it may lead to a
+    /// missing voter.
     pub fn remember(
         &mut self,
         own: Uuid,

@@ -1,4 +1,4 @@
-//! Nodes that know each other over real sockets, all in one process.
+//! Tests of gossip over real sockets, within one process.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Connections from others: the one place that accepts them.
+//! Accepts incoming connections.
 //!
-//! In a cluster that has a key whoever connects shows it before anything else, and so does this side. The log says
-//! who was turned away.
+//! If the cluster has a key, both sides prove in the TLS handshake that they have it. Rejected
+//! peers are logged.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,16 +16,16 @@ use tokio_rustls::{TlsAcceptor, rustls};
 
 use crate::refusals::Refusals;
 
-/// How long somebody may take to show its key, or to say anything.
+/// How long a peer may take to finish the TLS handshake or to send its first byte.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections on which that is awaited. More wait in the listener.
-const HANDSHAKES_MAX: usize = 1024;
-/// How long nothing is accepted after that has failed, as where too many files are open.
+/// The most handshakes in progress. Further connections wait in the listen backlog.
+const PENDING_MAX: usize = 1024;
+/// The pause after a failed `accept`, for example when too many files are open.
 const PAUSE: Duration = Duration::from_millis(100);
-/// What the first message of TLS begins with.
+/// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 22;
 
-/// Accepts connections in the open.
+/// Accepts plaintext connections, for a cluster without a key.
 pub fn open(
     listener: TcpListener,
     refusals: Refusals,
@@ -38,8 +38,8 @@ pub fn open(
                 return None;
             }
             if first[0] == TLS_HANDSHAKE {
-                // The answer is not what it expects, from which it knows.
-                let reason = "it has a cluster key, and this cluster has none";
+                // The peer detects the mismatch from the plaintext reply.
+                let reason = "it uses a cluster key, but this cluster has none";
                 refusals.record("", &peer.ip().to_string(), reason);
             }
             Some(connection)
@@ -47,7 +47,7 @@ pub fn open(
     })
 }
 
-/// Accepts connections of those that have the cluster's key.
+/// Accepts TLS connections from peers that have the cluster key.
 pub fn sealed(
     listener: TcpListener,
     key: TlsAcceptor,
@@ -69,18 +69,17 @@ pub fn sealed(
     })
 }
 
-/// Tells what is wrong with the key of somebody who was not let in. One that has only looked whether somebody
-/// listens has done nothing wrong.
+/// Returns why a handshake was rejected, or `None` if the peer only probed the port.
 fn rejection_reason(error: &io::Error) -> Option<&'static str> {
     match error.get_ref()?.downcast_ref()? {
         rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented => {
             Some("it has no cluster key")
         }
-        _ => Some("its cluster key is another one"),
+        _ => Some("it has a different cluster key"),
     }
 }
 
-/// Accepts connections and hands those on that `handshake` returns. Nobody waits for somebody else's greeting.
+/// Accepts connections and yields those that `handshake` returns. Handshakes run concurrently.
 fn accept<C, F>(
     listener: TcpListener,
     handshake: impl Fn(TcpStream, SocketAddr) -> F,
@@ -89,31 +88,28 @@ where
     C: Send + 'static,
     F: Future<Output = Option<C>> + Send + 'static,
 {
-    let handshakes = JoinSet::new();
-    stream::unfold(
-        (listener, handshakes, handshake),
-        async |(listener, mut handshakes, handshake)| {
-            loop {
-                tokio::select! {
-                    Some(connection) = handshakes.join_next() => {
-                        if let Ok(Ok(Some(connection))) = connection {
-                            return Some((Ok(connection), (listener, handshakes, handshake)));
-                        }
+    let pending = JoinSet::new();
+    stream::unfold((listener, pending, handshake), async |(listener, mut pending, handshake)| {
+        loop {
+            tokio::select! {
+                Some(connection) = pending.join_next() => {
+                    if let Ok(Ok(Some(connection))) = connection {
+                        return Some((Ok(connection), (listener, pending, handshake)));
                     }
-                    accepted = listener.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
-                        Ok((connection, peer)) => {
-                            // Small answers, such as credits and single rows, do not wait for anything.
-                            let _ = connection.set_nodelay(true);
-                            let pending = handshake(connection, peer);
-                            handshakes.spawn(tokio::time::timeout(HANDSHAKE_TIMEOUT, pending));
-                        }
-                        Err(error) => {
-                            tracing::warn!(%error, "connections are not accepted for a moment");
-                            SystemClock.sleep(PAUSE).await;
-                        }
+                }
+                accepted = listener.accept(), if pending.len() < PENDING_MAX => match accepted {
+                    Ok((connection, peer)) => {
+                        // Small replies, such as credits and single rows, must not be delayed.
+                        let _ = connection.set_nodelay(true);
+                        let attempt = handshake(connection, peer);
+                        pending.spawn(tokio::time::timeout(HANDSHAKE_TIMEOUT, attempt));
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot accept a connection; retrying");
+                        SystemClock.sleep(PAUSE).await;
                     }
                 }
             }
-        },
-    )
+        }
+    })
 }

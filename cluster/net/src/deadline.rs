@@ -1,7 +1,7 @@
-//! How long calls to other nodes may take.
+//! Deadlines for calls to other nodes.
 //!
-//! A call that is answered once has a deadline. Rows, files and logs that come piece by piece may take as long as they
-//! do: while a stream is open both sides ask each other for signs of life, and one that has none to give loses it.
+//! A unary call has a deadline. Streams of rows, files and logs have none: HTTP/2 keep-alive pings
+//! close them if the peer stops responding.
 
 use std::time::Duration;
 
@@ -10,25 +10,25 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{GrpcMethod, Request, Status};
 
-/// What a call takes at most of which nothing else is known.
+/// The timeout of an ordinary call.
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
-/// What one takes that waits for a job: for a checkpoint, which may take ten minutes and be tried again, or for its
-/// last commit.
+/// The timeout of a call that waits for a job's last commit or for a checkpoint, which may take ten
+/// minutes and be retried.
 const JOB_TIMEOUT: Duration = Duration::from_mins(30);
 
 /// A connection on which every call has a deadline.
 pub type Connection = InterceptedService<Channel, Deadline>;
 
-/// Gives calls a deadline that have none.
+/// An interceptor that sets a deadline on calls that have none.
 #[derive(Debug, Clone, Copy)]
 pub struct Deadline;
 
-/// Returns a connection with deadlines.
+/// Wraps a channel so that its calls have deadlines.
 pub fn with_deadlines(channel: Channel) -> Connection {
     InterceptedService::new(channel, Deadline)
 }
 
-/// Returns how long a method may take to answer; `None` where that comes behind a stream of the caller's.
+/// Returns the timeout of a method, or `None` if it replies only after a client stream ends.
 fn timeout_for(service: &str, method: &str) -> Option<Duration> {
     match (service, method) {
         ("rainstorm.files.v1.Files", "Put") | ("rainstorm.masters.v1.Masters", "Follow") => None,
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_have_deadlines_but_for_those_that_last_as_long_as_their_callers_stream() {
+    fn all_calls_except_client_streams_have_deadlines() {
         let minute = Some("60000000u".to_owned());
         assert_eq!(given("rainstorm.worker.v1.Worker", "Start", None), minute);
         assert_eq!(given("rainstorm.client.v1.Client", "ListJobs", None), minute);
@@ -80,5 +80,4 @@ mod tests {
 }
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use with_deadlines as limited;

@@ -1,4 +1,4 @@
-//! Connections to other nodes: the one place that dials.
+//! Opens connections to other nodes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,32 +12,32 @@ use crate::key::ClusterKey;
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time between two signs of life on a connection.
+/// The interval between HTTP/2 keep-alive pings.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// Time without an answer to one after which the connection is given up.
+/// A connection is closed if a keep-alive ping is not answered within this time.
 pub(crate) const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The most bytes in a frame of HTTP/2. With its default of 16 KiB a chunk takes hundreds of system calls.
+/// The largest HTTP/2 frame. With the default of 16 KiB, a chunk takes hundreds of system calls.
 pub const FRAME_BYTES_MAX: u32 = 256 << 10;
 
-/// What stands before a cluster's id where a request says who sends it.
+/// The prefix of the cluster id in the user agent.
 const CLUSTER: &str = "cluster/";
 
-/// Who dials. Every request says so, as its user agent: `rainstorm/0.1.0 worker-1 cluster/…`.
+/// The identity of the calling side, sent as the user agent of every request: `rainstorm/0.1.0
+/// worker-1 cluster/…`.
 ///
-/// Addresses are given to others once a node is gone. What is meant for a node of one cluster is refused
-/// by one of another.
+/// Addresses are reused after a node is gone, so a node rejects requests from another cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Caller {
     name: Arc<str>,
-    /// What it shows others that have one.
+    /// The cluster key, if the cluster has one.
     key: Option<ClusterKey>,
     /// Known once the node has joined.
     cluster: Arc<OnceLock<Uuid>>,
     version: Version,
 }
 
-/// The version of a node's program.
+/// The node's release version.
 #[derive(Debug, Clone, Copy)]
 struct Version(&'static str);
 
@@ -48,7 +48,7 @@ impl Default for Version {
 }
 
 impl Caller {
-    /// Makes what a node says of itself. Commands, which are of no cluster, are the default.
+    /// Creates the identity of a node.
     pub fn new(name: &str, cluster: Option<Uuid>, key: Option<ClusterKey>) -> Self {
         let caller = Self { name: name.into(), key, ..Self::default() };
         if let Some(cluster) = cluster {
@@ -57,30 +57,30 @@ impl Caller {
         caller
     }
 
-    /// Makes what a command says of itself.
+    /// Creates the identity of a client, which has no name and belongs to no cluster.
     pub fn for_client(key: Option<ClusterKey>) -> Self {
         Self { key, ..Self::default() }
     }
 
-    /// Makes a node of another version.
+    /// Overrides the version, to test clusters of mixed releases.
     #[must_use]
     pub fn with_version(self, version: &'static str) -> Self {
         Self { version: Version(version), ..self }
     }
 
-    /// Returns the version of its program.
+    /// Returns the node's release version.
     pub fn version(&self) -> &'static str {
         self.version.0
     }
 
-    /// Returns the key of its cluster, if that has one.
+    /// Returns the cluster key, if there is one.
     pub fn key(&self) -> Option<&ClusterKey> {
         self.key.as_ref()
     }
 
-    /// Notes the cluster that the node belongs to from now on.
+    /// Records the cluster that the node has joined.
     pub fn join(&self, cluster: Uuid) {
-        // A node that belongs to one stays there.
+        // A node never changes its cluster.
         let _ = self.cluster.set(cluster);
     }
 
@@ -96,10 +96,10 @@ impl Caller {
         text
     }
 
-    /// Refuses requests to this node that come from another cluster.
+    /// Rejects a request that comes from another cluster.
     ///
     /// # Errors
-    /// `FAILED_PRECONDITION`, naming both.
+    /// `FAILED_PRECONDITION`, with both cluster ids.
     pub fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let theirs = agent_of(request).find_map(|word| word.strip_prefix(CLUSTER));
         let own = self.cluster.get().map(Uuid::to_string);
@@ -112,24 +112,24 @@ impl Caller {
     }
 }
 
-/// Returns the words by which a request's sender says who it is.
+/// Returns the words of a request's user agent.
 fn agent_of<T>(request: &Request<T>) -> impl Iterator<Item = &str> {
     let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
     agent.into_iter().flat_map(|agent| agent.split(' '))
 }
 
-/// Returns the name of the node that sends a request. Commands have none.
+/// Returns the name of the node that sent a request. Clients have no name.
 pub(crate) fn name_of<T>(request: &Request<T>) -> Option<&str> {
-    // The word before is the program's, and those of its libraries may come after.
+    // The first word is the program's version. Libraries may append words of their own.
     let name = agent_of(request).nth(1)?;
     (!name.starts_with(CLUSTER) && !name.starts_with("tonic/")).then_some(name)
 }
 
-/// Returns the way to the node at `HOST:PORT`. What is small is sent at once, and a node that is gone
-/// without a word is noticed while something is asked of it.
+/// Returns the endpoint for `HOST:PORT`, with `TCP_NODELAY`, and with keep-alive pings during
+/// calls.
 ///
 /// # Errors
-/// Where the address is none.
+/// If the address is invalid.
 pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
     let endpoint = match caller.key() {
         Some(key) => Endpoint::from_shared(format!("https://{address}"))?
@@ -145,33 +145,40 @@ pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT))
 }
 
-/// Returns a connection to the node at `HOST:PORT`, which is made when it is first used and again after it broke. The
-/// current tokio runtime drives it.
+/// Returns a connection to `HOST:PORT` that connects on first use and reconnects after a failure.
+/// The current tokio runtime drives it.
 ///
 /// # Errors
-/// Where the address is none.
+/// If the address is invalid.
 pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     Ok(with_deadlines(endpoint(address, caller)?.connect_lazy()))
 }
 
-/// Returns such a connection for rows, which is given up sooner: a job stands still for as long as it is cut. It bears
-/// longer pauses than the detector of failures does.
+/// Returns a connection for exchanging rows. It times out sooner than a [`connection`], because a
+/// job stalls while it is broken, but later than the failure detector.
 ///
 /// # Errors
-/// Where the address is none.
+/// If the address is invalid.
 pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
     Ok(with_deadlines(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
 }
 
-/// What connections fail with where one side has another cluster key than the other, or none.
+/// Fragments of the errors that rustls and h2 report when the cluster keys of two sides differ,
+/// each with its explanation.
 const KEY_MISMATCHES: [(&str, &str); 3] = [
-    ("invalid peer certificate", "its cluster key is another one"),
-    ("received corrupt message", "it has no cluster key, and --cluster-key-file gives one"),
-    ("frame with invalid size", "it may have a cluster key, to be given with --cluster-key-file"),
+    ("invalid peer certificate", "it has a different cluster key"),
+    (
+        "received corrupt message",
+        "it has no cluster key, but one was given with --cluster-key-file",
+    ),
+    (
+        "frame with invalid size",
+        "it may require a cluster key; pass the key with --cluster-key-file",
+    ),
 ];
 
-/// Tells what is wrong with the key of a node that could not be connected to, if it is that.
+/// Explains a connection error if it was caused by a different or missing cluster key.
 pub fn key_mismatch(error: &dyn std::error::Error) -> Option<&'static str> {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -216,5 +223,4 @@ impl Caller {
 }
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use key_mismatch as key_trouble;

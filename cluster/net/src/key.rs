@@ -1,8 +1,8 @@
-//! The key that the nodes of a cluster share with each other and with their users.
+//! The secret key shared by the nodes of a cluster and their clients.
 //!
-//! Whoever has it is of the cluster. Connections are TLS in which both sides show the certificate that is
-//! made of the key, and gossip is sealed with keys derived from it. Without a key nodes listen on the
-//! loopback address alone, and say everything in the open.
+//! Having the key is the only credential. Connections use mutual TLS with a certificate derived
+//! from the key, and gossip is encrypted with derived keys. Without a key, nodes listen only on the
+//! loopback address and send plaintext.
 
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -19,12 +19,12 @@ use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 const SECRET_BYTES: usize = 32;
-/// The name that every node's certificate has.
+/// The subject name of the certificate.
 const CERTIFICATE_NAME: &str = "rainstorm";
-/// What stands before the secret of an Ed25519 key (RFC 8410).
+/// The PKCS #8 prefix of an Ed25519 private key (RFC 8410).
 const PKCS8_HEAD: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
-/// Why there is no key.
+/// An error in reading or generating a cluster key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The file cannot be read.
@@ -32,18 +32,18 @@ pub enum KeyError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// The file has something else in it.
-    #[error("{} has no cluster key: `rainstorm key` makes one", path.display())]
+    /// The file does not contain a key.
+    #[error("{} does not contain a cluster key; generate one with `rainstorm key`", path.display())]
     NoKey {
         /// The file.
         path: PathBuf,
     },
-    /// The system has no random numbers, or makes no certificate of them.
-    #[error("make a cluster key: {0}")]
+    /// Random number generation or certificate creation failed.
+    #[error("cannot create a cluster key: {0}")]
     Crypto(String),
 }
 
@@ -65,14 +65,16 @@ impl fmt::Debug for ClusterKey {
 }
 
 impl ClusterKey {
-    /// Makes the text of a new key.
+    /// Generates a new key, as hexadecimal text.
     ///
     /// # Errors
     /// `Crypto`.
     pub fn generate() -> Result<String, KeyError> {
         let mut secret = [0; SECRET_BYTES];
         let filled = SystemRandom::new().fill(&mut secret);
-        filled.map_err(|_| KeyError::Crypto("there are no random numbers".to_owned()))?;
+        filled.map_err(|_| {
+            KeyError::Crypto("the system's random number generator failed".to_owned())
+        })?;
         Ok(secret.iter().fold(String::new(), |mut text, byte| {
             let _ = write!(text, "{byte:02x}");
             text
@@ -90,7 +92,7 @@ impl ClusterKey {
         Self::new(path, secret).map_err(|error| KeyError::Crypto(error.to_string()))
     }
 
-    /// Makes the certificate, which is the same wherever the key is.
+    /// Derives the certificate, which is the same on every node.
     fn new(file: &Path, secret: [u8; SECRET_BYTES]) -> Result<Self, rcgen::Error> {
         let private = blake3::derive_key("rainstorm 2026 certificate", &secret);
         let private = [PKCS8_HEAD.as_slice(), &private].concat();
@@ -113,7 +115,7 @@ impl ClusterKey {
         Identity::from_pem(&self.0.certificate, &self.0.private)
     }
 
-    /// Returns how a server shows that it has the key, and asks the same of its clients.
+    /// Returns the server side of mutual TLS, which requires clients to have the same key.
     ///
     /// # Errors
     /// `Crypto`.
@@ -140,7 +142,7 @@ impl ClusterKey {
         Ok(TlsAcceptor::from(Arc::new(server)))
     }
 
-    /// Returns how a client does so.
+    /// Returns the client side of mutual TLS.
     pub(crate) fn tls_client_config(&self) -> ClientTlsConfig {
         ClientTlsConfig::new()
             .identity(self.identity())
@@ -148,7 +150,10 @@ impl ClusterKey {
             .domain_name(CERTIFICATE_NAME)
     }
 
-    /// Returns the key that one sender seals its packets with.
+    /// Derives the key that encrypts the gossip packets of one sender.
+    ///
+    /// # Panics
+    /// Never: the derived key has the length that the cipher requires.
     pub fn gossip_key(&self, sender: &[u8]) -> LessSafeKey {
         let material = [self.0.secret.as_slice(), sender].concat();
         let key = blake3::derive_key("rainstorm 2026 gossip", &material);
@@ -173,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_key_makes_the_same_certificate_and_another_one_another() {
+    fn the_certificate_depends_only_on_the_key() {
         let key = || ClusterKey::generate().expect("a key");
         let (one, other) = (key(), key());
         let certificate = |text: &str| {

@@ -1,4 +1,8 @@
 //! Connections between nodes: listening, dialling, deadlines, TLS and message limits.
+//!
+//! - [`key`]: the cluster key; [`deadline`], [`limits`]: bounds on calls and messages
+//! - [`dial`]: outgoing connections; [`route`]: connections that follow the leader
+//! - [`listen`], [`accept`]: incoming connections; [`refusals`]: the log of rejected peers
 
 pub mod accept;
 pub mod deadline;

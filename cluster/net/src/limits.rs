@@ -1,5 +1,5 @@
 //! Size limits of messages.
 
-/// The greatest size of any message between processes of a cluster and their clients, in bytes,
-/// but for those about files. Rows are sent in pieces, so only single rows come near.
+/// The largest message between nodes and clients, in bytes, except for file transfers. Rows are
+/// sent in pieces, so only a single huge row can come near it.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 30;

@@ -6,8 +6,8 @@ use tonic::transport::server::TcpIncoming;
 
 use crate::dial::{KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT};
 
-/// Sets a server up for channels between workers: as many on one connection as there are, and a
-/// client that is gone without a word is noticed.
+/// Configures a server for channels between workers: unlimited streams per connection, and
+/// keep-alive pings to detect dead clients.
 #[must_use]
 pub fn tuned(server: Server) -> Server {
     server
@@ -16,9 +16,10 @@ pub fn tuned(server: Server) -> Server {
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
 }
 
-/// Takes the connections of a listener for a server. Without this a server's small answers, such as
-/// credits and single rows, wait for the acknowledgement of what was sent before them: its own
-/// setting does not hold for connections that are handed to it.
+/// Returns the connections of a listener, with `TCP_NODELAY`.
+///
+/// The server's own setting does not apply to connections that are passed to it. Without it, small
+/// replies such as credits wait until earlier data is acknowledged.
 #[must_use]
 pub fn incoming(listener: TcpListener) -> TcpIncoming {
     TcpIncoming::from(listener).with_nodelay(Some(true))

@@ -1,4 +1,4 @@
-//! Who was turned away, for the log.
+//! Rate-limited logging of rejected peers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,12 +9,12 @@ use tonic::{Request, Status};
 
 use crate::dial::{self, Caller};
 
-/// Time between two records of the same refusal.
+/// The least time between two log lines for the same refusal.
 const INTERVAL: Duration = Duration::from_mins(1);
-/// Refusals that are kept in mind. Whoever makes up more names than these is logged more often.
+/// The most refusals that are tracked. Beyond it, repeats are logged more often.
 const TRACKED_MAX: usize = 256;
 
-/// Logs whom a node refuses: each for the same reason once a minute, however often it tries. Cheap to clone.
+/// Logs rejected peers, at most once a minute per peer and reason. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Refusals {
     clock: ClockRef,
@@ -24,16 +24,17 @@ pub struct Refusals {
 #[derive(Debug)]
 struct Logged {
     at: Instant,
-    /// How often it was refused since.
+    /// The number of refusals since the last log line.
     since: u64,
 }
 
 impl Refusals {
+    /// Creates an empty log of refusals.
     pub fn new(clock: ClockRef) -> Self {
         Self { clock, logged: Arc::default() }
     }
 
-    /// Notes that a node was refused. Of one that has not said its name that is empty.
+    /// Records that a peer was rejected. `peer` is empty if its name is unknown.
     pub fn record(&self, peer: &str, address: &str, reason: &str) {
         let tries = self.count([peer, address, reason].map(str::to_owned));
         if let Some(tries) = tries {
@@ -41,7 +42,7 @@ impl Refusals {
         }
     }
 
-    /// Counts a refusal, and returns how many there were since it was logged last, if it has to be now.
+    /// Counts a refusal. If it is due to be logged, returns the number since the last log line.
     fn count(&self, refusal: [String; 3]) -> Option<u64> {
         let now = self.clock.instant();
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
@@ -64,7 +65,7 @@ impl Refusals {
         Some(1)
     }
 
-    /// Lets requests to a node pass that do not come from another cluster.
+    /// Passes a request on, unless it comes from another cluster.
     ///
     /// # Errors
     /// See [`Caller::check`].
@@ -80,7 +81,7 @@ impl Refusals {
     }
 }
 
-/// Returns the name that a request's sender gives itself, and the host that it comes from.
+/// Returns the name that a request's sender claims, and its IP address.
 pub fn sender_of<T>(request: &Request<T>) -> (String, String) {
     let host = request.remote_addr().map(|from| from.ip().to_string());
     (dial::name_of(request).unwrap_or_default().to_owned(), host.unwrap_or_default())
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_refusals_are_kept_in_mind_than_there_is_room_for() {
+    fn the_number_of_tracked_refusals_is_bounded() {
         let refusals = Refusals::new(Arc::new(SimulatedClock::new(0)));
         for number in 0..2 * TRACKED_MAX {
             assert_eq!(refusals.count([number.to_string(), String::new(), String::new()]), Some(1));

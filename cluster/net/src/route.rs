@@ -13,10 +13,10 @@ use tonic::transport::Error;
 use crate::deadline::{Connection, with_deadlines};
 use crate::dial::{Caller, connection, endpoint};
 
-/// Time between two looks who leads, while an answer is waited for.
+/// How often the membership is checked for a new leader while a call is in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long a master may take to say who leads, and time between two questions.
+/// The timeout for asking a master who leads, and the pause between two attempts.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the address of the current leader, if one is known.
@@ -28,7 +28,7 @@ impl fmt::Debug for LeaderLookup {
     }
 }
 
-/// The way to a node, or to the master that leads, whichever that is. Cheap to clone.
+/// A connection to a fixed node, or to whichever master is the leader. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Route(Arc<Target>);
 
@@ -38,12 +38,12 @@ enum Target {
     Leader {
         lookup: LeaderLookup,
         caller: Caller,
-        /// Drives connections, whoever asks for them.
+        /// Drives the connections, whichever runtime requests them.
         runtime: Handle,
-        /// The master that led when it was asked last.
+        /// The last known leader.
         last: Mutex<(Arc<str>, Connection)>,
     },
-    /// A command is no member, and asks the masters.
+    /// A client is not a member, so it asks the masters who leads.
     Masters {
         masters: Vec<String>,
         caller: Caller,
@@ -52,24 +52,25 @@ enum Target {
 }
 
 impl Route {
-    /// Makes the way to the node at `HOST:PORT`, which connects when it is first gone. The current tokio
+    /// Creates a route to the node at `HOST:PORT`, which connects on first use. The current tokio
     /// runtime drives the connection.
     ///
     /// # Errors
-    /// Where the address is none.
+    /// If the address is invalid.
     pub fn to(address: &str, caller: &Caller) -> Result<Self, Error> {
         Ok(Self::with_connection(address, connection(address, caller)?, caller.clone()))
     }
 
-    /// Makes the way to a node over a connection that exists.
+    /// Creates a route to a fixed node over an existing connection.
     pub fn with_connection(address: &str, channel: Connection, caller: Caller) -> Self {
         Self(Arc::new(Target::Fixed(address.into(), channel, caller)))
     }
 
-    /// Makes the way to whoever leads, and to `first` until that is known.
+    /// Creates a route to the address that `leader` returns, and to `first` until a leader is
+    /// known.
     ///
     /// # Errors
-    /// Where the address is none.
+    /// If the address is invalid.
     pub fn to_leader(
         leader: impl Fn() -> Option<Arc<str>> + Send + Sync + 'static,
         caller: Caller,
@@ -80,16 +81,16 @@ impl Route {
         Ok(Self(Arc::new(Target::Leader { lookup, caller, runtime: Handle::current(), last })))
     }
 
-    /// Makes the way to whichever of some masters leads; now it is `first`.
+    /// Creates a route that asks `masters` who leads, and points to `first` until then.
     ///
     /// # Errors
-    /// Where the address is none.
+    /// If the address is invalid.
     pub fn to_masters(masters: Vec<String>, caller: Caller, first: &str) -> Result<Self, Error> {
         let last = Mutex::new((first.into(), connection(first, &caller)?));
         Ok(Self(Arc::new(Target::Masters { masters, caller, last })))
     }
 
-    /// Finds out anew where it leads to, if that takes questions.
+    /// Asks the masters who leads. Does nothing unless the route is from [`Self::to_masters`].
     pub async fn refresh(&self) {
         let Target::Masters { masters, caller, last } = &*self.0 else { return };
         for master in masters {
@@ -109,7 +110,7 @@ impl Route {
         }
     }
 
-    /// Returns where it leads to now, and a connection.
+    /// Returns the current target address and a connection to it.
     pub fn get(&self) -> (Arc<str>, Connection) {
         let (lookup, caller, runtime, last) = match &*self.0 {
             Target::Fixed(address, channel, _) => return (Arc::clone(address), channel.clone()),
@@ -129,7 +130,8 @@ impl Route {
         last.clone()
     }
 
-    /// Returns once it leads elsewhere than to an address: who leads no more may not even say so.
+    /// Waits until the target is no longer `from`. A deposed leader may never reply, so callers
+    /// race their calls against this.
     pub async fn moved(&self, from: &str) {
         match &*self.0 {
             Target::Fixed(..) => std::future::pending().await,
@@ -147,7 +149,7 @@ impl Route {
         }
     }
 
-    /// Returns who goes it.
+    /// Returns the identity of the calling side.
     pub fn caller(&self) -> &Caller {
         let (Target::Fixed(.., caller)
         | Target::Leader { caller, .. }
@@ -155,13 +157,13 @@ impl Route {
         caller
     }
 
-    /// Tells whether it may lead elsewhere before long.
+    /// Returns whether the target changes with the leader.
     pub fn follows_leader(&self) -> bool {
         !matches!(*self.0, Target::Fixed(..))
     }
 }
 
-/// Finds the master that leads.
+/// Returns the reachable member that leads in the highest term.
 pub fn leader_of(members: &[MemberStatus]) -> Option<&MemberStatus> {
     let leading = members.iter().filter(|member| member.leading_term > 0);
     leading.filter(|member| member.is_reachable()).max_by_key(|member| member.leading_term)

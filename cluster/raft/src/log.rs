@@ -1,17 +1,17 @@
-//! The part of the log that is kept in memory.
+//! The in-memory suffix of the Raft log.
 
 use std::collections::VecDeque;
 
 use crate::message::{Content, Entry, Group, Index, Position, Term};
 
-/// Entries behind a position, up to which the log is known by other means.
+/// The entries after a base position. A snapshot covers the log up to the base.
 #[derive(Debug, Clone)]
 pub(crate) struct RaftLog {
     base: Position,
     entries: VecDeque<Entry>,
-    /// Who decided at the base, and each group since, with its entry.
+    /// The configuration at the base and each later one, with the index of its entry.
     groups: Vec<(Index, Group)>,
-    /// Of all entries.
+    /// The total size of the entries.
     bytes: usize,
 }
 
@@ -20,7 +20,7 @@ impl RaftLog {
         Self { base, entries: VecDeque::new(), groups: vec![(base.index, group)], bytes: 0 }
     }
 
-    /// Returns where the entries begin.
+    /// Returns the position before the first entry.
     pub(crate) fn base(&self) -> Position {
         self.base
     }
@@ -29,19 +29,19 @@ impl RaftLog {
         self.entries.back().map_or(self.base, |entry| entry.at)
     }
 
-    /// Returns the group that decides, and the entry that made it.
+    /// Returns the latest configuration and the index of its entry.
     pub(crate) fn group(&self) -> (&Group, Index) {
         let (index, group) = self.groups.last().expect("there is one at the base");
         (group, *index)
     }
 
-    /// Returns who decided when an entry was the last.
+    /// Returns the configuration in effect at `index`.
     pub(crate) fn group_at(&self, index: Index) -> &Group {
         let later = self.groups.partition_point(|(since, _)| *since <= index);
         &self.groups[later.saturating_sub(1)].1
     }
 
-    /// Returns the term of an entry that is here, or of that at the base.
+    /// Returns the term at `index`, if that is the base or an entry in memory.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -54,12 +54,12 @@ impl RaftLog {
         self.entries.get(usize::try_from(place).ok()?)
     }
 
-    /// Returns the entries from one to another.
+    /// Returns the entries from `from` to `to`, inclusive.
     pub(crate) fn range(&self, from: Index, to: Index) -> Vec<Entry> {
         (from..=to).map_while(|index| self.get(index)).cloned().collect()
     }
 
-    /// Returns entries from one on, which together have about `bytes_max`, and at least one if there is any.
+    /// Returns about `bytes_max` of entries starting at `from`, and at least one if any exists.
     pub(crate) fn batch(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
         let mut left = Some(bytes_max);
         (from..)
@@ -73,14 +73,14 @@ impl RaftLog {
             .collect()
     }
 
-    /// Returns the last entry that is of an earlier term than the one at `index`.
+    /// Returns the last index whose term is earlier than the term at `index`.
     pub(crate) fn before_term_of(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let earlier = |index: &Index| self.term_at(*index) != term;
         (self.base.index..index).rev().find(earlier).unwrap_or(self.base.index)
     }
 
-    /// Appends an entry that comes next.
+    /// Appends the next entry.
     pub(crate) fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.at.index, self.last().index + 1, "entries have no gaps");
         if let Content::Group(group) = &entry.content {
@@ -90,15 +90,15 @@ impl RaftLog {
         self.entries.push_back(entry);
     }
 
-    /// Takes an entry and all behind it away.
+    /// Removes the entry at `index` and all later ones.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         let cut = self.entries.drain((index - self.base.index - 1) as usize..);
         self.bytes -= cut.map(|entry| entry.content.size()).sum::<usize>();
         self.groups.retain(|(since, _)| *since < index || *since == self.base.index);
     }
 
-    /// Returns up to where entries are more than `kept_bytes` allow. Where they are, half of it is kept, so that
-    /// this is seldom.
+    /// Returns the index to compact to if the entries exceed `kept_bytes`. Only half of that is
+    /// kept, so that compaction is rare.
     pub(crate) fn excess(&self, kept_bytes: usize) -> Option<Index> {
         if self.entries.is_empty() || self.bytes <= kept_bytes && kept_bytes > 0 {
             return None;
@@ -112,7 +112,7 @@ impl RaftLog {
         self.entries.iter().take_while(has_too_much).last().map(|entry| entry.at.index)
     }
 
-    /// Moves the base up to an entry that is here. What came before it is gone.
+    /// Moves the base to `index` and drops the entries up to it.
     pub(crate) fn compact_to(&mut self, index: Index) {
         let Some(term) = self.term_at(index) else { return };
         let group = self.group_at(index).clone();

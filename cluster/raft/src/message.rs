@@ -1,45 +1,50 @@
-//! What a log consists of, and what its nodes tell each other.
+//! Log entries, configurations and the messages between nodes.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use uuid::Uuid;
 
-/// A place in the log, from 1.
+/// The index of a log entry, starting at 1.
 pub type Index = u64;
 
-/// The number of an election. A leader leads in one term, and a term has at most one leader.
+/// An election term. Each term has at most one leader.
 pub type Term = u64;
 
-/// Where an entry stands and in which term it was written. Two entries of equal position are the same.
+/// The term and index of an entry, which together identify it.
 ///
-/// Of two logs the one that ends later, by this order, has all that was decided so far.
+/// Positions are ordered by term and then by index, which is the paper's "more up-to-date" order
+/// for the ends of two logs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
+    /// The term in which the entry was created.
     pub term: Term,
+    /// The index of the entry.
     pub index: Index,
 }
 
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
+    /// Its term and index.
     pub at: Position,
+    /// Its payload.
     pub content: Content,
 }
 
-/// What an entry says.
+/// The payload of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
-    /// A leader's term begins: what came before is decided as soon as this is.
+    /// The first entry of a leader's term. Committing it commits all earlier entries.
     NoOp,
-    /// Who decides, from here on.
+    /// A configuration change, in effect from this entry on.
     Group(Group),
-    /// Something for those who read the log.
+    /// A command for the replicated state machine.
     Command(Bytes),
 }
 
 impl Content {
-    /// Returns how much of a message it takes, roughly.
+    /// Returns the approximate encoded size.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::NoOp => 0,
@@ -49,85 +54,104 @@ impl Content {
     }
 }
 
-/// The nodes of a log.
+/// A configuration: the voters and learners of a Raft group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Group {
-    /// Most of them have to agree to whatever is decided.
+    /// The nodes that vote. A majority of them is a quorum.
     pub voters: BTreeSet<Uuid>,
-    /// They get the log and are not asked.
+    /// The nodes that receive the log but do not vote.
     pub learners: BTreeSet<Uuid>,
 }
 
 impl Group {
-    /// Makes a group of one.
+    /// Creates a group with a single voter.
     pub fn of(voter: Uuid) -> Self {
         Self { voters: BTreeSet::from([voter]), learners: BTreeSet::new() }
     }
 
-    /// Tells whether a node is a voter or a learner.
+    /// Returns whether a node is a voter or a learner.
     pub fn has(&self, node: Uuid) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 
-    /// Returns all but one.
+    /// Returns all voters and learners except one.
     pub(crate) fn others(&self, than: Uuid) -> impl Iterator<Item = Uuid> {
         self.voters.iter().chain(&self.learners).copied().filter(move |node| *node != than)
     }
 
-    /// Returns the greatest number that most voters have reached.
+    /// Returns the highest value that a quorum of voters has reached.
     pub fn quorum_value(&self, of: impl Fn(Uuid) -> u64) -> u64 {
         let mut all: Vec<u64> = self.voters.iter().map(|voter| of(*voter)).collect();
         all.sort_unstable();
-        // Of three the second, of four the second, too: three have it.
+        // The second lowest of three, and also of four, where a quorum is three.
         all.get(all.len().saturating_sub(1) / 2).copied().unwrap_or(0)
     }
 }
 
-/// What one node tells another.
+/// A message between two nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// The sender's term.
     pub term: Term,
+    /// The type and arguments.
     pub kind: Kind,
 }
 
-/// What a message is about.
+/// The type and arguments of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
-    /// Asks for a vote; a preliminary one binds nobody and shows whether an election is worth it.
+    /// Requests a vote. A pre-vote changes no state, and only shows whether the election could be
+    /// won.
     RequestVote {
+        /// Whether this is a pre-vote.
         pre_vote: bool,
+        /// The position of the candidate's last entry.
         last: Position,
     },
+    /// The response to `RequestVote`.
     RequestVoteResponse {
+        /// Whether the request was a pre-vote.
         pre_vote: bool,
+        /// Whether the vote is granted.
         granted: bool,
     },
-    /// The leader's entries behind a position, or none as a sign of life; and how much is decided.
+    /// Replicates the entries after `before` and carries the commit index. Without entries it is a
+    /// heartbeat.
     AppendEntries {
+        /// `prevLogTerm` and `prevLogIndex` in the paper.
         before: Position,
+        /// The entries that follow `before`.
         entries: Vec<Entry>,
+        /// The leader's commit index.
         committed: Index,
+        /// The leader's heartbeat round, which confirms reads.
         round: u64,
     },
-    /// A sign of life to a node that needs entries which the leader has no more: it needs a snapshot.
+    /// A heartbeat to a follower that needs compacted entries, and so must fetch a snapshot.
     SnapshotRequired {
+        /// The leader's heartbeat round.
         round: u64,
     },
-    /// Up to which entry a node has the leader's log; or, where it cannot tell, from behind which entry the
-    /// leader should try. `round` is that of the message which this answers.
+    /// The follower's match index or, as an error, the index after which the leader should retry.
+    /// `round` repeats that of the request.
     AppendEntriesResponse {
+        /// The match index, or the index to retry after.
         result: Result<Index, Index>,
+        /// The round of the request.
         round: u64,
     },
-    /// Asks the leader up to where the log has to be known for a read.
+    /// Asks the leader for the index that a read must wait for.
     ReadIndex {
+        /// The sender's number for the read.
         read: u64,
     },
+    /// The response to `ReadIndex`.
     ReadIndexResponse {
+        /// The number of the read.
         read: u64,
+        /// The index that must be applied before the read is served.
         index: Index,
     },
-    /// The leader wants the receiver to lead.
+    /// Asks the receiver to start an election now, to transfer leadership.
     TimeoutNow,
 }

@@ -1,4 +1,4 @@
-//! Who is to decide, of those that are there.
+//! The policy that chooses voters among the available masters.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +6,15 @@ use uuid::Uuid;
 
 use crate::message::Group;
 
-/// More voters bear more failures, and each write waits for more of them.
+/// More voters tolerate more failures, but every write waits for a larger quorum.
 const VOTERS_MAX: usize = 5;
 
 impl Group {
-    /// Returns the next step towards an odd number of voters: an even one bears no more failures than one
-    /// less. All that are there get the log. Nobody is taken out because of silence: that is for people to
-    /// say.
+    /// Returns the next single change towards an odd number of voters, if one is needed. An even
+    /// number tolerates no more failures than one voter fewer.
+    ///
+    /// Every present node becomes at least a learner. Only an administrator removes a node from the
+    /// group.
     pub fn next(
         &self,
         leader: Uuid,
@@ -45,8 +47,8 @@ impl Group {
         Some(next)
     }
 
-    /// Returns the group in which a node votes too, unless the [next](Self::next) step would take the vote from one
-    /// that is there.
+    /// Returns the group with `node` as a voter, unless the [next](Self::next) step would then
+    /// demote a present voter.
     pub fn with_voter(&self, node: Uuid, present: &BTreeSet<Uuid>) -> Option<Self> {
         let mut group = self.without(node);
         group.voters.insert(node);
@@ -57,6 +59,7 @@ impl Group {
     }
 
     /// Returns the group without a node.
+    #[must_use]
     pub fn without(&self, node: Uuid) -> Self {
         let mut next = self.clone();
         next.voters.remove(&node);
@@ -84,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_odd_number_of_those_that_are_there_votes() {
+    fn an_odd_number_of_present_nodes_votes() {
         let mut group = Group::of(Uuid::from_u128(1));
         assert_eq!(settled(&mut group, &[1]), []);
         assert_eq!(settled(&mut group, &[1, 2]), [(1, 1)]);

@@ -1,4 +1,4 @@
-//! Entries, groups, ballots and messages as they are written.
+//! Conversion of entries, groups, hard state and messages to and from protobuf.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,7 @@ use crate::node::HardState;
 
 const ENTRY_FORMAT: Format = Format::new("Raft entry", 1);
 
+/// Encodes a node id.
 pub fn bytes(node: Uuid) -> Bytes {
     Bytes::copy_from_slice(node.as_bytes())
 }
@@ -47,7 +48,7 @@ impl From<&Group> for proto::Group {
     }
 }
 
-/// Reads a group; `None` where it names something that is no node.
+/// Decodes a group. Returns `None` if a node id is malformed.
 pub fn group(group: &proto::Group) -> Option<Group> {
     let all = |nodes: &[Bytes]| -> Option<BTreeSet<Uuid>> {
         nodes.iter().map(|node| Uuid::from_slice(node).ok()).collect()
@@ -67,7 +68,11 @@ impl From<&Entry> for proto::Entry {
     }
 }
 
-/// Refuses entries of a newer format. Their content would be dropped, and they would be read as empty entries.
+/// Refuses entries of a newer format. Their content would be dropped, and they would be read as
+/// empty entries.
+///
+/// # Errors
+/// If an entry has a newer version.
 pub fn check_entries(entries: &[proto::Entry]) -> Result<(), NewerFormat> {
     entries.iter().try_for_each(|entry| ENTRY_FORMAT.check(entry.version))
 }
@@ -83,7 +88,7 @@ pub fn entry(entry: proto::Entry) -> Option<Entry> {
     Some(Entry { at: entry.at?.into(), content })
 }
 
-/// Writes what a node tells another.
+/// Encodes a message.
 pub fn message_to_wire(from: Uuid, message: &Message) -> masters::LogMessage {
     use masters::log_message::Kind as Written;
     let kind = match &message.kind {
@@ -116,7 +121,7 @@ pub fn message_to_wire(from: Uuid, message: &Message) -> masters::LogMessage {
     masters::LogMessage { from: bytes(from), term: message.term, kind: Some(kind), space: None }
 }
 
-/// Reads what a node tells this one; `None` where it makes no sense.
+/// Decodes a message and its sender. Returns `None` if it is malformed.
 pub fn message_from_wire(message: masters::LogMessage) -> Option<(Uuid, Message)> {
     use masters::log_message::Kind as Written;
     let masters::LogMessage { from, term, kind, .. } = message;
@@ -152,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_read_as_they_were_written() {
+    fn messages_round_trip() {
         let at = |index| Position { term: 3, index };
         let voters = BTreeSet::from([Uuid::from_u128(1), Uuid::from_u128(2)]);
         let group = Group { voters, learners: BTreeSet::from([Uuid::from_u128(3)]) };

@@ -1,4 +1,4 @@
-//! How a node keeps its files, and what is told of them.
+//! The configuration of SDFS on a node, and the metadata that it reports for a file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,48 +10,48 @@ use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
 use uuid::Uuid;
 
-/// The most bytes that a chunk has.
+/// The largest chunk, in bytes.
 pub(crate) const CHUNK_BYTES: usize = 4 << 20;
 
-/// Memory for hot chunks in a client, and in a node unless it is said.
+/// The size of a client's chunk cache, and the default for a node.
 pub(crate) const CACHE_BYTES: usize = 64 << 20;
 
-/// How a node keeps its files.
+/// The configuration of SDFS on a node.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The directory of the log, snapshots and chunks; made where there is none. One process at
-    /// a time may open it, which [`rainstorm_base::data_directory::DataDirectory`] ensures.
+    /// The directory of the log, snapshots and chunks, created if necessary. Only one process may
+    /// open it, which [`DataDirectory`] ensures.
     pub directory: PathBuf,
-    /// The node that has the files.
+    /// The id of this node.
     pub node: Uuid,
-    /// Memory for hot chunks, in bytes; default 64 MiB. More means fewer reads of the disk. A
-    /// chunk has up to 4 MiB, so much less than 16 MiB caches nothing.
+    /// The size of the chunk cache in bytes. Default 64 MiB. A chunk has up to 4 MiB, so much less
+    /// than 16 MiB caches nothing.
     pub cache_bytes: usize,
-    /// The log's size after which a snapshot replaces it, in bytes; default 64 MiB. More means
-    /// fewer snapshots and a longer start.
+    /// The size of the write-ahead log that triggers a snapshot, in bytes. Default 64 MiB. More
+    /// means fewer snapshots and a slower start.
     pub snapshot_after_bytes: u64,
-    /// Memory for content that is kept in records, in bytes; default 1 GiB. Beyond it small files go to chunks
-    /// too, which takes more syncs to write them and a disk to read them.
+    /// The memory for content that is inline in records, in bytes. Default 1 GiB. Beyond it small
+    /// files use chunks too, which costs more syncs per write and a disk access per read.
     pub inline_bytes_max: u64,
-    /// Where other masters are, if there may be any.
+    /// How to reach other nodes. `None` for a standalone store.
     pub masters: Option<Masters>,
-    /// Gives files their time.
+    /// The clock for modification times and timeouts.
     pub clock: ClockRef,
-    /// What the directory lies on.
+    /// The disk that holds the directory.
     pub disk: DiskRef,
 }
 
-/// The masters of a cluster, which keep its files together.
+/// How a node reaches the masters and the other nodes of its cluster.
 #[derive(Debug, Clone)]
 pub struct Masters {
-    /// Says where they are.
+    /// The source of their addresses.
     pub members: MembershipRef,
-    /// Who asks them.
+    /// The identity for calls to them.
     pub caller: Caller,
 }
 
 impl Config {
-    /// Makes the default configuration for the directory of a node.
+    /// Creates the default configuration for the directory of a node.
     #[must_use]
     pub fn new(directory: PathBuf, node: Uuid, clock: ClockRef) -> Self {
         Self {
@@ -66,13 +66,13 @@ impl Config {
         }
     }
 
-    /// Makes the default configuration for the files of a data directory. They are changed only while that is held.
+    /// Creates the default configuration for a data directory. Writes fail once that is released.
     pub fn of(data: &DataDirectory, clock: ClockRef) -> Self {
         Self { disk: data.disk(), ..Self::new(data.files_path(), data.identity().node_id, clock) }
     }
 }
 
-/// What is known of a file.
+/// The metadata of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileInfo {
     /// Its path.
@@ -85,6 +85,6 @@ pub struct FileInfo {
     pub etag: String,
     /// Names and values, such as its content type.
     pub attributes: Vec<(String, String)>,
-    /// Chunks that hold its content; 0 where the record itself does.
+    /// The number of its data chunks. It is 0 if the content is inline in the record.
     pub chunks: u64,
 }

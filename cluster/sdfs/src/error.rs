@@ -1,28 +1,28 @@
-//! What can go wrong in the file store.
+//! The errors of SDFS.
 
 use std::io;
 use std::sync::Arc;
 
-/// The result of a file store's call.
+/// The result of an SDFS operation.
 pub(crate) type Result<T, E = FsError> = std::result::Result<T, E>;
 
-/// What went wrong in the file store.
+/// An error of an SDFS operation.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FsError {
-    /// There is no file at the path. Nothing was changed.
+    /// The file does not exist. Nothing was changed.
     #[error("file /{path} does not exist")]
     NotFound {
         /// The path.
         path: String,
     },
-    /// There is a file already where one was to be created. Nothing was changed.
-    #[error("file /{path} exists already")]
+    /// The file to be created already exists. Nothing was changed.
+    #[error("file /{path} already exists")]
     AlreadyExists {
         /// The path.
         path: String,
     },
-    /// The file's etag is not the one asked for, or there is no file. Nothing was changed; the
-    /// caller reads again and decides anew.
+    /// The file does not have the expected etag, or does not exist. Nothing was changed, and the
+    /// caller should read it again.
     #[error("file /{path}: {reason}")]
     Precondition {
         /// The path.
@@ -30,30 +30,30 @@ pub enum FsError {
         /// What was found.
         reason: String,
     },
-    /// The disk is full but for what is held back for reading, deleting and repairing. Nothing
-    /// was changed; the caller frees space.
+    /// The disk is full, except for the reserve for deletes and repairs. Nothing was changed.
     #[error(
-        "disk is full: {needed_bytes} bytes to write, {available_bytes} free of which {reserved_bytes} are held back"
+        "disk is full: {needed_bytes} bytes to write, {available_bytes} free, \
+         {reserved_bytes} reserved"
     )]
     Full {
         /// Bytes that were to be written.
         needed_bytes: u64,
         /// Bytes free on the disk.
         available_bytes: u64,
-        /// Bytes that are held back.
+        /// The size of the reserve in bytes.
         reserved_bytes: u64,
     },
-    /// What is on disk is not what was written. A damaged chunk fails the reads that need it; a
-    /// damaged log keeps the store from opening.
+    /// Stored data is damaged. A damaged chunk fails the reads that need it, and a damaged log
+    /// prevents the store from opening.
     #[error("{what} is damaged: {reason}")]
     Corrupt {
-        /// The file, with the offset where there is one.
+        /// The file, with the offset if it is known.
         what: String,
         /// What was found.
         reason: String,
     },
-    /// A file was written by a newer program. Nothing was changed.
-    #[error("{what} has version {found}, newer than this program")]
+    /// A newer release wrote the file. Nothing was changed.
+    #[error("{what} has version {found}, which is newer than this release; use a newer release")]
     Version {
         /// The file.
         what: String,
@@ -63,63 +63,64 @@ pub enum FsError {
     /// A call to the operating system failed. Nothing was acknowledged.
     #[error("{context}")]
     Io {
-        /// What was being done, as a verb phrase with the path.
+        /// The failed operation, as a verb phrase with the path.
         context: String,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: Arc<io::Error>,
     },
-    /// The disk could not be synced. What it holds is unknown until it is opened again, so no more
-    /// writes are taken; reads go on.
-    #[error("file store takes no more writes: {reason}")]
+    /// A sync failed, so the disk's content is unknown. Writes are rejected until the store is
+    /// reopened. Reads still work.
+    #[error("SDFS no longer accepts writes: {reason}")]
     Failed {
-        /// What has failed.
+        /// The cause.
         reason: String,
     },
-    /// Another master decides, or none for now. Nothing was changed; the caller asks again, or another one.
-    #[error("this master does not lead, or not yet")]
+    /// This master is not the leader. Nothing was changed, and the caller should retry, possibly at
+    /// another master.
+    #[error("this master is not the leader")]
     NotLeading,
-    /// The lead changed while the request was under way: whether it was done is not known. The caller asks
-    /// again with the same id, or reads.
-    #[error("the masters have not agreed in time; whether the request was done is not known")]
+    /// The leader changed during the request, so its outcome is unknown. The caller should retry
+    /// with the same id, or read the file.
+    #[error("the masters did not commit the request in time; its outcome is unknown")]
     Unsettled,
-    /// The masters no longer remember the part of their log that a request or a watch began at. Nothing was changed
-    /// now; the caller reads what there is and begins anew.
+    /// The masters no longer have the history since the index at which a request or watch began.
+    /// This attempt changed nothing. The caller should read the current state and start again.
     #[error(
-        "the request has expired: the masters have forgotten what happened after index {index} of their log"
+        "the request has expired: the masters no longer have the history after log index {index}"
     )]
     Expired {
-        /// Where it began.
+        /// The index at which it began.
         index: u64,
     },
-    /// The request makes no sense. Nothing was changed.
+    /// The request is invalid. Nothing was changed.
     #[error("{0}")]
     Invalid(String),
-    /// Another process's file store failed or cannot be reached. Its kind tells what to do.
+    /// Another node failed or is unreachable.
     #[error("{reason}")]
     Remote {
         /// What the caller can do.
         kind: FsErrorKind,
-        /// What the other process said.
+        /// The other node's message.
         reason: String,
     },
 }
 
-/// What a caller can do about an [`FsError`].
+/// The class of an [`FsError`], which tells the caller how to react.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FsErrorKind {
     /// Trying again may succeed.
     Retry,
-    /// The request is wrong, or does not fit the file's state.
+    /// The request is invalid, or conflicts with the file's state.
     Invalid,
-    /// Data on disk is wrong.
+    /// Stored data is damaged or missing.
     Data,
-    /// A resource is exhausted or gone for now.
+    /// A resource is exhausted or temporarily unavailable.
     Unavailable,
 }
 
 impl FsError {
-    /// Tells what a caller can do about this error.
+    /// Returns the class of this error.
     #[must_use]
     pub fn kind(&self) -> FsErrorKind {
         match self {
@@ -139,7 +140,7 @@ impl FsError {
         move |source| Self::Io { context, source: Arc::new(source) }
     }
 
-    /// Returns the message, followed by what the operating system said.
+    /// Returns the message, followed by the operating system's error if there is one.
     pub fn with_cause(&self) -> String {
         match self {
             Self::Io { context, source } => format!("{context}: {source}"),
@@ -147,7 +148,8 @@ impl FsError {
         }
     }
 
-    /// Refuses data of a newer release. Unlike `Corrupt`, this never causes the data to be set aside.
+    /// Refuses data of a newer release. Unlike `Corrupt`, this never causes the data to be set
+    /// aside.
     pub(crate) fn unsupported(what: &str, reason: impl std::fmt::Display) -> Self {
         Self::Invalid(format!("cannot read {what}: {reason}"))
     }
@@ -156,6 +158,7 @@ impl FsError {
         Self::Remote { kind: FsErrorKind::Unavailable, reason: reason.into() }
     }
 
+    /// Creates a `Corrupt` error.
     pub fn corrupt(what: impl Into<String>, reason: impl Into<String>) -> Self {
         Self::Corrupt { what: what.into(), reason: reason.into() }
     }

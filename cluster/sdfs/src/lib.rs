@@ -1,17 +1,24 @@
-//! SDFS: files behind the `object_store` interface.
+//! SDFS, a replicated file system behind the `object_store` interface.
 //!
-//! A *file* is a path with an etag, a size and content. Its *record*, the metadata, is kept in
-//! memory, backed by a write-ahead log and snapshots; content up to 32 KiB is kept in the record
-//! itself, longer content in *chunks* of up to 4 MiB, each a file on disk that is named by its
-//! BLAKE3 hash and verified whenever it is read. Appends go to the record first, and from there to chunks.
+//! A *file* has a path, an etag, a size and content. Its metadata is a *record*. The masters
+//! replicate all records with [Raft](rainstorm_raft) and keep them in memory, backed by a
+//! write-ahead log and snapshots. Content up to 32 KiB is inline in the record. Longer content is
+//! in *chunks* of up to 4 MiB, which are named by their BLAKE3 hash, replicated on a
+//! consistent-hash ring and verified on every read. Appends go to the record first, and later to
+//! chunks.
 //!
-//! Acknowledged means: chunks, then record, synced to disk, directories included. Chunks lie on the disks of
-//! their owners, nodes that follow them on a ring ([`crate::ring`], `chunks`). The masters keep one log of what is
-//! asked of the records (`log`, by [`rainstorm_raft`]), so each knows all of them (`records`, `masters`).
+//! A write is acknowledged after its chunks and then its record are synced, directories included.
 //!
-//! - [`Sdfs`]: a node's files
-//! - [`SdfsStore`], [`RemoteStore`]: the `object_store` interface to them, here and over gRPC
-//! - [`FilesServer`]: the gRPC service
+//! Each module uses only those above it, and the basics `error`, `config`, `space`, `threads` and
+//! `peers`:
+//!
+//! - [`ring`]: layout, placement, inventories and Chord, without I/O
+//! - `chunks`: chunk storage, replication, repair and garbage collection ([`Chunks`])
+//! - `metadata`: the records, as a replicated state machine
+//! - `log`: the write-ahead log, snapshots, and the thread that drives Raft
+//! - `fs`: [`Sdfs`], the file operations of a master
+//! - `client`: [`SdfsStore`] and [`RemoteStore`], the local and the gRPC `object_store`
+//! - `server`: [`FilesServer`], [`ChunksServer`] and [`MastersServer`], the gRPC services
 
 mod chunks;
 mod client;
@@ -51,5 +58,4 @@ pub use server::masters::MastersServer;
 pub use space::is_full;
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use layout_from_wire as epoch_from_wire;

@@ -1,4 +1,4 @@
-//! Connections to other nodes, by their data directories: addresses are given to others.
+//! Connections to other nodes, by node id, because addresses are reused.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,39 +13,39 @@ use uuid::Uuid;
 use crate::config::Config;
 use crate::error::{FsError, FsErrorKind, Result};
 
-/// Nodes, and where they listen.
+/// The address of each node.
 pub(crate) type Addresses = BTreeMap<Uuid, Arc<str>>;
 
-/// Reaches nodes where the membership says they are or, without one, where it was told.
+/// A pool of connections. Addresses come from the membership or, in a client, from [`Self::tell`].
 #[derive(Debug)]
 pub(crate) struct Peers {
     members: Option<MembershipRef>,
     told: Mutex<Addresses>,
     caller: Caller,
     runtime: Handle,
-    /// With where they lead.
+    /// Each connection, with the address that it was opened to.
     channels: Mutex<BTreeMap<Uuid, (Arc<str>, Connection)>>,
 }
 
 impl Peers {
-    /// Makes the way of a client, which knows nobody yet. The current runtime drives connections, whoever asks for them.
+    /// Creates a client's pool, without addresses. The current runtime drives all connections.
     pub(crate) fn new(caller: Caller) -> Self {
         let (told, channels) = Default::default();
         Self { members: None, told, caller, runtime: Handle::current(), channels }
     }
 
-    /// Makes the way of a node to the other members.
+    /// Creates the pool of a member.
     pub(crate) fn of(config: &Config) -> Self {
         let (members, caller) = config.masters.clone().map(|it| (it.members, it.caller)).unzip();
         Self { members, ..Self::new(caller.unwrap_or_default()) }
     }
 
-    /// Takes which nodes answer.
+    /// Sets the addresses of the live nodes.
     pub(crate) fn tell(&self, addresses: Addresses) {
         *self.told.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
-    /// Returns the nodes that answer.
+    /// Returns the addresses of the live nodes.
     pub(crate) fn alive(&self) -> Addresses {
         let Some(members) = &self.members else {
             return self.told.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -60,10 +60,10 @@ impl Peers {
         members.members().into_iter().find_map(|(it, _)| (it.uuid == node).then_some(it.address))
     }
 
-    /// Returns a connection to a node where that is now.
+    /// Returns a connection to a node's current address.
     ///
     /// # Errors
-    /// `Remote` where it is not in the cluster.
+    /// `Remote` if it is not in the cluster.
     pub(crate) fn channel(&self, node: Uuid) -> Result<Connection> {
         let missing = || FsError::unavailable(format!("node {node} is not in the cluster"));
         let address = self.address(node).ok_or_else(missing)?;
@@ -79,7 +79,7 @@ impl Peers {
     }
 }
 
-/// Says what another node failed with.
+/// Converts the status of a failed call to another node.
 pub(crate) fn remote(status: &Status) -> FsError {
     let kind = if status.code() == Code::DataLoss { FsErrorKind::Data } else { FsErrorKind::Retry };
     FsError::Remote { kind, reason: status.message().to_owned() }

@@ -7,10 +7,10 @@ use rainstorm_base::disk::{Disk, Space};
 use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
 
-/// The share of a disk that is held back: one part in this many.
+/// The reserve is the disk's size divided by this.
 const RESERVE_DIVISOR: u64 = 20;
-/// The most that is held back. Deleting and repairing need no more on a large disk, and one that a
-/// person would not call full is not refused.
+/// The largest reserve. Deletes and repairs need no more, and a large disk must not be reported as
+/// full while it has plenty of space.
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 
 /// Refuses a write to `path` that would use the reserve of its disk.
@@ -18,7 +18,7 @@ const MAX_RESERVE_BYTES: u64 = 1 << 30;
 /// # Errors
 /// `Full`, `Io`.
 pub(crate) fn check_disk(disk: &dyn Disk, path: &Path, needed_bytes: u64) -> Result<()> {
-    let context = format!("ask for the free space of {}", path.display());
+    let context = format!("get the free space of {}", path.display());
     check(disk.space(path).map_err(FsError::io(context))?, needed_bytes)
 }
 

@@ -1,4 +1,4 @@
-//! A disk in memory that fails when it is told to, and in a crash loses what was not synced.
+//! An in-memory disk for tests. It injects faults, and loses unsynced data in a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Write};
@@ -9,7 +9,7 @@ use rainstorm_base::disk::{Disk, DiskFile, DiskRef, Space, directory_of};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-/// The kinds of calls, which are counted and can be held up.
+/// The kinds of disk calls, which can be counted and stalled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
     Read,
@@ -18,7 +18,7 @@ pub(crate) enum Call {
     Sync,
 }
 
-/// What goes wrong at a call.
+/// An injected fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// This call fails, and no other.
@@ -38,12 +38,12 @@ struct State {
     names: BTreeMap<PathBuf, usize>,
     synced_names: BTreeMap<PathBuf, usize>,
     calls: Vec<Call>,
-    /// With the number of its call.
+    /// The fault and the number of its call.
     fault: Option<(Fault, usize)>,
-    /// Calls of this kind wait where their path contains the text.
+    /// Calls of this kind block if their path contains the string.
     stalled: Option<(Call, &'static str)>,
     waiting: usize,
-    /// Without it there is no end of room.
+    /// The disk's space, or `None` for unlimited.
     space: Option<Space>,
 }
 
@@ -65,20 +65,20 @@ impl SimulatedDisk {
         Arc::new(self.clone())
     }
 
-    /// Has something go wrong after so many more calls.
+    /// Injects a fault after `after_calls` more calls.
     pub(crate) fn inject(&self, fault: Fault, after_calls: usize) {
         let mut state = self.state();
         state.fault = Some((fault, state.calls.len() + after_calls));
     }
 
-    /// Ends the fault, and tells whether it has happened.
+    /// Removes the fault, and returns whether it has occurred.
     pub(crate) fn heal(&self) -> bool {
         let mut state = self.state();
         state.fault.take().is_some_and(|(_, at)| at < state.calls.len())
     }
 
-    /// Returns what is found after a loss of power. With seed 0 all is lost that was not synced; with others each
-    /// such name may have reached the disk, and a beginning of such bytes.
+    /// Returns the disk after a power loss. Seed 0 loses everything unsynced. With other seeds,
+    /// each unsynced name and a prefix of the unsynced bytes may survive.
     pub(crate) fn after_crash(&self, seed: u64) -> Self {
         let (before, mut after) = (self.state(), State::default());
         let mut random = StdRng::seed_from_u64(seed);
@@ -112,12 +112,12 @@ impl SimulatedDisk {
         self.state().space = Some(space);
     }
 
-    /// Holds calls of a kind up whose path contains a text, until [`resume`](Self::resume).
+    /// Stalls calls of a kind whose path contains `text`, until [`resume`](Self::resume).
     pub(crate) fn stall(&self, call: Call, text: &'static str) {
         self.state().stalled = Some((call, text));
     }
 
-    /// Blocks until a call is held up.
+    /// Blocks until a call is stalled.
     pub(crate) fn wait_for_stall(&self) {
         drop(self.0.1.wait_while(self.state(), |state| state.waiting == 0).unwrap());
     }

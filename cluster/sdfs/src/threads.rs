@@ -1,4 +1,4 @@
-//! Where the work of the file store is done.
+//! The threads on which SDFS runs blocking and background work.
 
 use rainstorm_base::threads::spawn_blocking;
 use tokio::runtime::Handle;
@@ -7,21 +7,21 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::{FsError, Result};
 
-/// The threads of one runtime, whichever runtime calls.
+/// Runs work on one fixed runtime, whichever runtime calls.
 #[derive(Debug, Clone)]
 pub(crate) struct Threads(Option<Handle>);
 
 impl Threads {
-    /// The caller's own, so that a simulation decides the order of everything.
+    /// Runs work on the caller's thread, so that a simulation controls the order of events.
     #[cfg(test)]
     pub(crate) const NONE: Self = Self(None);
 
-    /// Returns those of the current runtime.
+    /// Returns the threads of the current runtime.
     pub(crate) fn current() -> Self {
         Self(Some(Handle::current()))
     }
 
-    /// Does what blocks on the disk or computes for long.
+    /// Runs work that blocks on the disk or computes for long.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
@@ -30,8 +30,9 @@ impl Threads {
         spawn_blocking(runtime, work).await.map_err(|error| unfinished(&error))?
     }
 
-    /// Does what has to go on while its caller is busy: a transfer that stands still holds up others on its
-    /// connection, and makes the other node look slow. It begins when it is first polled and ends when it is dropped.
+    /// Runs `work` as its own task, so that it progresses while the caller is busy. A stalled
+    /// transfer would block others on its connection and make the peer look slow. The task starts
+    /// at the first poll and is aborted on drop.
     pub(crate) async fn in_background<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T>> + Send + 'static,
@@ -42,5 +43,5 @@ impl Threads {
 }
 
 fn unfinished(error: &JoinError) -> FsError {
-    FsError::Failed { reason: format!("its work did not finish: {error}") }
+    FsError::Failed { reason: format!("a background task failed: {error}") }
 }

@@ -1,4 +1,7 @@
-//! The disk below the store. All file access goes through [`Disk`], so that tests can cut the power.
+//! The file system interface. SDFS does all file access through [`Disk`], so that tests can
+//! simulate failures and power loss.
+
+#![expect(clippy::missing_errors_doc, reason = "every call returns the operating system's errors")]
 
 mod real;
 
@@ -10,7 +13,7 @@ use std::sync::Arc;
 pub use self::real::RealDisk;
 pub use self::real::write_atomically;
 
-/// How much room a disk has.
+/// The free and total space of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
     /// Bytes that can still be written.
@@ -22,41 +25,51 @@ pub struct Space {
 /// A shared disk.
 pub type DiskRef = Arc<dyn Disk>;
 
-/// A file system. A file's bytes are durable once the file is synced, and its name once its directory is. A sync
-/// that has failed is never repeated: the second may succeed although what the first was to write is gone.
+/// A file system.
+///
+/// A file's bytes are durable once the file is synced, and its name once its directory is synced.
+/// Never retry a failed sync: the retry may succeed although the data is lost.
 pub trait Disk: Debug + Send + Sync {
-    /// Makes an empty file, in the place of one that is there.
+    /// Creates an empty file, replacing any existing one.
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
-    /// Opens a file that exists.
+    /// Opens an existing file for appending.
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
+    /// Reads a whole file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
-    /// Returns the bytes of a file; any number for a directory.
+    /// Returns the length of a file in bytes. The value for a directory is unspecified.
     fn length(&self, path: &Path) -> io::Result<u64>;
+    /// Renames a file or directory, replacing the target.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Returns the names in a directory, in any order.
     fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
+    /// Creates a directory whose parent exists.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
+    /// Creates the names in a directory durable.
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
-    /// Returns the room on the disk that holds `path`.
+    /// Returns the space of the disk that holds `path`.
     fn space(&self, path: &Path) -> io::Result<Space>;
 }
 
-/// A file that is written at its end.
+/// An append-only file.
 pub trait DiskFile: Write + Debug + Send {
+    /// Truncates the file to `length` bytes.
     fn truncate(&mut self, length: u64) -> io::Result<()>;
+    /// Creates the file's bytes durable.
     fn sync(&mut self) -> io::Result<()>;
-    /// Says that so many bytes from its start are synced and will not be read: their memory serves the next ones.
+    /// Drops the first `bytes`, which must be synced, from the page cache. This is only a hint.
     fn uncache(&mut self, bytes: u64);
 }
 
 impl dyn Disk {
+    /// Returns false only if `path` is known not to exist.
     pub fn exists(&self, path: &Path) -> bool {
         !self.length(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Creates a directory and its parents, durably. One that exists is synced too: whoever made it may not have
-    /// got that far.
+    /// Creates a directory and its parents, durably. An existing directory is synced too, because
+    /// its creator may have crashed before doing so.
     pub fn create_directories(&self, path: &Path) -> io::Result<()> {
         let parent = directory_of(path);
         if parent != path && !self.exists(parent) {
@@ -68,7 +81,7 @@ impl dyn Disk {
         }
     }
 
-    /// Writes a file and syncs its bytes, but not its name. One that cannot be finished is removed.
+    /// Writes a file and syncs its bytes, but not its name. On failure the file is removed.
     pub fn write_synced(
         &self,
         path: &Path,
@@ -79,7 +92,7 @@ impl dyn Disk {
         written.and_then(|()| file.sync()).inspect_err(|_| drop(self.remove(path)))
     }
 
-    /// Replaces a file so that after a crash there is the old one or the new one, whole.
+    /// Replaces a file atomically: a crash leaves either the old or the new content.
     pub fn write_atomically(
         &self,
         path: &Path,
@@ -92,7 +105,7 @@ impl dyn Disk {
     }
 }
 
-/// Returns the directory that lists a path.
+/// Returns the directory that contains `path`.
 pub fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

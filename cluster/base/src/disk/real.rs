@@ -1,4 +1,4 @@
-//! The disk of this machine.
+//! The [`Disk`] implementation over the local file system.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek as _, SeekFrom, Write};
@@ -7,11 +7,12 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use super::{Disk, DiskFile, Space};
 
-/// The kernel caches a write in pages as large as it is. A virtual machine gives its large free pages back to its host,
-/// and getting one again takes longer than filling it.
+/// The largest single write. The kernel caches a write in pages as large as the write. A virtual
+/// machine returns its large free pages to the host, and getting one back takes longer than filling
+/// it.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
-/// The operating system's files, until it is [closed](Self::close). Clones are closed together.
+/// The local file system. It accepts changes until it is closed, and clones are closed together.
 #[derive(Debug, Default, Clone)]
 pub struct RealDisk {
     /// Locked for reading during each change.
@@ -24,14 +25,15 @@ struct RealFile {
     file: File,
 }
 
-/// Replaces a file of this machine so that after a crash there is the old one or the new one, whole.
+/// Replaces a local file atomically: a crash leaves either the old or the new content.
 pub fn write_atomically(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     <dyn Disk>::write_atomically(&RealDisk::default(), &directory.join(name), [bytes])
 }
 
 impl RealDisk {
-    /// Waits for the changes under way and refuses all later ones. The lock of a directory is released only after
-    /// this, so that no task that lingers writes into what another process has opened.
+    /// Waits for changes in progress and rejects all later ones. The directory lock is released
+    /// only afterwards, so that no lingering task writes into a directory that another process has
+    /// opened.
     pub(crate) fn close(&self) {
         *self.is_closed.write().unwrap_or_else(PoisonError::into_inner) = true;
     }
@@ -109,7 +111,7 @@ impl DiskFile for RealFile {
 
     #[cfg(target_os = "linux")]
     fn uncache(&mut self, bytes: u64) {
-        // It is advice.
+        // This is only a hint, so errors do not matter.
         let _ =
             rustix::fs::fadvise(&self.file, 0, bytes.try_into().ok(), rustix::fs::Advice::DontNeed);
     }

@@ -1,4 +1,4 @@
-//! Puts the lines of all nodes in the order of their times.
+//! Merges the lines of all nodes by time.
 
 use std::collections::VecDeque;
 
@@ -7,11 +7,11 @@ use uuid::Uuid;
 use super::source::{Answer, Source};
 use crate::search::Found;
 
-/// What all sources have said before they were asked, in order.
+/// Merges the existing lines of all sources in time order. It stops before lines that arrive live.
 #[derive(Debug)]
 pub struct Merge {
     sources: Vec<Merging>,
-    /// Whose line came last.
+    /// The source of the last line.
     last: Option<usize>,
 }
 
@@ -19,32 +19,35 @@ pub struct Merge {
 struct Merging {
     source: Source,
     lines: VecDeque<Found>,
-    /// The number of the line behind those that came.
+    /// The number after that of the last line received.
     next: u64,
-    /// Whether only new lines follow, or none.
+    /// Whether the source has ended or has switched to live lines.
     has_ended: bool,
 }
 
-/// What comes next.
+/// An item of the merged stream.
 #[derive(Debug)]
 pub enum Merged {
+    /// The next line in time order.
     Line(Found),
-    /// Matches, to be added up.
+    /// A partial count of matches.
     Count(u64),
-    /// Why lines of a node may be missing.
+    /// A node's name, and why some of its lines may be missing.
     Trouble(String, String),
-    /// Why lines of a node cannot be read, now or later, and how many at least.
+    /// A node's name, why some of its lines are permanently unreadable, and a lower bound of their
+    /// number.
     Damage(String, String, u64),
 }
 
 impl Merge {
+    /// Starts merging `sources`.
     pub fn new(sources: Vec<Source>) -> Self {
         let merging =
             |source| Merging { source, lines: VecDeque::new(), next: 0, has_ended: false };
         Self { sources: sources.into_iter().map(merging).collect(), last: None }
     }
 
-    /// Returns what comes next; `None` once all has been said.
+    /// Returns the next item, or `None` at the end.
     pub async fn next(&mut self) -> Option<Merged> {
         for merging in &mut self.sources {
             while merging.lines.is_empty() && !merging.has_ended {
@@ -73,7 +76,7 @@ impl Merge {
             }
         }
         let first = |index: &usize| self.sources[*index].lines.front();
-        // What is around a match stays with it.
+        // Context lines stay together with their match.
         let same = self.last.filter(|index| first(index).is_some_and(|line| !line.is_apart));
         let waiting = (0..self.sources.len()).filter(|index| first(index).is_some());
         let index = same
@@ -82,12 +85,12 @@ impl Merge {
         self.sources[index].lines.pop_front().map(Merged::Line)
     }
 
-    /// Returns whose line came last.
+    /// Returns the node of the last line.
     pub fn last_node(&self) -> Uuid {
         self.last.map(|index| self.sources[index].source.uuid).unwrap_or_default()
     }
 
-    /// Returns the sources, which may go on, with the numbers of the lines behind those that came.
+    /// Returns the sources for following, each with the number of its next line.
     pub fn into_sources(self) -> impl Iterator<Item = (Source, u64)> {
         self.sources.into_iter().map(|merging| (merging.source, merging.next))
     }
@@ -107,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_come_by_their_times_and_stay_with_those_around_them() {
+    async fn lines_merge_by_time_and_stay_with_their_context() {
         let mut sources = Vec::new();
         for lines in [
             vec![line("a", 1, true), line("d", 9, true)],

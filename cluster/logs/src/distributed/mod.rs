@@ -1,10 +1,10 @@
-//! Searches the logs of all nodes at once.
+//! Searches the logs of all nodes in parallel.
 //!
-//! - [`service`]: each node searches its own log
-//! - [`source`]: what a node says, or what the cluster's files have of it
-//! - [`sources`]: whom to ask for what
-//! - [`merge`]: puts the lines of all in the order of their times
-//! - [`wire`]: requests and lines on the wire
+//! - `service`: each node searches its own log
+//! - `source`: the results from one node, or from its archive
+//! - `sources`: chooses the nodes and archives to search
+//! - `merge`: merges their lines by time
+//! - `wire`: protobuf conversions
 
 mod merge;
 mod service;
@@ -25,5 +25,4 @@ pub use wire::level_to_wire;
 pub use wire::record_to_wire;
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use {LogService as LogsOfNode, StartedSearch as Begun};

@@ -1,4 +1,4 @@
-//! Each node searches its own log.
+//! The gRPC service through which each node searches its own log.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,30 +17,31 @@ use crate::ingest::queue::Queue;
 use crate::search::{Found, Outcome, Search};
 use crate::storage::journal::Journal;
 
-/// Replies that may wait for whoever reads them.
+/// The most replies queued for a slow client.
 const REPLIES_WAITING: usize = 4;
-/// Bytes of lines after which a reply is full.
+/// The target size of a reply.
 const REPLY_BYTES: usize = 1 << 20;
 
 type Replies = mpsc::Sender<Result<proto::SearchReply, Status>>;
 
-/// Answers questions about a node's log.
+/// Serves searches and imports for a node's log.
 #[derive(Debug, Clone)]
 pub struct LogService {
+    /// The node's log.
     pub journal: Arc<Journal>,
-    /// The node.
+    /// The node id.
     pub node: Uuid,
 }
 
 impl LogService {
-    /// Returns the service to be served at the node's address.
+    /// Returns the gRPC service.
     pub fn service(self) -> LogsServer<Self> {
         LogsServer::new(self)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Answers a request, until nobody listens any more where it goes on. `None` says that nobody does.
+    /// Streams the results of a search. Returns `None` if the client has disconnected.
     async fn answer(
         self,
         request: proto::SearchRequest,
@@ -110,7 +111,7 @@ async fn send(replies: &Replies, part: Reply) -> Option<()> {
     replies.send(Ok(proto::SearchReply { part: Some(part) })).await.ok()
 }
 
-/// Sends what was found, in replies that are not too large.
+/// Sends results in replies of bounded size.
 fn send_outcome(replies: &Replies, outcome: Outcome) -> ControlFlow<()> {
     let Outcome { found, count, damages } = outcome;
     let mut parts: Vec<_> = damages

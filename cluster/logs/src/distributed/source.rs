@@ -1,4 +1,4 @@
-//! What a node says, or what the cluster's files have of it.
+//! The search results of one node, from the node itself or from the archive.
 
 use std::error::Error as _;
 use std::fmt::Display;
@@ -25,34 +25,36 @@ use crate::storage::archive::Archived;
 use crate::storage::journal::OfflineLog;
 use crate::storage::part::Part;
 
-/// How long a node may take to say who it is.
+/// How long a node may take to send its first reply.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Answers that may wait until it is their turn.
+/// The most answers buffered per source.
 const ANSWERS_WAITING: usize = 4;
-/// Segments that are fetched before their lines are put in order: about 1 GiB of text, a fifth of that in memory.
+/// The segments fetched at once for sorting by time: about 1 GiB of text, or a fifth of that in
+/// memory.
 const ORDERED_SEGMENTS: usize = 128;
 
-/// Something that a source says.
+/// An item from a source.
 #[derive(Debug)]
 pub enum Answer {
-    /// Lines in their order, and the number of the one behind them.
+    /// Lines in order, and the number of the next line.
     Lines(Vec<Found>, u64),
-    /// Matches, to be added up.
+    /// A partial count of matches.
     Count(u64),
-    /// Why lines may be missing.
+    /// The reason why lines may be missing.
     Trouble(String),
-    /// Why lines cannot be read, now or later, and how many at least.
+    /// The reason why lines are permanently unreadable, and a lower bound of their number.
     Damage(String, u64),
-    /// All that follows is logged from now on, beginning with the line of this number.
+    /// The existing lines are complete. Live lines follow, starting at this number.
     Live(u64),
-    /// Its connection broke off.
+    /// The connection was lost.
     Lost,
 }
 
 /// Why a node could not be asked.
 #[derive(Debug)]
 pub(super) enum Unreachable {
-    /// The connection was refused, so its process has ended, even if the membership does not know yet.
+    /// The connection was refused, so its process has ended, even if the membership does not know
+    /// yet.
     NotListening,
     /// It may still be running.
     Other(String),
@@ -74,20 +76,23 @@ impl Unreachable {
     }
 }
 
-/// Whoever has lines of a node.
+/// A stream of search results for one node.
 #[derive(Debug)]
 pub struct Source {
-    /// What people call the node.
+    /// The node's name.
     pub name: String,
+    /// The node id.
     pub uuid: Uuid,
+    /// The results, in order.
     pub answers: mpsc::Receiver<Answer>,
 }
 
 impl Source {
-    /// Asks the node at an address. Returns with it the number of the first line that it still has.
+    /// Starts a search on the node at `address`. Also returns the number of the oldest line that it
+    /// has.
     ///
     /// # Errors
-    /// Why it does not answer.
+    /// If the node does not answer.
     pub(super) async fn ask(
         name: &str,
         address: &str,
@@ -104,7 +109,7 @@ impl Source {
             let mut replies = client.search(request).await.map_err(told)?.into_inner();
             match replies.message().await.map_err(told)?.and_then(|reply| reply.part) {
                 Some(Reply::Origin(origin)) => Ok((origin, replies)),
-                _ => Err(Unreachable::other("it does not say who it is")),
+                _ => Err(Unreachable::other("its reply has no node id")),
             }
         };
         let (Origin { node, begin }, replies) = tokio::select! {
@@ -117,7 +122,7 @@ impl Source {
         Ok((Self { name: name.to_owned(), uuid, answers }, begin))
     }
 
-    /// Searches segments of a node in the cluster's files, which are in order.
+    /// Searches a node's archived segments, which must be in order.
     pub(super) fn read(
         name: String,
         segments: Vec<Archived>,
@@ -128,13 +133,15 @@ impl Source {
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
         tokio::spawn(async move {
             if let Err(error) = search_archived(&segments, &*files, &request, &sender).await {
-                let _ = sender.send(Answer::Trouble(format!("the cluster's files: {error}"))).await;
+                let _ = sender
+                    .send(Answer::Trouble(format!("cannot read the log archive: {error}")))
+                    .await;
             }
         });
         Self { name, uuid, answers }
     }
 
-    /// Searches the log of a node on this machine's disk that does not run.
+    /// Searches the local log of a node that is not running.
     pub fn offline(uuid: Uuid, log: OfflineLog, request: SearchRequest) -> Self {
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
         tokio::task::spawn_blocking(move || search_parts(&log.parts, &request, &sender));
@@ -142,7 +149,7 @@ impl Source {
     }
 }
 
-/// Hands on what a node says, until it has said all or nobody listens.
+/// Forwards a node's replies until they end or the receiver is dropped.
 async fn forward(mut replies: Streaming<SearchReply>, answers: mpsc::Sender<Answer>) {
     loop {
         let answer = match replies.message().await {
@@ -169,8 +176,7 @@ async fn forward(mut replies: Streaming<SearchReply>, answers: mpsc::Sender<Answ
     }
 }
 
-/// Fetches segments and searches them one by one. Where only the last matches are wanted, no more are fetched than
-/// have these.
+/// Fetches and searches segments. For the last N matches, it fetches only as many as needed.
 async fn search_archived(
     segments: &[Archived],
     files: &dyn ObjectStore,
@@ -228,7 +234,7 @@ fn search_parts(
     request: &SearchRequest,
     answers: &mpsc::Sender<Answer>,
 ) -> ControlFlow<()> {
-    // Requests are checked before anybody is asked.
+    // The request has been validated before.
     let Ok(mut search) = wire::search(request) else { return ControlFlow::Break(()) };
     if let Some(last) = request.last {
         search = search.of_last(last as usize, parts);

@@ -1,4 +1,4 @@
-//! Whom to ask for what.
+//! Chooses the nodes and archived segments that a search reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,34 +14,36 @@ use super::source::{Source, Unreachable};
 use crate::storage::archive::{Archived, archived};
 use crate::storage::journal::OfflineLog;
 
-/// All who may have lines: nodes, and the cluster's files.
+/// A search over the running nodes and the archive.
 #[derive(Debug, Clone)]
 pub struct Sources {
+    /// The identity for calls to the nodes.
     pub caller: Caller,
-    /// Absent where no master leads.
+    /// The store that has the archive. `None` if there is no leader.
     pub files: Option<Arc<dyn ObjectStore>>,
-    /// What is asked.
+    /// The search.
     pub request: SearchRequest,
-    /// Only these nodes; empty: all.
+    /// The names of the nodes to search. Empty means all.
     pub nodes: Vec<String>,
-    /// The numbers of the first lines that are wanted of some nodes.
+    /// The first line number to return, for some nodes.
     pub from: BTreeMap<Uuid, u64>,
 }
 
-/// Those who have been asked.
+/// The sources of a search that has started.
 #[derive(Debug, Default)]
 pub struct StartedSearch {
+    /// The streams of results.
     pub sources: Vec<Source>,
-    /// Nodes of which lines may be missing, and why.
+    /// The nodes whose lines may be missing, each with the reason.
     pub troubles: Vec<(String, String)>,
-    /// Nodes that are gone, and whose lines are those in the cluster's files.
+    /// The nodes that are gone, and whose lines come from the archive.
     pub gone: Vec<String>,
-    /// Nodes that are gone, and of which there are no lines.
+    /// The nodes that are gone and have no archived lines.
     pub lost: Vec<String>,
 }
 
 impl Sources {
-    /// Tells whether a node is asked.
+    /// Returns whether the search includes a node.
     pub fn wants(&self, name: &str) -> bool {
         self.nodes.is_empty() || self.nodes.iter().any(|node| node == name)
     }
@@ -51,7 +53,8 @@ impl Sources {
         SearchRequest { from, ..self.request.clone() }
     }
 
-    /// Asks all nodes at once, and looks into the cluster's files for what they do not have.
+    /// Starts the search on all nodes in parallel, and reads the archive for lines that no node
+    /// has.
     pub async fn begin(&self, members: &[MemberStatus]) -> StartedSearch {
         let wanted = members.iter().filter(|member| self.wants(&member.name));
         let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| member.is_gone());
@@ -62,7 +65,7 @@ impl Sources {
             (name.clone(), Source::ask(name, address, &self.caller, request).await)
         };
         let mut started = StartedSearch::default();
-        // Numbers of the first lines that nodes still have.
+        // The number of the oldest line that each node still has.
         let mut answered = BTreeMap::new();
         for (name, asked) in join_all(there.into_iter().map(ask)).await {
             match asked {
@@ -85,10 +88,10 @@ impl Sources {
         started
     }
 
-    /// Searches the log of a node that does not run, and looks into its files for those of others.
+    /// Searches the log of a stopped node, and the archive for the lines of other nodes.
     ///
     /// # Errors
-    /// Why these cannot be read.
+    /// If the archive cannot be read.
     pub async fn offline(&self, uuid: Uuid, log: OfflineLog) -> Result<Vec<Source>, String> {
         let answered = BTreeMap::from([(uuid, log.begin)]);
         let mut sources = match &self.files {
@@ -101,8 +104,8 @@ impl Sources {
         Ok(sources)
     }
 
-    /// Goes on with the lines of a node from a number on: it may have started again since it was asked, or be gone,
-    /// and the cluster's files have the rest.
+    /// Resumes a node's lines at `from`: from the node, which may have restarted, or from the
+    /// archive if it is gone.
     pub async fn resume(&self, member: &MemberStatus, from: u64) -> Option<Source> {
         let request = SearchRequest { last: None, from: Some(from), ..self.request.clone() };
         if !member.is_gone() {
@@ -114,16 +117,16 @@ impl Sources {
         rest.archived(|segment| segment.uuid == uuid).await.ok()?.pop()
     }
 
-    /// Reads what the cluster's files have, by node.
+    /// Returns one source per node for the wanted segments of the archive.
     async fn archived(&self, is_wanted: impl Fn(&Archived) -> bool) -> Result<Vec<Source>, String> {
-        let files = self.files.as_ref().ok_or("no master leads")?;
+        let files = self.files.as_ref().ok_or("there is no leader")?;
         let since_us = self.request.since_us.unwrap_or(i64::MIN);
         let mut nodes: BTreeMap<Uuid, Vec<Archived>> = BTreeMap::new();
         for segment in archived(&**files).await.map_err(|error| error.to_string())? {
             let is_of_node =
                 self.nodes.is_empty() || self.nodes.iter().any(|node| segment.is_of(node));
             if self.from.get(&segment.uuid).is_some_and(|from| segment.first <= *from) {
-                // Those before it end before that line.
+                // The earlier segments end before that line.
                 nodes.remove(&segment.uuid);
             }
             if is_of_node && is_wanted(&segment) && segment.may_have(since_us) {
@@ -139,12 +142,12 @@ impl Sources {
     }
 }
 
-/// Tells whether none of those who have answered has a segment.
+/// Returns whether no responding node still has a segment.
 fn is_missing(segment: &Archived, answered: &BTreeMap<Uuid, u64>) -> bool {
     answered.get(&segment.uuid).is_none_or(|begin| segment.first < *begin)
 }
 
-/// Tells whether a node has left, or has been given up.
+/// Returns whether a node has left, or has been given up.
 pub fn is_gone(member: &MemberStatus) -> bool {
     member.is_gone()
 }

@@ -1,4 +1,4 @@
-//! Requests and lines on the wire.
+//! Conversion of search requests and lines to and from protobuf.
 
 use rainstorm_proto::logs as proto;
 
@@ -7,18 +7,18 @@ use crate::search::pattern::{BadPattern, Pattern};
 use crate::search::query::{Query, Selection};
 use crate::search::{Found, Search};
 
-/// Tells whether a request makes sense.
+/// Validates a request.
 ///
 /// # Errors
-/// What is wrong with its pattern.
+/// If its pattern is invalid.
 pub fn check(request: &proto::SearchRequest) -> Result<(), BadPattern> {
     search(request).map(drop)
 }
 
-/// Begins the search that a request asks for, but for its last matches.
+/// Creates the search for a request, ignoring its field `last`.
 ///
 /// # Errors
-/// What is wrong with its pattern.
+/// If its pattern is invalid.
 pub(super) fn search(request: &proto::SearchRequest) -> Result<Search, BadPattern> {
     let pattern = request.pattern.as_ref();
     let pattern = pattern.map(|text| Pattern::new(text, request.ignore_case)).transpose()?;
@@ -36,6 +36,7 @@ pub(super) fn search(request: &proto::SearchRequest) -> Result<Search, BadPatter
     Ok(if request.by_time { search.by_time() } else { search })
 }
 
+/// Encodes a level.
 pub fn level_to_wire(level: Level) -> proto::Level {
     match level {
         Level::Error => proto::Level::Error,
@@ -63,6 +64,7 @@ pub(super) fn line_to_wire(found: &Found) -> proto::Line {
     proto::Line { node, is_match, is_apart, number, ..record_to_wire(&found.record) }
 }
 
+/// Encodes a record as a line without a node or number.
 pub fn record_to_wire(record: &Record) -> proto::Line {
     let Record { time_us, level, target, text } = record;
     let field =

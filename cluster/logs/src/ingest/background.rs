@@ -1,11 +1,11 @@
-//! Threads that work until nobody needs them.
+//! Background threads that stop when their handle is dropped.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
-/// A thread that ends when this is dropped, once it has done what is left.
+/// A background thread. Dropping this asks the thread to finish its work, and joins it.
 #[derive(Debug)]
 pub(crate) struct Background {
     should_stop: Arc<AtomicBool>,
@@ -13,10 +13,10 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    /// Starts a thread. It looks now and then whether it is over, and may be parked.
+    /// Starts a thread. `work` must poll the stop flag, and may park between polls.
     ///
     /// # Errors
-    /// Where none can be started.
+    /// If none can be started.
     pub(crate) fn start(
         name: &str,
         work: impl FnOnce(&AtomicBool) + Send + 'static,
@@ -33,7 +33,7 @@ impl Drop for Background {
         self.should_stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             thread.thread().unpark();
-            // A panic has been logged.
+            // The panic hook has already logged any panic.
             let _ = thread.join();
         }
     }

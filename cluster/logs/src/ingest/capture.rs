@@ -1,4 +1,4 @@
-//! Takes the events of this process from `tracing`.
+//! Captures this process's `tracing` events.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tracing_subscriber::registry::LookupSpan;
 use super::queue::Queue;
 use crate::record::{Level, Record, Text};
 
-/// Puts events into a queue, with the fields of the spans that they are in.
+/// A `tracing` layer that queues events, with the fields of their enclosing spans.
 #[derive(Debug)]
 pub struct Capture {
     queue: Arc<Queue>,
@@ -22,6 +22,7 @@ pub struct Capture {
 }
 
 impl Capture {
+    /// Creates a layer that feeds `queue`. `now_us` returns the time in µs since 1970.
     pub fn new(queue: Arc<Queue>, now_us: fn() -> i64) -> Self {
         queue.feed();
         Self { queue, now_us }
@@ -54,7 +55,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Capture {
             let extensions = span.extensions();
             let outer = extensions.get::<Fields>().and_then(|fields| fields.0.as_ref());
             for (name, value) in outer.into_iter().flat_map(Text::fields) {
-                // What an event says itself is more exact.
+                // The event's own fields take precedence.
                 if text.field(name).is_none() {
                     text.add(name, format_args!("{value}"));
                 }
@@ -67,7 +68,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Capture {
     }
 }
 
-/// Has panics of this process logged, too, beside what is done about them already.
+/// Installs a panic hook that logs the panic and then calls the previous hook.
 pub fn log_panics(queue: Arc<Queue>, now_us: fn() -> i64) {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_say_whose_they_are() {
+    fn events_carry_the_fields_of_their_spans() {
         let queue = Arc::new(Queue::default());
         let capture = Capture::new(Arc::clone(&queue), || 7);
         let subscriber = tracing_subscriber::registry().with(capture);

@@ -1,7 +1,8 @@
 //! Follows the log files of other services on this machine.
 //!
-//! A file is known by its inode, so that one which is renamed goes on, and one that takes its name is another. One that
-//! has become shorter or has another beginning begins anew. These are the two ways of logrotate.
+//! Files are identified by inode, so a renamed file is still followed, and a new file under the old
+//! name is read from the start. So is a file that was truncated or whose first bytes changed. This
+//! covers both modes of logrotate, `create` and `copytruncate`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
@@ -19,32 +20,33 @@ use super::format::LineFormat;
 use super::lines::LineBuffer;
 use super::queue::Queue;
 
-/// Time between two looks for new lines.
+/// The interval between polls for new lines.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a file is read on that has no name any more: whoever writes it may not know yet.
+/// How long a renamed or deleted file is still read. Its writer may not have reopened it yet.
 const UNLINKED_GRACE: Duration = Duration::from_mins(5);
-/// Bytes by which a file is known again.
+/// The number of leading bytes in a file's fingerprint.
 const FINGERPRINT_BYTES: u64 = 256;
-/// Where positions are kept.
+/// The file that stores the read positions.
 const OFFSETS_FILE: &str = "followed";
-/// The newest version of that file that this release reads. Later versions begin with a line `version N`.
+/// The newest version of that file that this release reads. Later versions begin with a line
+/// `version N`.
 const OFFSETS_VERSION: u64 = 1;
 
-/// Files of another service.
+/// A set of log files of another service.
 #[derive(Debug, Clone)]
 pub struct LogFiles {
-    /// Their absolute path, with `*`, `?`, `[…]` and `**` as in a shell.
+    /// An absolute path, which may contain the shell patterns `*`, `?`, `[…]` and `**`.
     pub pattern: PathBuf,
-    /// How their lines are laid out.
+    /// The format of their lines.
     pub format: LineFormat,
 }
 
-/// Puts lines of files into a queue until it is dropped.
+/// Queues the new lines of log files until it is dropped.
 #[derive(Debug)]
 pub struct Follower(#[expect(dead_code, reason = "it ends with this")] Option<Background>);
 
 impl Follower {
-    /// Follows files by their names. Positions are kept in a directory.
+    /// Starts following the files that match `patterns`. Read positions are saved in `directory`.
     ///
     /// # Errors
     /// If no thread can be started, or a newer release has written the positions.
@@ -63,7 +65,7 @@ impl Follower {
             let mut kept = None;
             while !should_stop.load(Ordering::Acquire) {
                 files.poll(now_us, &queue);
-                // Lines come once more where the process is killed between these two writes.
+                // If the process is killed between these two writes, some lines are read again.
                 let offsets = Some(files.offsets());
                 if offsets != kept && queue.wait_until_written() {
                     files.save_offsets();
@@ -92,14 +94,14 @@ fn check_version(directory: &Path) -> io::Result<()> {
     }
 }
 
-/// Tells a file from all others of the machine.
+/// The device and inode numbers of a file.
 type Inode = (u64, u64);
 
-/// How far a file has been read.
+/// The saved read position of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Offset {
     position: u64,
-    /// Checksum of its first bytes: inodes are given again.
+    /// A checksum of its first bytes, because inodes are reused.
     fingerprint: u32,
 }
 
@@ -107,11 +109,11 @@ struct Offset {
 struct Files {
     patterns: Vec<LogFiles>,
     directory: PathBuf,
-    /// Where earlier processes were; none if there were none.
+    /// The positions saved by an earlier process. `None` on the first start.
     offsets: Option<BTreeMap<Inode, Offset>>,
     open: BTreeMap<Inode, Followed>,
     has_polled: bool,
-    /// What has been said to be no file that can be followed.
+    /// The paths that have been reported as impossible to follow.
     refused: BTreeSet<PathBuf>,
 }
 
@@ -136,7 +138,7 @@ impl Files {
         }
     }
 
-    /// Puts new lines into a queue while that has room.
+    /// Queues new lines while the queue has room.
     fn poll(&mut self, now_us: fn() -> i64, queue: &Queue) {
         self.follow_rotated();
         let mut named = BTreeSet::new();
@@ -147,12 +149,12 @@ impl Files {
                 }
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) if self.refused.insert(path.clone()) => {
-                    tracing::warn!(file = %path.display(), %error, "a file is not followed");
+                    tracing::warn!(file = %path.display(), %error, "cannot follow a log file");
                 }
                 Err(_) => {}
             }
         }
-        // What is there at first has been there before.
+        // Only files found by the very first poll are read from their end.
         self.offsets.get_or_insert_default();
         self.has_polled = true;
         self.open.retain(|inode, file| {
@@ -163,12 +165,12 @@ impl Files {
             file.unmatched_since = (!named.contains(inode)).then(unmatched_since);
             file.unmatched_since.is_none_or(|since| since.elapsed() < UNLINKED_GRACE)
         });
-        // The end of a file that was rotated comes before the beginning of the next.
+        // Read the rest of a rotated file before the start of its successor.
         let open: BTreeSet<_> = self.open.keys().copied().collect();
         let mut files: Vec<_> = self.open.values_mut().collect();
         files.sort_by_key(|file| (file.unmatched_since.is_none(), file.opened));
         for file in files {
-            // What cannot be read now is tried again.
+            // A failed read is retried at the next poll.
             let is_at_end = file.read(now_us, queue, &open).unwrap_or(true);
             if !is_at_end && file.unmatched_since.is_some() {
                 break;
@@ -176,7 +178,7 @@ impl Files {
         }
     }
 
-    /// Opens the files that an earlier process read, whatever they are called in their directory by now.
+    /// Reopens the files that an earlier process was reading, even if they have been rotated since.
     fn follow_rotated(&mut self) {
         let Some(offsets) = self.offsets.clone().filter(|_| !self.has_polled) else { return };
         let beside = |files: &LogFiles| {
@@ -194,13 +196,13 @@ impl Files {
                     .and_then(|file| fingerprint(&file, mark.position))
                     .is_ok_and(|found| found == mark.fingerprint)
             {
-                // Where it has its name still, a failure is told of in a moment.
+                // If the file still has its name, the poll reports the failure.
                 let _ = self.follow(&path, &metadata, format);
             }
         }
     }
 
-    /// Tells whether a path is that of a followed log with a number or a date added.
+    /// Returns whether a path is that of a followed log with a number or a date added.
     fn is_rotated_log(&self, path: &Path) -> bool {
         let Some(original) = original_of(path) else { return false };
         let matches = |files: &LogFiles| {
@@ -224,7 +226,7 @@ impl Files {
             return Ok(inode);
         }
         if !metadata.is_file() {
-            return Err(io::Error::other("it is no ordinary file"));
+            return Err(io::Error::other("it is not a regular file"));
         }
         let file = File::open(path)?;
         let position = match &mut self.offsets {
@@ -255,7 +257,7 @@ impl Files {
         Ok(inode)
     }
 
-    /// Keeps positions for the next process. Where that fails, some lines will come once more.
+    /// Saves the read positions. If that fails, some lines are read again after a restart.
     fn save_offsets(&self) {
         let _ = write_atomically(&self.directory, OFFSETS_FILE, self.offsets().as_bytes());
     }
@@ -270,19 +272,19 @@ impl Files {
     }
 }
 
-/// Returns the checksum by which a file is known that has been read up to a position.
+/// Returns the fingerprint of a file that has been read up to `position`.
 fn fingerprint(file: &File, position: u64) -> io::Result<u32> {
     let mut bytes = vec![0; position.min(FINGERPRINT_BYTES) as usize];
     match file.read_exact_at(&mut bytes, 0) {
         Ok(()) => Ok(crc32c::crc32c(&bytes)),
-        // It has become shorter, and is another one.
+        // The file has been truncated.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
         Err(error) => Err(error),
     }
 }
 
-/// Tells whether the byte before a position is NUL, as in a file that was truncated and then written at
-/// its old offset.
+/// Returns whether the byte before a position is NUL, as in a file that was truncated and then
+/// written at its old offset.
 fn is_hole(file: &File, position: u64) -> bool {
     let mut byte = [1];
     position > 0 && file.read_exact_at(&mut byte, position - 1).is_ok() && byte == [0]
@@ -300,18 +302,19 @@ struct Followed {
     path: PathBuf,
     file: File,
     opened: Instant,
-    /// A copy that was made before it was emptied, of which the rest is read first.
+    /// A copy made before the file was truncated, whose remainder is read first.
     copy: Option<File>,
     position: u64,
-    /// As in a [`Offset`].
+    /// The fingerprint, as in an [`Offset`].
     fingerprint: u32,
-    /// Whether the byte before the position was not NUL. A checksum of NUL bytes survives a truncation.
+    /// Whether the byte before the position was not NUL. A checksum of NUL bytes survives a
+    /// truncation.
     is_after_text: bool,
-    /// Its modification time at the last look.
+    /// Its modification time at the last poll.
     modified: SystemTime,
     format: LineFormat,
     line: LineBuffer,
-    /// Since when it has no name that is looked for.
+    /// Since when no pattern has matched its name.
     unmatched_since: Option<Instant>,
 }
 
@@ -321,15 +324,15 @@ impl Followed {
         self.is_after_text = false;
     }
 
-    /// Tells whether a file has what was read so far.
+    /// Returns whether `file` still has the content that has been read so far.
     fn is_read_from(&self, file: &File) -> io::Result<bool> {
         Ok(file.metadata()?.len() >= self.position
             && fingerprint(file, self.position)? == self.fingerprint
             && !(self.is_after_text && is_hole(file, self.position)))
     }
 
-    /// Looks for a copy that was made since the last look, when the log was empty, and whose lines the
-    /// log no longer has.
+    /// Finds a copy with lines that were written and truncated away since the last poll, when the
+    /// log was empty.
     fn find_copy_of_unread(&self, open: &BTreeSet<Inode>) -> Option<File> {
         fs::read_dir(self.path.parent()?).ok()?.flatten().find_map(|entry| {
             let (path, found) = (entry.path(), entry.metadata().ok()?);
@@ -343,7 +346,7 @@ impl Followed {
         })
     }
 
-    /// Looks for the newest file beside it whose name and content begin as its own did.
+    /// Finds the newest sibling whose name and content start like this file's did.
     fn find_copy(&self) -> Option<File> {
         let stem = self.path.file_stem()?.as_encoded_bytes();
         let copies = fs::read_dir(self.path.parent()?).ok()?.flatten().filter_map(|entry| {
@@ -355,7 +358,8 @@ impl Followed {
         copies.max_by_key(|(modified, _)| *modified).map(|(_, copy)| copy)
     }
 
-    /// Reads while the queue has room, and tells whether it has reached the end. `open` are all followed files.
+    /// Reads while the queue has room, and returns whether it reached the end. `open` has all
+    /// followed files.
     fn read(
         &mut self,
         now_us: fn() -> i64,
@@ -396,7 +400,7 @@ impl Followed {
     }
 }
 
-/// Lists the files that a pattern means. One that is none is a name.
+/// Lists the files that match a pattern. An invalid pattern is taken as a literal path.
 fn found(files: &LogFiles) -> Vec<(PathBuf, LineFormat)> {
     let paths = match glob::glob(&files.pattern.to_string_lossy()) {
         Ok(paths) => paths.flatten().collect(),
@@ -411,7 +415,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns what has come since the last time.
+    /// Returns the lines since the last call.
     fn news(files: &mut Files) -> String {
         let queue = Queue::default();
         files.poll(|| 7, &queue);

@@ -1,4 +1,4 @@
-//! How other services write their lines.
+//! The line formats of other services.
 
 use std::str::FromStr;
 use std::sync::LazyLock;
@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::timestamp;
 use crate::record::{Level, Record, Text};
 
-/// Words in which the level of a line of text may be.
+/// The number of leading words that are searched for a level.
 const WORDS_OF_LEVEL: usize = 12;
 
 /// RFC 5424, and RFC 3164 as files have it: mostly without a priority, and often with a full date.
@@ -18,26 +18,26 @@ static SYSLOG: LazyLock<[Regex; 2]> = LazyLock::new(|| {
         r"^<(?<priority>\d{1,3})>1 (?<ts>\S+) (?:-|(?<host>\S+)) (?:-|(?<program>\S+)) (?:-|(?<pid>\S+)) \S+ (?:-|(?<data>(?:\[(?:[^\]\\]|\\.)*\])+)) ?(?<message>.*)$",
         r"^(?:<(?<priority>\d{1,3})>)?(?<ts>\w{3} +\d+ [\d:.]+|\d{4}-\S+) (?<host>\S+) (?<program>[^\s:\[]+)(?:\[(?<pid>\d+)\])?: ?(?<message>.*)$",
     ]
-    .map(|text| Regex::new(text).expect("a test has it"))
+    .map(|text| Regex::new(text).expect("the pattern is valid"))
 });
 
 static LOGFMT_PAIR: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"([^\s=]+)(?:=("(?:[^"\\]|\\.)*"|\S*))?"#).expect("a test has it")
+    Regex::new(r#"([^\s=]+)(?:=("(?:[^"\\]|\\.)*"|\S*))?"#).expect("the pattern is valid")
 });
 
-/// The layout of a line. One that does not have it is taken as text.
+/// The format of a log line. A line that does not match it is read as plain text.
 #[derive(Debug, Clone, Default)]
 pub enum LineFormat {
-    /// All is the message. It may begin with a time, and have a level in capitals.
+    /// The whole line is the message. A leading timestamp and an upper-case level are recognized.
     #[default]
     Text,
-    /// An object.
+    /// One JSON object per line.
     Json,
     /// `key=value key="a value"`.
     Logfmt,
     /// RFC 3164 or 5424, with the fields `host`, `program` and `pid`.
     Syslog,
-    /// Each named group is a field.
+    /// A regular expression. Each named group becomes a field.
     Regex(Regex),
 }
 
@@ -64,8 +64,8 @@ impl FromStr for LineFormat {
 }
 
 impl LineFormat {
-    /// Reads a line of a file. Fields that say its time, level or message by the usual names become these; without
-    /// a time it has that of now.
+    /// Parses a line of `file`. Fields with the usual names supply the time, level and message. The
+    /// time defaults to `now_us`.
     pub fn record(&self, line: &str, file: &str, now_us: i64) -> Record {
         let mut pairs = self.pairs(line).unwrap_or_default();
         let time_names = ["ts", "time", "timestamp", "@timestamp"];
@@ -113,7 +113,7 @@ fn groups(layout: &Regex, line: &str) -> Option<Pairs> {
     Some(layout.capture_names().flatten().filter_map(pair).collect())
 }
 
-/// Takes out the first field of some names whose value can be read.
+/// Removes and returns the first field that has one of `names` and a valid value.
 fn take<T>(pairs: &mut Pairs, names: &[&str], read: impl Fn(&str) -> Option<T>) -> Option<T> {
     let mut named = pairs.iter().enumerate().filter(|(_, (name, _))| names.contains(&&**name));
     let (place, value) = named.find_map(|(place, (_, text))| Some((place, read(text)?)))?;
@@ -121,7 +121,7 @@ fn take<T>(pairs: &mut Pairs, names: &[&str], read: impl Fn(&str) -> Option<T>) 
     Some(value)
 }
 
-/// Numbers are those of pino and Bunyan.
+/// Parses a level name. The numbers are those of pino and Bunyan.
 fn named(word: &str) -> Option<Level> {
     match word {
         "PANIC" | "FATAL" | "CRITICAL" | "ERROR" | "50" | "60" => Some(Level::Error),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn syslog_is_old_or_new() {
+    fn both_syslog_formats_are_parsed() {
         let expected = |level| format!("3 {level} no host=h program=sshd pid=9");
         check("syslog", "1970-01-01T01:00:03+01:00 h sshd[9]: no", &expected("INFO"));
         check("syslog", "<34>1 1970-01-01T00:00:03Z h sshd 9 ID - no", &expected("ERROR"));

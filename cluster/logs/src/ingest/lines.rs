@@ -1,22 +1,23 @@
-//! Cuts the bytes of another service's file into lines.
+//! Splits the bytes of a log file into lines.
 
 use crate::record::cut;
 
-/// Bytes of a line; the rest of a longer one is left out.
+/// The longest line. The rest of a longer one is dropped.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// The beginning of a line whose end has not come.
+/// Buffers an incomplete line until its end arrives.
 #[derive(Debug, Default)]
 pub struct LineBuffer {
     line: Vec<u8>,
-    /// Its bytes that are left out.
+    /// The number of bytes dropped from it.
     more_bytes: usize,
-    /// The NUL bytes before it. A program that writes on at its old offset in a truncated file leaves them.
+    /// The NUL bytes before it. A program that writes on at its old offset in a truncated file
+    /// leaves them.
     hole_bytes: usize,
 }
 
 impl LineBuffer {
-    /// Takes bytes, and hands on each line that ends in them. What is not UTF-8 is replaced.
+    /// Adds bytes, and calls `take` with each line that they complete. Invalid UTF-8 is replaced.
     pub fn push(&mut self, bytes: &[u8], mut take: impl FnMut(&str)) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             let hole = piece.iter().take_while(|byte| self.line.is_empty() && **byte == 0).count();
@@ -38,12 +39,12 @@ impl LineBuffer {
         }
     }
 
-    /// Returns how much waits for the end of its line.
+    /// Returns the number of bytes received since the last complete line.
     pub fn waiting_bytes(&self) -> usize {
         self.hole_bytes + self.line.len() + self.more_bytes
     }
 
-    /// Tells whether a line has begun and not ended.
+    /// Returns whether there is an incomplete line.
     pub fn has_text(&self) -> bool {
         !self.line.is_empty()
     }

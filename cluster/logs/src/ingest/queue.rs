@@ -1,4 +1,4 @@
-//! What this process has said and nobody has written yet.
+//! The bounded queue of lines that have not been written yet.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, TryLockError, mpsc};
@@ -9,23 +9,23 @@ use tokio::sync::watch;
 
 use crate::record::Record;
 
-/// Bytes that may wait. What comes when there are more is dropped and counted.
+/// The queue's capacity in bytes. Further lines are dropped and counted.
 const BYTES_MAX: usize = 16 << 20;
-/// Bytes at which the writer is woken before its time.
+/// The size at which the writer is woken early.
 const BYTES_URGENT: usize = BYTES_MAX / 4;
 
-/// Takes lines without ever making anybody wait.
+/// A bounded queue of log lines that never blocks a producer.
 #[derive(Debug)]
 pub struct Queue {
     sender: mpsc::Sender<Record>,
     receiver: Mutex<mpsc::Receiver<Record>>,
     bytes: AtomicUsize,
     dropped: AtomicU64,
-    /// Lines that were dropped, of which the log does not tell yet.
+    /// The dropped lines that have not been reported in the log yet.
     unreported: AtomicU64,
-    /// How often the writer has written all that waited.
+    /// The number of times that the writer has drained the queue.
     rounds: watch::Sender<u64>,
-    /// Whether somebody puts lines in.
+    /// Whether a producer is attached.
     is_fed: AtomicBool,
     writer: Mutex<Option<Thread>>,
 }
@@ -47,13 +47,13 @@ impl Default for Queue {
 }
 
 impl Queue {
-    /// Returns the queue of this process: as it has one subscriber for all that it says, it has one of these.
+    /// Returns the queue of this process, which is global like the `tracing` subscriber.
     pub fn global() -> Arc<Self> {
         static QUEUE: LazyLock<Arc<Queue>> = LazyLock::new(Arc::default);
         Arc::clone(&QUEUE)
     }
 
-    /// Says that lines will come.
+    /// Records that a producer is attached.
     pub(crate) fn feed(&self) {
         self.is_fed.store(true, Ordering::Relaxed);
     }
@@ -62,7 +62,7 @@ impl Queue {
         self.is_fed.load(Ordering::Relaxed)
     }
 
-    /// Adds a line, or drops it where too much waits already.
+    /// Adds a line, or drops it if the queue is full.
     pub(crate) fn offer(&self, record: Record) {
         let bytes = record.bytes();
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -78,7 +78,7 @@ impl Queue {
         }
     }
 
-    /// Tells whether lines that can wait may be put in.
+    /// Returns whether producers that can wait may add lines.
     pub(crate) fn has_room(&self) -> bool {
         self.bytes.load(Ordering::Relaxed) < BYTES_URGENT
     }
@@ -94,7 +94,7 @@ impl Queue {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    /// Adds lines as there is room for them, and returns when they are written.
+    /// Adds lines with backpressure, and returns when they are written.
     pub(crate) async fn put_all(&self, records: impl Iterator<Item = Record>) {
         for record in records {
             while !self.has_room() {
@@ -102,14 +102,15 @@ impl Queue {
             }
             self.offer(record);
         }
-        // The one that is under way may have passed them.
+        // The round in progress may have missed the new lines.
         self.next_round().await;
         self.next_round().await;
     }
 
-    /// Holds this thread until what waits has been written, or the writer has not done so for a second.
+    /// Blocks until the queued lines are written, for about a second at most. Returns whether they
+    /// were.
     pub(crate) fn wait_until_written(&self) -> bool {
-        // The round that is under way may have passed it.
+        // The round in progress may have missed the new lines.
         let written = *self.rounds.borrow() + 2;
         (0..1000).any(|_| {
             self.wake_writer();
@@ -133,7 +134,7 @@ impl Queue {
         }
     }
 
-    /// Makes the current thread the one that writes; `None` where there is one.
+    /// Makes the current thread the writer. Returns `None` if there already is one.
     pub fn writer(&self) -> Option<QueueReceiver<'_>> {
         let receiver = match self.receiver.try_lock() {
             Ok(receiver) => receiver,
@@ -162,12 +163,12 @@ impl QueueReceiver<'_> {
         Some(record)
     }
 
-    /// Says that all lines are written that were taken.
+    /// Reports that all lines taken so far are written.
     pub(crate) fn end_round(&self) {
         self.queue.rounds.send_modify(|rounds| *rounds += 1);
     }
 
-    /// Returns how many lines were lost since it was asked last.
+    /// Returns the number of lines dropped since the last call.
     pub(crate) fn dropped(&self) -> u64 {
         self.queue.unreported.swap(0, Ordering::Relaxed)
     }
@@ -179,7 +180,7 @@ mod tests {
     use crate::record::{Level, Text};
 
     #[test]
-    fn what_is_too_much_is_dropped_and_counted() {
+    fn overflowing_lines_are_dropped_and_counted() {
         let queue = Queue::default();
         let text = Text::new(format_args!("{}", "a".repeat(60_000)));
         let record = Record { time_us: 0, level: Level::Info, target: "test".into(), text };

@@ -1,4 +1,4 @@
-//! Times as other services write them. Those without a zone are in this machine's.
+//! Parses the timestamps of other services. One without a zone is in local time.
 
 use std::sync::LazyLock;
 
@@ -12,7 +12,7 @@ const WITHOUT_ZONE: [&str; 2] = ["%Y-%m-%dT%T%.f", "%Y-%m-%d %T%.f"];
 static LEADING: LazyLock<Regex> = LazyLock::new(|| {
     let day = r"\d{4}-\d\d-\d\d[T ]|[A-Z][a-z]{2} [ \d]\d ";
     let text = format!(r"(?-u)^\[?(?:{day})\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?");
-    Regex::new(&text).expect("a test has it")
+    Regex::new(&text).expect("the pattern is valid")
 });
 
 /// Reads the time with which a line begins, in µs since 1970.
@@ -36,7 +36,7 @@ fn local(text: &str, layout: &str) -> Option<i64> {
     Some(time.and_local_timezone(Local).earliest()?.timestamp_micros())
 }
 
-/// Reads syslog's `Feb  3 04:05:06` as the last such time that has been.
+/// Parses syslog's `Feb  3 04:05:06`, in the latest year that puts it at most a day in the future.
 fn without_year(text: &str, now_us: i64) -> Option<i64> {
     let latest_us = now_us + DAY_US;
     let year = DateTime::from_timestamp_micros(latest_us)?.year();
@@ -44,7 +44,8 @@ fn without_year(text: &str, now_us: i64) -> Option<i64> {
     in_year(year).filter(|time_us| *time_us <= latest_us).or_else(|| in_year(year - 1))
 }
 
-/// Reads seconds, milliseconds, microseconds or nanoseconds: the first that is before the year 5000.
+/// Parses a Unix time in seconds, milliseconds, microseconds or nanoseconds: the first unit that
+/// gives a date before about the year 5000.
 fn of_number(number: f64) -> Option<i64> {
     let mut times = [1e6, 1e3, 1.0, 1e-3].into_iter().map(|unit_us| number * unit_us);
     times.find(|time_us| (0.0..9e16).contains(time_us)).map(|time_us| time_us.round() as i64)
@@ -58,7 +59,7 @@ mod tests {
     const NOW_US: i64 = 981_173_106_000_000;
 
     #[test]
-    fn one_time_has_many_spellings() {
+    fn equivalent_timestamp_formats_parse_equally() {
         for text in [
             "2001-02-03T04:05:06Z",
             "2001-02-03 05:05:06,000+0100",

@@ -1,4 +1,4 @@
-//! Writes what this process says into its node's log.
+//! The thread that writes queued lines to the node's journal.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,21 +11,21 @@ use crate::record::{Level, Record, Text};
 use crate::storage::block::Builder;
 use crate::storage::journal::{BLOCK_BYTES, Journal};
 
-/// How long lines wait, so that few are written one by one, and nobody who says something has to wake anybody.
+/// The interval between writes. It batches lines, and spares producers from waking the writer.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Time between two times that the disk is asked to keep what it has.
+/// The interval between syncs.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Writes until it is dropped, and then what was said before.
+/// The writer thread. Dropping it writes the remaining lines and stops it.
 #[derive(Debug)]
 pub struct Writer(#[expect(dead_code, reason = "it ends with this")] Option<Background>);
 
 impl Writer {
-    /// Writes what comes into a queue from now on, and what waits there. Does nothing where no lines come, or
-    /// another node of this process writes them.
+    /// Starts writing a queue's lines to `journal`. Does nothing if the queue has no producer, or
+    /// if another node in this process writes it.
     ///
     /// # Errors
-    /// Where no thread can be started.
+    /// If no thread can be started.
     pub fn start(
         queue: Arc<Queue>,
         journal: Arc<Journal>,
@@ -51,7 +51,7 @@ struct Writing<'a> {
     journal: &'a Journal,
     lines: Builder,
     now_us: fn() -> i64,
-    /// Whether it has been said that the disk does not take lines.
+    /// Whether the current run of write failures has been logged.
     is_failing: bool,
 }
 
@@ -93,7 +93,7 @@ impl Writing<'_> {
 
     fn write(&mut self) {
         let now_us = (self.now_us)();
-        // Lines are of the hour in which their segment begins.
+        // Complete an old segment first: its lines must be from the hour after its start.
         self.complete_if_full(now_us);
         let written = self.journal.append(&mut self.lines, now_us);
         self.check(written);
@@ -110,13 +110,13 @@ impl Writing<'_> {
         }
     }
 
-    /// Says once that something fails, until it does not any more: it is said into the log.
+    /// Logs only the first of consecutive failures, because the warning goes to the same log.
     fn check(&mut self, result: io::Result<()>) {
         match result {
             Ok(()) => self.is_failing = false,
             Err(error) if !self.is_failing => {
                 self.is_failing = true;
-                tracing::warn!(error = %error, "the disk does not take what this node logs");
+                tracing::warn!(error = %error, "cannot write this node's log to disk");
             }
             Err(_) => {}
         }

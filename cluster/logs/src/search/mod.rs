@@ -1,4 +1,4 @@
-//! Looks for lines in a log, part by part.
+//! Searches one log, part by part.
 
 pub(crate) mod pattern;
 mod prefilter;
@@ -17,20 +17,21 @@ use crate::storage::block::{Block, Line};
 use crate::storage::part::Part;
 use crate::storage::segment::BlockEntry;
 
-/// Lines that may wait for older ones. Where more overlap in time, they are in order piece by piece.
+/// The most lines buffered for sorting by time. If more overlap, they are sorted in runs.
 const WAITING_LINES_MAX: usize = 1 << 20;
 
-/// A line that is shown.
+/// A line in the result of a search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// The name of its node, as it was then.
+    /// The node's name at the time of writing.
     pub node: Arc<str>,
-    /// It grows from line to line of a node.
+    /// The line number, which increases within a node's log.
     pub number: u64,
+    /// The line itself.
     pub record: Record,
-    /// Whether it is none of those around a match.
+    /// Whether it is a match rather than context.
     pub is_match: bool,
-    /// Whether it need not follow the one before it: lines between them are left out, or none has others around.
+    /// Whether it starts a new group: lines before it were skipped, or the search shows no context.
     pub is_apart: bool,
 }
 
@@ -41,61 +42,62 @@ impl Found {
     }
 }
 
-/// What came of a search.
+/// The result of searching some parts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) found: Vec<Found>,
-    /// Matches, where they are only counted.
+    /// The number of matches, if the search only counts.
     pub(crate) count: u64,
-    /// Why lines cannot be read, and how many at least.
+    /// Why lines are unreadable, each with a lower bound of their number.
     pub(crate) damages: Vec<(String, u64)>,
 }
 
-/// A search that is under way.
+/// A search in progress.
 #[derive(Debug, Clone)]
 pub(crate) struct Search {
     query: Arc<Query>,
     counts: bool,
     by_time: bool,
-    /// The next line that has not been looked at.
+    /// The number of the next line to examine.
     next: u64,
     /// Matches before this line do not count.
     from: u64,
-    /// Lines that are shown if a match follows.
+    /// The context lines to show if a match follows.
     before: VecDeque<Found>,
-    /// How many lines are shown whatever they are.
+    /// The number of context lines still to show after the last match.
     after: usize,
-    /// Whether lines have been left out since the last one that was found.
+    /// Whether lines have been skipped since the last one that was shown.
     is_apart: bool,
 }
 
 impl Search {
-    /// Begins a search that only counts matches, or shows them.
+    /// Creates a search that returns matches or, with `counts`, only their number.
     pub(crate) fn new(query: Query, counts: bool) -> Self {
         let (query, before) = (Arc::new(query), VecDeque::new());
         Self { query, counts, by_time: false, next: 0, from: 0, before, after: 0, is_apart: true }
     }
 
-    /// Leaves out the lines before this one.
+    /// Skips the lines before `number`.
     pub(crate) fn starting_at(self, number: u64) -> Self {
         Self { next: number, ..self }
     }
 
-    /// Has lines come in the order of their times, unless they come with those around them.
+    /// Sorts the lines by time, unless the search counts or shows context.
     pub(crate) fn by_time(self) -> Self {
         Self { by_time: !self.counts && !self.query.has_context(), ..self }
     }
 
-    /// Returns the number of the next line that has not been looked at.
+    /// Returns the number of the next line to examine.
     pub(crate) fn next(&self) -> u64 {
         self.next
     }
 
-    /// Leaves out all but the last matches in some parts, at least one, and what is around them.
+    /// Restricts the search to the last `matches` matches in `parts`, at least one, and their
+    /// context.
     pub(crate) fn of_last(self, mut matches: usize, parts: &[Part]) -> Self {
         let query = Arc::clone(&self.query);
         let (mut before, mut from) = (query.before, 0);
-        // What cannot be read is reported when it is searched.
+        // Unreadable parts are reported by the search itself.
         for segment in parts.iter().rev().filter_map(|part| part.open().ok()) {
             for stored in segment.blocks.iter().rev() {
                 let may_matter = match matches {
@@ -121,8 +123,8 @@ impl Search {
         Self { from: if matches == 0 { from } else { 0 }, ..self }
     }
 
-    /// Searches parts of the log, and hands over what comes of each until that is not wanted any more. Where
-    /// lines do not depend on those before them, all cores take part.
+    /// Searches `parts` and passes each result to `take`, until that breaks. A search without
+    /// context uses all cores.
     pub(crate) fn run(
         &mut self,
         parts: &[Part],
@@ -135,7 +137,7 @@ impl Search {
         if parts.len() == 1 || self.query.has_context() {
             return parts.iter().try_for_each(|part| take(self.search_part(part)));
         }
-        // What is found is held until it is its turn.
+        // Results are buffered so that they come out in order.
         for some in parts.chunks(if self.counts { parts.len().max(1) } else { cores }) {
             let (outcomes, next) = self.search_parts(some, cores.min(some.len()));
             self.next = next;
@@ -144,7 +146,8 @@ impl Search {
         ControlFlow::Continue(())
     }
 
-    /// Searches parts in the order of their earliest lines. What was imported, or followed, may be of any time.
+    /// Searches parts in the order of their earliest lines. Imported and followed lines may have
+    /// any time.
     fn run_by_time(
         &self,
         parts: &[Part],
@@ -173,7 +176,7 @@ impl Search {
         ControlFlow::Continue(())
     }
 
-    /// Returns a time before which a part has no match; `None` where there is nothing to say of it.
+    /// Returns a lower bound of the times of a part's matches, or `None` if it can be skipped.
     fn earliest_us(&self, part: &Part) -> Option<i64> {
         let Some(segment) = part.open().ok().filter(|it| it.damaged_bytes == 0) else {
             return Some(i64::MIN);
@@ -186,7 +189,7 @@ impl Search {
             .min()
     }
 
-    /// Searches parts on some threads, and returns what comes of each, and the next line.
+    /// Searches parts in parallel, and returns their results and the next line number.
     fn search_parts(&self, parts: &[Part], threads: usize) -> (Vec<Outcome>, u64) {
         let taken = AtomicUsize::new(0);
         let look = || {
@@ -249,7 +252,7 @@ impl Search {
         outcome
     }
 
-    /// Tells whether a block has to be read.
+    /// Returns whether a block has to be read.
     fn needs(&self, stored: &BlockEntry) -> bool {
         let (stats, ngrams) = (&stored.stats, stored.ngrams.as_ref());
         if self.query.has_context() && !self.counts {

@@ -12,8 +12,8 @@ use super::prefilter::{Candidate, Prefilter, line_after};
 use crate::storage::block::END;
 use crate::storage::ngrams::NgramFilter;
 
-/// A regular expression that is looked for in lines. It means the same as if each line were all that there
-/// is, and it is never found across two of them, so that a block's text need not be cut into lines first.
+/// A regular expression that matches each line separately. No match spans two lines, so a block's
+/// text can be searched without splitting it.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern {
     regex: Regex,
@@ -21,11 +21,11 @@ pub(crate) struct Pattern {
     needs: RequiredLiterals,
 }
 
-/// What is wrong with a regular expression.
+/// An invalid regular expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadPattern {
     what: String,
-    /// The character where it is.
+    /// The character position of the error.
     at: Option<usize>,
 }
 
@@ -39,10 +39,10 @@ impl fmt::Display for BadPattern {
 impl std::error::Error for BadPattern {}
 
 impl Pattern {
-    /// Reads a regular expression in the syntax of the crate `regex`.
+    /// Compiles a regular expression in the syntax of the `regex` crate.
     ///
     /// # Errors
-    /// Where it is none, or a program for it would be too large.
+    /// If it is invalid or too large.
     pub(crate) fn new(text: &str, ignores_case: bool) -> Result<Self, BadPattern> {
         let parsed = ParserBuilder::new()
             .case_insensitive(ignores_case)
@@ -71,7 +71,7 @@ impl Pattern {
         Ok(Self { regex, prefilter, needs: RequiredLiterals::of(&in_line) })
     }
 
-    /// Finds the lines of a block's text that have it, and returns the places of their ends.
+    /// Returns the end offsets of the matching lines in a block's text.
     pub(crate) fn ends(&self, text: &[u8]) -> Vec<usize> {
         let Some(prefilter) = &self.prefilter else {
             let next = |from| self.find(text, from).map(|at| line_after(text, at) - 1);
@@ -86,26 +86,26 @@ impl Pattern {
         prefilter.candidates(text).into_iter().filter(is_found).map(|held| held.end).collect()
     }
 
-    /// Returns the end of the first match that does not begin before a place. It tells the line as well as the start,
-    /// which would take a second search.
+    /// Returns the end of the first match at or after `from`. The end identifies the line, and
+    /// finding the start would take a second search.
     fn find(&self, text: &[u8], from: usize) -> Option<usize> {
         let input = Input::new(text).range(from..).earliest(true);
-        // Behind the last line there is nothing, which some expressions find.
+        // Some expressions match the empty string after the last line.
         self.regex.search_half(&input).map(|found| found.offset()).filter(|end| *end < text.len())
     }
 
-    /// Tells whether a block may have it.
+    /// Returns whether a block may contain a match.
     pub(crate) fn may_be_in(&self, ngrams: &NgramFilter) -> bool {
         self.needs.are_in(ngrams)
     }
 }
 
-/// Tells whether a block may have a text.
+/// Returns whether a block may contain a string.
 pub(crate) fn may_have(ngrams: &NgramFilter, text: &str) -> bool {
     ngrams.may_have(text.to_ascii_lowercase().as_bytes())
 }
 
-/// Makes an expression that sees ends of lines as those of the text, and never passes one.
+/// Rewrites an expression so that its anchors match at line boundaries and no match crosses one.
 fn within_line(hir: &Hir) -> Hir {
     match hir.kind() {
         HirKind::Empty => Hir::empty(),
@@ -130,17 +130,17 @@ fn within_line(hir: &Hir) -> Hir {
             let sub = Box::new(within_line(&repetition.sub));
             Hir::repetition(Repetition { sub, ..repetition.clone() })
         }
-        // Nobody asks what a group has found.
+        // Captures are not needed.
         HirKind::Capture(capture) => within_line(&capture.sub),
         HirKind::Concat(parts) => Hir::concat(parts.iter().map(within_line).collect()),
         HirKind::Alternation(parts) => Hir::alternation(parts.iter().map(within_line).collect()),
     }
 }
 
-/// What a text must have where an expression is found in it.
+/// The literals that any text with a match must contain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum RequiredLiterals {
-    /// This run of bytes, in lower case.
+    /// This byte string, in lower case.
     Run(Vec<u8>),
     All(Vec<RequiredLiterals>),
     One(Vec<RequiredLiterals>),
@@ -162,7 +162,7 @@ impl RequiredLiterals {
         }
     }
 
-    /// Joins parts that are one run of bytes whatever is found.
+    /// Joins adjacent parts that always match the same bytes into one literal.
     fn of_sequence(parts: &[Hir]) -> Self {
         let (mut needs, mut run) = (Vec::new(), Vec::new());
         for part in parts {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_all_that_an_expression_sees() {
+    fn a_pattern_matches_within_single_lines() {
         let text = "one\0two\nlines\0three\0";
         assert_eq!(finds("^two", text), Some(7));
         assert_eq!(finds(r"\Athree\z", text), Some(19));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_expression_is_told_with_its_place() {
+    fn an_invalid_pattern_is_reported_with_its_position() {
         let told = |pattern| Pattern::new(pattern, false).unwrap_err().to_string();
         assert_eq!(told("a(b"), "unclosed group at character 2");
         assert_eq!(told("aé{2"), "unclosed counted repetition at character 3");
@@ -253,14 +253,14 @@ mod tests {
         {
             assert!(!may(pattern, false) && !may(pattern, true), "{pattern}");
         }
-        // The sign of Kelvin is a k, too, where case does not matter.
+        // The Kelvin sign matches k when case is ignored.
         let kelvin = Pattern::new("checking", true).unwrap();
         assert!(kelvin.may_be_in(&NgramFilter::of("chec\u{212a}ing".as_bytes())));
     }
 
     proptest::proptest! {
         #[test]
-        fn a_sieve_finds_what_the_expression_does(
+        fn the_prefilter_agrees_with_the_regular_expression(
             pattern in r"((\[ab]|\\w|\\d|\\s|\.|a|é|\[\^a])[*+?]?|\^|\$|\\b|\||\\B){0,5}",
             text in "([ab1 \n]{0,6}é?[ab]?\0){0,30}",
         ) {

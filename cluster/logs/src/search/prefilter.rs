@@ -1,7 +1,8 @@
-//! Looks through several lines at once for an expression that has no literal to skip to.
+//! A DFA that scans several lines at once, for expressions without a literal to skip to.
 //!
-//! An automaton waits for its table at each byte. Lines do not depend on each other, so the processor can wait for
-//! several at a time. The table is that of ASCII, which keeps it small even for `\w`; other lines are left in doubt.
+//! A DFA waits for a table lookup at every byte. Lines are independent, so the processor can
+//! overlap the lookups of several. The table covers only ASCII, which keeps it small even for `\w`.
+//! Other lines are reported as candidates for the full regular expression.
 
 use std::array;
 
@@ -14,16 +15,16 @@ use regex_syntax::hir::Hir;
 
 use crate::storage::block::END;
 
-/// Parts of a text that are read side by side.
+/// The number of sections of the text that are scanned in lockstep.
 const LANES: usize = 6;
 
 type State = u8;
 
 const START: State = 0;
-/// Within a line that has a match, and within one that is not ASCII.
+/// The states within a line that has matched, and within one that is not ASCII.
 const MATCHING: State = 252;
 const NON_ASCII: State = 253;
-/// At the end of such lines; otherwise as [`START`].
+/// The states at the end of such lines. Their transitions are those of [`START`].
 const MATCHED: State = 254;
 const NON_ASCII_LINE: State = 255;
 
@@ -31,16 +32,17 @@ const NON_ASCII_LINE: State = 255;
 #[derive(Debug, Clone)]
 pub(crate) struct Prefilter(Box<[[State; 256]; 256]>);
 
-/// A line that a sieve holds back.
+/// A line that matches, or that needs the full regular expression.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Candidate {
-    /// The place of its [`END`].
+    /// The offset of its [`END`].
     pub(crate) end: usize,
     pub(crate) is_sure: bool,
 }
 
 impl Prefilter {
-    /// Makes the sieve of an expression that never passes an [`END`]; `None` where it takes too many states.
+    /// Builds the DFA of an expression that never matches [`END`]. Returns `None` if it needs too
+    /// many states.
     pub(crate) fn of(hir: &Hir) -> Option<Self> {
         let automaton = automaton(hir)?;
         let cache = &mut automaton.create_cache();
@@ -101,12 +103,12 @@ fn hold(held: &mut Vec<Candidate>, end: usize, state: State) {
     held.push(Candidate { end, is_sure: state == MATCHED });
 }
 
-/// Returns where the line begins that follows the one with this place.
+/// Returns the start of the line after the one that contains the offset `at`.
 pub(crate) fn line_after(text: &[u8], at: usize) -> usize {
     memchr(END, &text[at..]).map_or(text.len(), |length| at + length + 1)
 }
 
-/// Returns an automaton whose states are made as they are asked for, and keep their ids.
+/// Returns a lazy DFA whose state ids stay valid.
 fn automaton(hir: &Hir) -> Option<DFA> {
     let mut ends = LookMatcher::new();
     ends.set_line_terminator(END);
@@ -116,7 +118,7 @@ fn automaton(hir: &Hir) -> Option<DFA> {
     DFA::builder().configure(config).build_from_nfa(program).ok()
 }
 
-/// Returns the place of a state among those that are known, which it joins if there is room.
+/// Returns the number of a state, adding it if there is room.
 fn number<T: PartialEq>(states: &mut Vec<T>, state: T) -> Option<State> {
     let place = states.iter().position(|known| *known == state).unwrap_or_else(|| {
         states.push(state);

@@ -1,25 +1,25 @@
-//! What is looked for in a log.
+//! The filters of a search.
 
 use super::pattern::{Pattern, may_have};
 use crate::record::Level;
 use crate::storage::block::{Block, Line, Stats};
 use crate::storage::ngrams::NgramFilter;
 
-/// What joins the names of a task's operators in the field `operator`.
+/// The separator between a task's operator names in the field `operator`.
 pub const OPERATOR_SEPARATOR: char = '+';
 
-/// Which lines there are, as far as a search is concerned.
+/// The filter on level, time, job and operator. Other lines are not shown even as context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Selection {
-    /// The least grave level.
+    /// The least severe level.
     pub(crate) level: Level,
-    /// From this time on, in µs since 1970.
+    /// The inclusive start time, in µs since 1970.
     pub(crate) since_us: i64,
-    /// Before this time.
+    /// The exclusive end time.
     pub(crate) until_us: i64,
-    /// Of this job alone.
+    /// Only lines of this job.
     pub(crate) job: Option<String>,
-    /// Of tasks with this operator alone.
+    /// Only lines of tasks with this operator.
     pub(crate) operator: Option<String>,
 }
 
@@ -32,7 +32,7 @@ impl Default for Selection {
 }
 
 impl Selection {
-    /// Tells whether a block may have such lines.
+    /// Returns whether a block may have selected lines.
     pub(crate) fn may_take(&self, stats: &Stats, ngrams: Option<&NgramFilter>) -> bool {
         let levels = (2 << self.level as u8) - 1;
         let mut fields = self.job.iter().chain(&self.operator);
@@ -42,7 +42,7 @@ impl Selection {
             && ngrams.is_none_or(|ngrams| fields.all(|value| may_have(ngrams, value)))
     }
 
-    /// Tells whether all lines of a block are such.
+    /// Returns whether all lines of a block are selected.
     fn takes_all(&self, stats: &Stats) -> bool {
         stats.levels >> (self.level as u8 + 1) == 0
             && stats.earliest_us >= self.since_us
@@ -63,17 +63,17 @@ impl Selection {
     }
 }
 
-/// What is looked for.
+/// A selection, a pattern and the context to show.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Query {
     pub(crate) selection: Selection,
-    /// Without one all lines match.
+    /// Without a pattern, all lines match.
     pub(crate) pattern: Option<Pattern>,
-    /// Whether those lines match in which the pattern is not found.
+    /// Whether to match the lines that do not contain the pattern.
     pub(crate) is_inverted: bool,
-    /// How many lines before a match are shown with it.
+    /// The number of context lines before a match.
     pub(crate) before: usize,
-    /// How many lines after it.
+    /// The number of context lines after a match.
     pub(crate) after: usize,
 }
 
@@ -82,15 +82,15 @@ impl Query {
         self.before > 0 || self.after > 0
     }
 
-    /// Tells whether a block may have matches.
+    /// Returns whether a block may have matches.
     pub(crate) fn may_match(&self, stats: &Stats, ngrams: Option<&NgramFilter>) -> bool {
         let needed = self.pattern.as_ref().filter(|_| !self.is_inverted);
         let has_pattern = |ngrams| needed.is_none_or(|pattern| pattern.may_be_in(ngrams));
         self.selection.may_take(stats, ngrams) && ngrams.is_none_or(has_pattern)
     }
 
-    /// Returns the lines of a block that are selected, and whether each matches. None, where it is known without
-    /// looking at them that none is shown.
+    /// Returns the selected lines of a block, and whether each matches. It may return none if no
+    /// line would be shown.
     pub(crate) fn lines<'a>(&'a self, block: &'a Block) -> impl Iterator<Item = (Line<'a>, bool)> {
         let takes_all = self.selection.takes_all(&block.stats);
         let ends = self.pattern.as_ref().map(|pattern| pattern.ends(block.text()));

@@ -1,7 +1,7 @@
-//! The logs of all nodes in the cluster's files, where they outlive their machines.
+//! The archive of all nodes' logs in SDFS, which outlives their machines.
 //!
-//! A segment is one file from its first line on, which is written anew while it grows. So whoever reads it has each
-//! of its lines once.
+//! Each segment is one file, which is overwritten while the segment grows. A reader therefore sees
+//! each line once.
 
 use std::io;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use uuid::Uuid;
 use super::journal::{Config, Journal, SEGMENT_AGE_MAX};
 use super::segment::Segment;
 
-/// The directory in the cluster's files: `/_logs/2001-02-03/worker-1/040506.789012-UUID.log`. No table has files in
-/// one that begins so.
+/// The archive's directory: `/_logs/2001-02-03/worker-1/040506.789012-UUID.log`. Tables ignore
+/// directories that start with an underscore.
 const DIRECTORY: &str = "_logs";
-/// Where a node notes up to which segment all are in the cluster's files.
+/// The local file that records up to which segment the log is archived.
 const MARK: &str = "archived";
 
-/// A segment in the cluster's files.
+/// A segment in the archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Archived {
-    /// The node's name, as it is written in a path.
+    /// The node's name, as encoded in the path.
     node: String,
-    /// The node.
+    /// The node id.
     pub(crate) uuid: Uuid,
     /// The number of its first line, which is the time in µs since 1970.
     pub(crate) first: u64,
@@ -45,7 +45,7 @@ impl Archived {
         Some(Self { node: PathPart::from(node).as_ref().to_owned(), uuid, first, path, bytes })
     }
 
-    /// Reads what a path says; `None` where it is of something else.
+    /// Parses a path. Returns `None` if it is not that of a segment.
     fn parse(path: Path, bytes: u64) -> Option<Self> {
         let parts: Vec<_> = path.parts().collect();
         let [_, day, node, name] = &*parts else { return None };
@@ -57,28 +57,29 @@ impl Archived {
         Some(Self { node, uuid, first, path, bytes })
     }
 
-    /// Tells whether it is of a node with this name.
+    /// Returns whether the segment belongs to a node with this name.
     pub(crate) fn is_of(&self, node: &str) -> bool {
         PathPart::from(node).as_ref() == self.node
     }
 
-    /// Tells whether it may have lines from a time on. Those that were imported are older than it by any time.
+    /// Returns whether the segment may have lines at or after `since_us`. Imported lines can be
+    /// arbitrarily older than their segment.
     pub(crate) fn may_have(&self, since_us: i64) -> bool {
-        // Clocks are set, too.
+        // Twice the age limit, to allow for clock changes.
         let longest = 2 * SEGMENT_AGE_MAX.as_micros() as i64;
         (self.first as i64).saturating_add(longest) >= since_us
     }
 
-    /// Returns the node's name, as far as a path has it.
+    /// Returns the node's name, as encoded in the path.
     pub(crate) fn node(&self) -> &str {
         &self.node
     }
 }
 
-/// Lists all segments in the cluster's files, by node and number.
+/// Lists all archived segments, by node and number.
 ///
 /// # Errors
-/// Where the files cannot be listed.
+/// If the files cannot be listed.
 pub(crate) async fn archived(files: &dyn ObjectStore) -> object_store::Result<Vec<Archived>> {
     let listed = files.list(Some(&Path::from(DIRECTORY)));
     let found = listed.try_filter_map(async |meta| Ok(Archived::parse(meta.location, meta.size)));
@@ -87,34 +88,34 @@ pub(crate) async fn archived(files: &dyn ObjectStore) -> object_store::Result<Ve
     Ok(found)
 }
 
-/// Puts what a node logs into the cluster's files.
+/// Uploads a node's log to the archive in SDFS.
 #[derive(Debug)]
 pub struct Archiver {
     journal: Arc<Journal>,
     files: Arc<dyn ObjectStore>,
     node: Uuid,
-    /// Complete segments before this number are there.
+    /// The complete segments before this number are archived.
     complete: u64,
-    /// All lines before this number are.
+    /// All lines before this number are archived.
     end: u64,
-    /// Of the complete segments since the last look for old ones.
+    /// The bytes of complete segments uploaded since the last cleanup.
     added_bytes: u64,
 }
 
 impl Archiver {
-    /// Goes on where the node has been.
+    /// Resumes archiving where the node left off.
     pub fn new(journal: Arc<Journal>, files: Arc<dyn ObjectStore>, node: Uuid) -> Self {
-        // Without a mark all are written once more.
+        // Without the file, all segments are uploaded again.
         let mark = std::fs::read_to_string(journal.directory().join(MARK)).unwrap_or_default();
         let complete = mark.trim().parse().unwrap_or(0);
         journal.archived(complete);
         Self { journal, files, node, complete, end: 0, added_bytes: 0 }
     }
 
-    /// Writes what is not there yet.
+    /// Uploads everything that is not archived yet.
     ///
     /// # Errors
-    /// Where files cannot be read or written. The next call goes on.
+    /// If a segment cannot be read or written. The next call resumes.
     pub async fn upload(&mut self) -> object_store::Result<()> {
         for (first, path) in self.journal.complete_from(self.complete) {
             match tokio::fs::read(&path).await {
@@ -122,14 +123,14 @@ impl Archiver {
                     self.added_bytes += bytes.len() as u64;
                     self.put(first, bytes.into()).await?;
                 }
-                // It was removed for it was old.
+                // Retention has removed it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(failed(error)),
             }
             self.complete = first + 1;
             self.journal.archived(self.complete);
             let mark = self.complete.to_string();
-            // On a full disk it matters most that lines go elsewhere.
+            // On a full disk, archiving the lines matters more than recording the progress.
             let _ = write_atomically(self.journal.directory(), MARK, mark.as_bytes());
         }
         let end = *self.journal.end().borrow();
@@ -146,17 +147,17 @@ impl Archiver {
 
     async fn put(&self, first: u64, bytes: Bytes) -> object_store::Result<()> {
         let segment = Segment::from_bytes(bytes.clone()).map_err(failed)?;
-        // Where no block is whole, there is nothing to keep.
+        // A segment without an intact block is not worth archiving.
         let Some(node) = segment.node() else { return Ok(()) };
         let Some(place) = Archived::new(&node, self.node, first, 0) else { return Ok(()) };
-        // What is there was written before the damage.
+        // An existing copy predates the damage, so keep it.
         if segment.damaged_bytes == 0 || self.files.head(&place.path).await.is_err() {
             self.files.put(&place.path, bytes.into()).await?;
         }
         Ok(())
     }
 
-    /// Tells whether an eighth of what may be kept has been added since it last said so.
+    /// Returns whether an eighth of the size limit has been uploaded since this last returned true.
     pub fn needs_cleanup(&mut self) -> bool {
         let is_much = self.added_bytes > self.journal.config().kept_bytes / 8;
         if is_much {
@@ -165,10 +166,10 @@ impl Archiver {
         is_much
     }
 
-    /// Removes what is too old, of any node, and what is too much of this one.
+    /// Deletes expired segments of all nodes, and this node's oldest ones beyond the size limit.
     ///
     /// # Errors
-    /// Where files cannot be listed or deleted.
+    /// If files cannot be listed or deleted.
     pub async fn remove_old(&self, config: Config, now_us: i64) -> object_store::Result<()> {
         let oldest = now_us.saturating_sub(config.kept_time.as_micros() as i64);
         let mut bytes = 0;

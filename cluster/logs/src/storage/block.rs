@@ -1,4 +1,4 @@
-//! Some thousand lines that are stored, compressed and read together.
+//! Blocks: a few thousand lines that are stored, compressed and read together.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 use crate::record::{Level, Record, Text, fields};
 use crate::varint::{Reader, put, put_bytes, put_signed};
 
-/// Ends each line of a block's text, and is in none.
+/// The terminator of each line in a block's text. It never occurs within a line.
 pub(crate) const END: u8 = 0;
 
-/// What tells whether a block needs to be read.
+/// Statistics that let a search skip a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stats {
     /// The number of its first line. The others follow without gaps.
     pub(crate) first: u64,
     pub(crate) count: u64,
-    /// Clocks may be set back, so these need not be of the first and the last line.
+    /// The time range. Clocks can go back, so these need not be the first and last lines.
     pub(crate) earliest_us: i64,
     pub(crate) latest_us: i64,
     /// A bit for each level.
@@ -23,11 +23,11 @@ pub(crate) struct Stats {
 }
 
 impl Stats {
-    /// Of no line.
+    /// The statistics of an empty block.
     pub(crate) const NONE: Self =
         Self { first: 0, count: 0, earliest_us: i64::MAX, latest_us: i64::MIN, levels: 0 };
 
-    /// Returns the number behind that of the last line.
+    /// Returns the number after that of the last line.
     pub(crate) fn end(&self) -> u64 {
         self.first + self.count
     }
@@ -48,19 +48,19 @@ impl Stats {
     }
 }
 
-/// Lines of one node in the order in which they came.
+/// Consecutive lines of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Block {
     pub(crate) stats: Stats,
-    /// The node's name, as it was then.
+    /// The node's name at the time of writing.
     pub(crate) node: Arc<str>,
     /// The lines, each with its [`END`].
     text: Vec<u8>,
-    /// What else is known of them.
+    /// The encoded time, level, target and field lengths of each line.
     heads: Vec<u8>,
 }
 
-/// A line where it lies in its block.
+/// A line, borrowed from its block.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Line<'a> {
     pub(crate) number: u64,
@@ -111,19 +111,19 @@ impl Block {
         }
     }
 
-    /// Writes what is known of it before its lines are read.
+    /// Encodes the uncompressed header.
     pub(crate) fn write_head(&self, bytes: &mut Vec<u8>) {
         self.stats.write(bytes);
         put_bytes(bytes, self.node.as_bytes());
         put(bytes, self.text.len() as u64);
     }
 
-    /// Returns the rest.
+    /// Returns the body: the text, then the metadata of the lines.
     pub(crate) fn body(&self) -> Vec<u8> {
         [&*self.text, &self.heads].concat()
     }
 
-    /// Reads a block's head, and its body by a function; `None` where it is none.
+    /// Decodes a block, using `body` to decompress it. Returns `None` if it is malformed.
     pub(crate) fn read<'a>(
         bytes: &'a [u8],
         body: impl FnOnce(&'a [u8]) -> Option<Vec<u8>>,
@@ -150,7 +150,7 @@ pub(crate) struct Lines<'a> {
 impl<'a> Iterator for Lines<'a> {
     type Item = Line<'a>;
 
-    /// A block that was written by this program ends with its last line.
+    /// In a well-formed block, decoding fails only after the last line.
     fn next(&mut self) -> Option<Line<'a>> {
         let time_us = self.time_us.wrapping_add(self.heads.signed()?);
         let level = *Level::ALL.get(self.heads.size()?)?;
@@ -175,7 +175,7 @@ impl<'a> Iterator for Lines<'a> {
     }
 }
 
-/// Makes a block, line by line.
+/// Builds a block line by line.
 #[derive(Debug)]
 pub(crate) struct Builder {
     block: Block,
@@ -184,13 +184,13 @@ pub(crate) struct Builder {
 }
 
 impl Builder {
-    /// Begins a block of a node's lines.
+    /// Starts a block of a node's lines.
     pub(crate) fn new(node: Arc<str>) -> Self {
         let block = Block { stats: Stats::NONE, node, text: Vec::new(), heads: Vec::new() };
         Self { block, targets: Vec::new(), time_us: 0 }
     }
 
-    /// Returns how much text it has.
+    /// Returns the size of the text so far.
     pub(crate) fn bytes(&self) -> usize {
         self.block.text.len()
     }
@@ -216,7 +216,7 @@ impl Builder {
         stats.levels |= 1 << line.level as u8;
     }
 
-    /// Returns the block, unless it has no lines, and goes on with another one.
+    /// Returns the block, unless it is empty, and starts a new one.
     pub(crate) fn take(&mut self, first: u64) -> Option<Block> {
         if self.block.stats.count == 0 {
             return None;
@@ -238,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lines_come_back(records in vec(record(), 0..20)) {
+        fn lines_round_trip(records in vec(record(), 0..20)) {
             let mut builder = Builder::new("a".into());
             for record in &records {
                 builder.push(record.into());
@@ -256,7 +256,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_no_block_or_one_with_few_lines(bytes in vec(any::<u8>(), 0..99)) {
+        fn garbage_decodes_to_no_block_or_a_short_one(bytes in vec(any::<u8>(), 0..99)) {
             if let Some(block) = Block::read(&bytes, |body| Some(body.to_vec())) {
                 assert!(block.lines().count() < 99);
             }

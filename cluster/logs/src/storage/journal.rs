@@ -1,8 +1,7 @@
-//! A node's log on its disk.
+//! A node's log on its local disk.
 //!
-//! Lines are added to a segment that is open: as they are to its file, where a process that is killed leaves
-//! them, and in memory, where they are searched. Once it is full it is written anew, compressed and with an
-//! index.
+//! Lines are appended to the open segment: uncompressed to its file, where they survive a kill, and
+//! in memory, where they are searched. A full segment is rewritten with compression and an index.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -18,20 +17,23 @@ use super::block::{Block, Builder};
 use super::part::Part;
 use super::segment::{self, Segment};
 
-/// Text of a block that is compressed: more are smaller together, fewer leave out more.
+/// The text per compressed block. Larger blocks compress better, and smaller ones are skipped more
+/// often.
 pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
-/// How much a node keeps, and for how long lines are together.
+/// The segment sizes and retention limits of a node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Bytes of text after which a segment is complete; default 8 MiB. They are held in memory.
+    /// The bytes of text that complete a segment. Default 8 MiB. They are held in memory until
+    /// then.
     pub segment_bytes: usize,
-    /// Bytes of text that are enough after 30 seconds; default 256 KiB. While a segment is open it is written
-    /// to SDFS again and again.
+    /// The bytes of text that complete a segment after 30 seconds. Default 256 KiB. It limits how
+    /// much of the open segment is uploaded to SDFS repeatedly.
     pub small_segment_bytes: usize,
-    /// Bytes of complete segments on the disk; default 1 GiB. The oldest ones go first.
+    /// The size limit of the complete segments on disk. Default 1 GiB. The oldest are deleted
+    /// first.
     pub kept_bytes: u64,
-    /// How old lines may become; default 7 days.
+    /// The retention time. Default 7 days.
     pub kept_time: Duration,
 }
 
@@ -46,9 +48,9 @@ impl Default for Config {
     }
 }
 
-/// After this time few lines are enough for a segment.
+/// After this time, `small_segment_bytes` complete a segment.
 const SMALL_SEGMENT_AGE: Duration = Duration::from_secs(30);
-/// After this time any are.
+/// After this time, a segment is completed whatever its size.
 pub(crate) const SEGMENT_AGE_MAX: Duration = Duration::from_hours(1);
 
 /// A node's log, which one thread writes and many read.
@@ -68,18 +70,18 @@ struct State {
     /// Blocks of the open segment, and its file.
     open: Vec<Arc<Block>>,
     file: Option<File>,
-    /// Whether something of it is not on the disk yet.
+    /// Whether the open segment has unsynced data.
     is_dirty: bool,
-    /// Complete segments before this number are in the cluster's files.
+    /// The complete segments before this number are archived.
     archived: u64,
 }
 
 impl State {
-    /// Goes on with the segment that an earlier process had open.
+    /// Resumes the segment that an earlier process left open.
     fn resume_open(&mut self, first: u64, path: &Path, segment: &Segment) -> io::Result<()> {
         let length = fs::metadata(path)?.len();
         if segment.damaged_bytes > segment.torn_bytes {
-            // It stays as it is, so that each search tells of it.
+            // Keep the damaged file, so that every search reports it.
             self.complete.insert(first, length);
             return fs::rename(path, path.with_file_name(file_name(first, true)));
         }
@@ -93,8 +95,8 @@ impl State {
     }
 }
 
-/// Returns the name of a segment: numbers begin with the time, in µs since 1970, so that no segment ever has
-/// that of another one.
+/// Returns the file name of a segment. Line numbers start from the time in µs since 1970, so names
+/// are never reused.
 fn file_name(first: u64, is_complete: bool) -> String {
     format!("{first:020}.{}", if is_complete { "log" } else { "open" })
 }
@@ -115,7 +117,7 @@ fn list(directory: &Path) -> io::Result<BTreeMap<u64, (PathBuf, bool)>> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         let Some((first, is_complete)) = parse_name(&path) else { continue };
-        // Of one that was completed in vain both may be there.
+        // If completing a segment was interrupted, both files may exist.
         if is_complete || !found.contains_key(&first) {
             found.insert(first, (path, is_complete));
         }
@@ -123,7 +125,7 @@ fn list(directory: &Path) -> io::Result<BTreeMap<u64, (PathBuf, bool)>> {
     Ok(found)
 }
 
-/// A log that nobody writes.
+/// The log of a node that is not running.
 #[derive(Debug)]
 pub struct OfflineLog {
     /// The node's last name.
@@ -137,7 +139,7 @@ impl OfflineLog {
     /// Opens the log in a directory.
     ///
     /// # Errors
-    /// Where the directory cannot be read.
+    /// If the directory cannot be read.
     pub fn open(directory: &Path) -> io::Result<Self> {
         let found = list(directory)?;
         let begin = found.keys().next().copied().unwrap_or(0);
@@ -149,11 +151,13 @@ impl OfflineLog {
 }
 
 impl Journal {
-    /// Goes on with the log in a directory, which is made where there is none. Numbers go on behind the time, for
-    /// where the machine has lost its power somebody may have seen lines that are not there any more.
+    /// Opens the log in a directory, creating it if necessary.
+    ///
+    /// Line numbers continue from the current time at least, because a power loss may have erased
+    /// lines that a reader has already seen.
     ///
     /// # Errors
-    /// Where the directory cannot be read or written. Damage is none.
+    /// If the directory cannot be read or written. Damage is not an error.
     pub fn open(directory: &Path, config: Config, now_us: i64) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         let found = list(directory)?;
@@ -175,7 +179,7 @@ impl Journal {
                         format!("{}: {error}", path.display()),
                     ));
                 }
-                // Of one that cannot be read the time is later by now than its numbers.
+                // The current time is past the line numbers of an unreadable segment.
                 Err(_) => continue,
             };
             end = segment.blocks.last().map_or(first, |last| last.stats.end());
@@ -193,19 +197,19 @@ impl Journal {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the number of the next line, now and after each change.
+    /// Returns a watch of the next line number.
     pub(crate) fn end(&self) -> watch::Receiver<u64> {
         self.end.subscribe()
     }
 
-    /// Returns the number before which lines have been removed.
+    /// Returns the number of the oldest retained line.
     pub(crate) fn begin(&self) -> u64 {
         let state = self.state();
         let first = state.open.first().map(|block| block.stats.first);
         state.complete.keys().next().copied().or(first).unwrap_or(*self.end.borrow())
     }
 
-    /// Returns all that has lines from a number on.
+    /// Returns the parts that may have lines from the number `from` on.
     pub(crate) fn parts(&self, from: u64) -> Vec<Part> {
         let state = self.state();
         // A segment ends where the next one begins, or before.
@@ -217,16 +221,17 @@ impl Journal {
         complete.map(Part::File).chain(open.cloned().map(Part::Open)).collect()
     }
 
+    /// Returns the log's limits.
     pub fn config(&self) -> Config {
         self.config
     }
 
-    /// Returns where it is.
+    /// Returns the log's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Notes that the complete segments before a number are in the cluster's files.
+    /// Records that the complete segments before `before` are archived.
     pub(crate) fn archived(&self, before: u64) {
         self.state().archived = before;
     }
@@ -238,20 +243,20 @@ impl Journal {
         state.complete.range(first..).map(|(first, _)| (*first, path(*first))).collect()
     }
 
-    /// Makes a complete segment of what is open now, and returns it with its first number.
+    /// Encodes the open segment as a complete one, and returns it with its first line number.
     ///
     /// # Errors
-    /// Where it cannot be compressed.
+    /// If it cannot be compressed.
     pub(crate) fn open_segment(&self) -> io::Result<Option<(u64, Vec<u8>)>> {
         let open = self.state().open.clone();
         let Some(first) = open.first() else { return Ok(None) };
         Ok(Some((first.stats.first, segment::encode(&joined(&open))?)))
     }
 
-    /// Adds lines. They are found from now on, even where the disk does not take them.
+    /// Appends lines. They are searchable from now on, even if the write fails.
     ///
     /// # Errors
-    /// Where the disk does not take them.
+    /// If the write fails.
     pub(crate) fn append(&self, lines: &mut Builder, now_us: i64) -> io::Result<()> {
         let end = *self.end.borrow();
         let is_first = self.first_open().is_none();
@@ -290,10 +295,10 @@ impl Journal {
         self.state().open.first().map(|block| block.stats.first)
     }
 
-    /// Has the disk keep what was added, so that it outlives the machine's power.
+    /// Syncs the open segment to disk.
     ///
     /// # Errors
-    /// Where the disk fails.
+    /// If the disk fails.
     pub fn sync(&self) -> io::Result<()> {
         let file = {
             let mut state = self.state();
@@ -303,7 +308,7 @@ impl Journal {
         file.transpose()?.map_or(Ok(()), |file| file.sync_data())
     }
 
-    /// Tells whether the open segment has enough lines, or has had few for long enough.
+    /// Returns whether the open segment is large or old enough to be completed.
     pub(crate) fn is_full(&self, now_us: i64) -> bool {
         let state = self.state();
         let Some(first) = state.open.first() else { return false };
@@ -314,11 +319,11 @@ impl Journal {
             || age >= SEGMENT_AGE_MAX
     }
 
-    /// Completes the open segment, and removes those that are too old or too many. Where the disk is full, the
-    /// oldest ones that are safe elsewhere make room.
+    /// Completes the open segment and applies retention. If the disk is full, the oldest archived
+    /// segments are deleted to make room.
     ///
     /// # Errors
-    /// Where the disk fails all the same. The segment stays open then.
+    /// If the write still fails. The segment then stays open.
     pub(crate) fn complete(&self, now_us: i64) -> io::Result<()> {
         let Some((first, bytes)) = self.open_segment()? else { return Ok(()) };
         let name = file_name(first, true);
@@ -339,7 +344,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Gives up the lines of the open segment, and returns how many those are.
+    /// Discards the open segment, and returns its number of lines.
     pub(crate) fn discard_open(&self) -> u64 {
         let first = self.first_open();
         let mut state = self.state();
@@ -368,7 +373,7 @@ impl Journal {
         }
     }
 
-    /// Removes a segment where that may mend a failure and loses nothing.
+    /// Deletes the oldest segment if the disk is full and the segment is archived.
     fn make_room(&self, error: &io::Error) -> bool {
         let is_safe = {
             let state = self.state();
@@ -385,7 +390,7 @@ impl Journal {
     }
 }
 
-/// Makes few large blocks of many small ones.
+/// Merges small consecutive blocks into large ones.
 fn joined(blocks: &[Arc<Block>]) -> Vec<Block> {
     let mut joined = Vec::new();
     let mut rest = blocks.iter().peekable();
@@ -437,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_to_the_open_segment_is_told_of() {
+    fn damage_to_the_open_segment_is_reported() {
         let directory = tempfile::tempdir().unwrap();
         let journal = open(directory.path());
         say(&journal, "a", START_US);

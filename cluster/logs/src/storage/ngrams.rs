@@ -1,24 +1,25 @@
-//! What a block's text consists of, in so few bits that most blocks need not be read for a rare word.
+//! A Bloom filter of a block's n-grams, so that a search for a rare word skips most blocks.
 
-/// Bytes of a gram: enough that words differ, and few enough that short ones have some.
+/// The n-gram length: long enough to distinguish words, and short enough for short words.
 const WORD_BYTES: usize = 4;
-/// Bytes of a gram that begins like a number: there are so many of them that any four digits are in any block.
+/// The n-gram length within numbers, which are so frequent that any four digits occur in every
+/// block.
 const NUMBER_BYTES: usize = 6;
 
-/// The most bits of a set, as a power of two.
+/// The base-2 logarithm of the largest filter size in bits.
 const BITS_LOG2_MAX: u32 = 18;
-/// The fewest.
+/// The base-2 logarithm of the smallest.
 const BITS_LOG2_MIN: u32 = 9;
 
-/// The set of all grams of a text, whatever their case. It may claim to have others, too.
+/// The case-insensitive n-grams of a text, with false positives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NgramFilter {
-    /// A power of two of them.
+    /// The bits. The length is a power of two.
     words: Vec<u64>,
 }
 
 impl NgramFilter {
-    /// Takes in a text.
+    /// Builds the filter of a text.
     pub(crate) fn of(text: &[u8]) -> Self {
         let mut words = vec![0; 1 << (BITS_LOG2_MAX - 6)];
         for hash in hashes(&text.to_ascii_lowercase()) {
@@ -30,7 +31,7 @@ impl NgramFilter {
         ngrams
     }
 
-    /// Halves the set while fewer than a quarter of its bits are used: bits beside each other are joined.
+    /// Halves the filter, merging adjacent bits, while at most a quarter of its bits are set.
     fn fold(&mut self) {
         while self.words.len() > 1 << (BITS_LOG2_MIN - 6) {
             let used = self.words.iter().map(|word| word.count_ones() as usize).sum::<usize>();
@@ -42,7 +43,7 @@ impl NgramFilter {
         }
     }
 
-    /// Tells whether a text may have some bytes, which are in lower case.
+    /// Returns whether the text may contain `bytes`, which must be in lower case.
     pub(crate) fn may_have(&self, bytes: &[u8]) -> bool {
         let log2 = self.words.len().trailing_zeros() + 6;
         hashes(bytes).all(|hash| {
@@ -55,7 +56,7 @@ impl NgramFilter {
         self.words.iter().flat_map(|word| word.to_le_bytes()).collect()
     }
 
-    /// Reads what was written; `None` where it is no such set.
+    /// Decodes a filter. Returns `None` if it is malformed.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (words, rest) = bytes.as_chunks();
         let is_set = rest.is_empty()
@@ -65,8 +66,8 @@ impl NgramFilter {
     }
 }
 
-/// Returns the hashes of all grams. Which ones there are depends on their own bytes alone, so that those of a part
-/// of a text are among those of the text.
+/// Returns the hashes of all n-grams. Each depends only on its own bytes, so the n-grams of a
+/// substring are a subset of those of the text.
 fn hashes(text: &[u8]) -> impl Iterator<Item = u32> {
     let mut digits = 0;
     (0..text.len()).rev().filter_map(move |at| {
@@ -75,17 +76,17 @@ fn hashes(text: &[u8]) -> impl Iterator<Item = u32> {
         let gram = text.get(at..at + length)?;
         let mut bytes = [0; 8];
         bytes[..length].copy_from_slice(gram);
-        // The golden ratio spreads neighbours; the highest bits depend on all bytes.
+        // Fibonacci hashing: the highest bits depend on all bytes.
         Some((u64::from_le_bytes(bytes).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32)
     })
 }
 
-/// Tells whether a byte is one of numbers, addresses, times and ids.
+/// Returns whether a byte is typical of numbers, addresses, times and ids.
 fn is_of_number(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'.' | b':' | b'-')
 }
 
-/// Joins each two bits beside each other.
+/// Merges each pair of adjacent bits with OR.
 fn halved(word: u64) -> u32 {
     let mut bits = (word | word >> 1) & 0x5555_5555_5555_5555;
     for (shift, mask) in [
@@ -105,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_has_all_of_its_text_and_little_else() {
+    fn a_filter_has_all_ngrams_of_its_text_and_few_false_positives() {
         let words: Vec<_> = (0..20_000_u64).map(|n| format!("Order {}", n * 7919)).collect();
         let text = words.join(" ");
         let ngrams = NgramFilter::of(text.as_bytes());
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_text_has_a_small_set() {
+    fn a_short_text_has_a_small_filter() {
         assert_eq!(NgramFilter::of(b"").to_bytes().len(), 64);
         assert!(NgramFilter::of("the same again ".repeat(1000).as_bytes()).to_bytes().len() <= 64);
     }

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use super::block::Block;
 use super::segment::Segment;
 
-/// A part of a log.
+/// A searchable part of a log.
 #[derive(Debug, Clone)]
 pub(crate) enum Part {
     /// A segment on this machine's disk.
     File(PathBuf),
-    /// One that was fetched, and from where.
+    /// A segment fetched from the archive, with its path.
     Fetched(Arc<str>, Bytes),
-    /// What is in no segment yet.
+    /// A block of the open segment.
     Open(Arc<Block>),
 }
 

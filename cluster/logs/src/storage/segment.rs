@@ -1,9 +1,9 @@
-//! Files of blocks.
+//! Segments: files of blocks.
 //!
-//! A segment begins with [`MAGIC`] and consists of frames: a tag, the payload's length and checksum, and the
-//! payload. There is one for each block, and the last one has the statistics and grams of all, so that a search
-//! reads only blocks that may have what it is for. Where that is missing or damaged all frames are looked at, and
-//! whatever is whole is found.
+//! A segment is [`MAGIC`] followed by frames, each with a tag, the payload's length and checksum,
+//! and the payload. There is one frame per block. The last frame is an index with the statistics
+//! and n-gram filters of all blocks, so that a search reads only those that may match. If the index
+//! is missing or damaged, the frames are scanned and all intact blocks are recovered.
 
 use std::fs::File;
 use std::io;
@@ -23,18 +23,18 @@ const FORMAT: Format = Format::new("log", 1);
 pub(crate) const MAGIC: &[u8] = b"rainstorm log 1\n";
 const BLOCK: [u8; 4] = *b"rlB\x01";
 const INDEX: [u8; 4] = *b"rlI\x01";
-/// Bytes of a frame before its payload.
+/// The size of a frame's header.
 const FRAME_HEAD: usize = 12;
-/// Ends a complete segment: where the index begins, and this.
+/// The end marker of a complete segment, which follows the offset of the index.
 const END: &[u8] = b"rlE\x01";
 const END_BYTES: usize = 12;
 
-/// How much faster than smaller: it is the writer's processor that counts.
+/// A fast level, because the writer's CPU time matters more than the size.
 const ZSTD_LEVEL: i32 = 1;
-/// Bytes that a block may have. More would be damage.
+/// The largest valid block. A larger size means corruption.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
 
-/// Makes a complete segment.
+/// Encodes a complete segment.
 pub(crate) fn encode(blocks: &[Block]) -> io::Result<Vec<u8>> {
     let (mut bytes, mut index) = (MAGIC.to_vec(), Vec::new());
     for block in blocks {
@@ -53,7 +53,7 @@ pub(crate) fn encode(blocks: &[Block]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns what adds a block to a segment that is not complete.
+/// Encodes the frame that appends a block to an open segment.
 pub(crate) fn addition(block: &Block) -> Vec<u8> {
     let mut bytes = Vec::new();
     push_block(&mut bytes, block, false, &block.body());
@@ -75,7 +75,7 @@ fn push_frame(bytes: &mut Vec<u8>, tag: [u8; 4], payload: &[u8]) {
     bytes.extend(payload);
 }
 
-/// Returns the payload of the frame that some bytes begin with, if it is whole.
+/// Returns the payload of the frame at the start of `bytes`, if it is intact.
 fn frame(bytes: &[u8], tag: [u8; 4]) -> Option<&[u8]> {
     let (head, rest) = bytes.split_at_checked(FRAME_HEAD)?;
     let (found, sizes) = head.as_chunks::<4>();
@@ -86,7 +86,7 @@ fn frame(bytes: &[u8], tag: [u8; 4]) -> Option<&[u8]> {
     is_whole.then_some(payload)
 }
 
-/// Tells whether bytes are fewer than the frame has that they begin.
+/// Returns whether `bytes` end before the frame that they start.
 fn is_torn(bytes: &[u8]) -> bool {
     let [_, length, ..] = bytes.as_chunks::<4>().0 else { return true };
     bytes.len() < FRAME_HEAD + u32::from_le_bytes(*length) as usize
@@ -97,7 +97,7 @@ fn is_torn(bytes: &[u8]) -> bool {
 enum Source {
     File(File),
     Memory(Bytes),
-    /// Its block has been read.
+    /// The segment's only block is already in memory.
     Nowhere,
 }
 
@@ -123,22 +123,22 @@ impl Source {
     }
 }
 
-/// A segment that is read.
+/// A segment that is open for reading.
 #[derive(Debug)]
 pub(crate) struct Segment {
     source: Source,
     pub(crate) blocks: Vec<BlockEntry>,
-    /// Bytes that belong to no block that is whole.
+    /// The bytes that belong to no intact block.
     pub(crate) damaged_bytes: u64,
-    /// Those of them that are a last frame which was not written to its end.
+    /// The part of `damaged_bytes` that is a torn last frame.
     pub(crate) torn_bytes: u64,
 }
 
-/// A block that need not have been read.
+/// The index entry of a block.
 #[derive(Debug)]
 pub(crate) struct BlockEntry {
     pub(crate) stats: Stats,
-    /// What its text consists of, where that is known.
+    /// Its n-gram filter, if the index has one.
     pub(crate) ngrams: Option<NgramFilter>,
     place: Place,
 }
@@ -163,7 +163,7 @@ impl Segment {
         Self::read(Source::Memory(bytes))
     }
 
-    /// Makes one of a block that is in none yet.
+    /// Wraps a block of the open segment.
     pub(crate) fn of_block(block: Arc<Block>) -> Self {
         let stored = BlockEntry { stats: block.stats, ngrams: None, place: Place::Here(block) };
         Self { source: Source::Nowhere, blocks: vec![stored], damaged_bytes: 0, torn_bytes: 0 }
@@ -180,7 +180,7 @@ impl Segment {
         }
     }
 
-    /// Reads the index of a segment that is complete and undamaged there.
+    /// Reads the index, if the segment has an intact one.
     fn by_index(source: &Source, length: u64) -> io::Result<Option<Vec<BlockEntry>>> {
         let Some(end) = length.checked_sub(END_BYTES as u64) else { return Ok(None) };
         let last = source.read(end..length)?;
@@ -195,7 +195,7 @@ impl Segment {
         Ok(frame(&bytes, INDEX).and_then(|index| read_index(index, start)))
     }
 
-    /// Finds all blocks that are whole.
+    /// Scans for all intact blocks.
     fn by_frames(source: Source, length: u64) -> io::Result<Self> {
         let bytes = source.read(0..length)?;
         let (mut at, mut damaged_bytes, mut torn_bytes) = (0, 0, 0);
@@ -212,7 +212,7 @@ impl Segment {
                 blocks.push(BlockEntry { stats, ngrams: None, place: Place::At(place) });
                 Some(payload.len())
             } else {
-                // What follows an index ends the segment.
+                // The trailer follows the index.
                 frame(rest, INDEX).map(|index| index.len() + END_BYTES)
             };
             if let Some(length) = found {
@@ -230,13 +230,13 @@ impl Segment {
         Ok(Self { source, blocks, damaged_bytes, torn_bytes })
     }
 
-    /// Returns the name that the node had at first.
+    /// Returns the node's name in the first block.
     pub(crate) fn node(&self) -> Option<Arc<str>> {
         let block = self.blocks.first().and_then(|stored| self.block(stored).ok().flatten());
         block.map(|block| Arc::clone(&block.node))
     }
 
-    /// Reads a block; `None` where it is damaged.
+    /// Reads a block. Returns `None` if it is damaged.
     pub(crate) fn block(&self, stored: &BlockEntry) -> io::Result<Option<Arc<Block>>> {
         match &stored.place {
             Place::Here(block) => Ok(Some(Arc::clone(block))),

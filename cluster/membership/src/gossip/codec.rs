@@ -1,7 +1,7 @@
-//! The gossip-based protocol: SWIM's packets and updates as bytes.
+//! Encodes and decodes SWIM packets and updates.
 //!
-//! Whatever comes is foreign until it has been read: lengths, names and numbers are checked here, and
-//! nothing further in has to.
+//! Input is untrusted. Lengths, names and numbers are validated here, so that the protocol need not
+//! check them.
 
 use std::sync::Arc;
 
@@ -13,23 +13,23 @@ use uuid::Uuid;
 use crate::member::{Member, NodeId, Role};
 use crate::swim::{Claim, Incarnation, Kind, Packet, Update};
 
-/// Bytes of a datagram: it fits a network's frame whole.
+/// The largest datagram, which fits one Ethernet frame.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_400;
-/// Bytes of an address, which may be a host's name.
+/// The longest address in bytes. It may contain a host name.
 const ADDRESS_MAX: usize = 262;
-/// Bytes of any other text.
+/// The longest other string in bytes.
 const TEXT_MAX: usize = 64;
 
-/// Why a packet is of no use.
+/// Why a packet was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BadPacket {
-    /// It is none, or a damaged one.
+    /// It is malformed.
     Malformed,
-    /// It is of another cluster.
+    /// It belongs to another cluster.
     Foreign,
 }
 
-/// Writes a packet.
+/// Encodes a packet.
 pub(crate) fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
     let kind = match &packet.kind {
         Kind::Ping { to, sequence } => {
@@ -56,7 +56,7 @@ pub(crate) fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
     packet.encode_to_vec()
 }
 
-/// Reads a packet of a cluster.
+/// Decodes a packet and checks that it belongs to `cluster`.
 pub(crate) fn decode(cluster: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
     let packet = wire::Packet::decode(datagram).map_err(|_| BadPacket::Malformed)?;
     if id(&packet.cluster_id).ok_or(BadPacket::Malformed)? != cluster {
@@ -86,7 +86,7 @@ fn read(packet: wire::Packet) -> Option<Packet> {
     })
 }
 
-/// Writes an update.
+/// Encodes an update.
 pub(crate) fn update_to_wire(update: &Update) -> wire::Update {
     let claim = match update.claim {
         Claim::Alive => wire::Claim::Alive,
@@ -104,7 +104,7 @@ pub(crate) fn update_to_wire(update: &Update) -> wire::Update {
     }
 }
 
-/// Reads an update; `None` where it is none.
+/// Decodes an update. Returns `None` if it is malformed.
 pub(crate) fn update_from_wire(update: wire::Update) -> Option<Arc<Update>> {
     let claim = match update.claim() {
         wire::Claim::Unspecified => return None,
@@ -170,12 +170,12 @@ fn address(text: &str) -> Option<Arc<str>> {
     (text.len() <= ADDRESS_MAX && text.contains(':')).then(|| text.into())
 }
 
-/// Writes a UUID.
+/// Encodes a UUID.
 pub(crate) fn bytes(id: Uuid) -> Bytes {
     Bytes::copy_from_slice(id.as_bytes())
 }
 
-/// Reads a UUID; `None` where it is none.
+/// Decodes a UUID. Returns `None` if it is malformed.
 pub(crate) fn id(bytes: &Bytes) -> Option<Uuid> {
     Uuid::from_slice(bytes).ok()
 }
@@ -230,7 +230,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn packets_come_back_as_they_were(packet in any_packet()) {
+        fn packets_round_trip(packet in any_packet()) {
             let datagram = encode(CLUSTER, &packet);
             prop_assert_eq!(decode(CLUSTER, &datagram), Ok(packet));
             prop_assert_eq!(decode(Uuid::nil(), &datagram), Err(BadPacket::Foreign));
@@ -251,7 +251,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_no_packet(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn garbage_is_not_a_packet(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
             prop_assert!(decode(CLUSTER, &garbage).is_err());
         }
     }

@@ -1,8 +1,9 @@
-//! Packets that only those with the cluster's key can make and read, each once.
+//! Authenticated encryption of gossip packets, with replay protection.
 //!
-//! A sealed packet begins with its sender, the sender's boot, a number that no other process of the same
-//! boot has (there may be one, in a copy of the directory) and the packet's own number. They are the nonce of
-//! ChaCha20-Poly1305 (RFC 8439) under a key of that sender, and what comes after them is sealed.
+//! The header has the sender, its boot counter, a random process number and a packet number. The
+//! process number distinguishes two processes with the same boot, which a copied data directory can
+//! cause. The payload is sealed with ChaCha20-Poly1305 (RFC 8439). The key is derived from the
+//! sender and boot, and the nonce is the two numbers.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +11,14 @@ use rainstorm_net::key::ClusterKey;
 use ring::aead::{Aad, Nonce};
 use uuid::Uuid;
 
-/// Says that a packet is sealed: none in the open begins so.
+/// The first byte of an encrypted packet. No plaintext packet starts with it.
 const SEALED: u8 = 1;
-/// Bytes before what is sealed: that mark, sender, boot, process and number.
+/// The header size: marker, sender, boot, process number and packet number.
 const HEAD_BYTES: usize = 1 + 16 + 8 + 4 + 8;
-/// How much later than a newer one a packet may come.
+/// The replay window: how far behind the newest packet a packet is still accepted.
 const REORDER_MAX: u64 = 63;
 
-/// Seals what one process sends.
+/// Encrypts the packets of one process.
 #[derive(Debug)]
 pub(crate) struct Sealer {
     key: ClusterKey,
@@ -54,19 +55,19 @@ fn nonce_of(head: &[u8]) -> Nonce {
     Nonce::try_assume_unique_for_key(&head[25..HEAD_BYTES]).expect("12 bytes")
 }
 
-/// Opens what others send.
+/// Decrypts the packets of other nodes.
 #[derive(Debug)]
 pub(crate) struct Opener {
     key: ClusterKey,
     windows: BTreeMap<Uuid, ReplayWindow>,
 }
 
-/// The packets of one sender that have come.
+/// The packet numbers received from one sender.
 #[derive(Debug, Default)]
 struct ReplayWindow {
     boot: u64,
     last: u64,
-    /// The ones before the last, nearest first.
+    /// A bitmap of the packets before `last`, nearest first.
     before: u64,
 }
 
@@ -75,8 +76,8 @@ impl Opener {
         Self { key, windows: BTreeMap::new() }
     }
 
-    /// Opens a packet, and returns its sender and what was sealed; `None` where it was not made with the key,
-    /// has been changed, or has come before.
+    /// Returns the sender and plaintext of a packet, or `None` if it fails authentication or is a
+    /// replay.
     pub(crate) fn open(&mut self, datagram: &[u8]) -> Option<(Uuid, Vec<u8>)> {
         let (head, sealed) = datagram.split_at_checked(HEAD_BYTES)?;
         if head[0] != SEALED {
@@ -94,7 +95,7 @@ impl Opener {
 }
 
 impl ReplayWindow {
-    /// Notes a packet, and tells whether it is the first of its number.
+    /// Records a packet, and returns whether its number is new.
     fn is_new(&mut self, boot: u64, number: u64) -> bool {
         if boot > self.boot {
             *self = Self { boot, last: number, before: 0 };

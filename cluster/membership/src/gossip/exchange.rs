@@ -1,4 +1,4 @@
-//! Full exchanges between two nodes, by which a node also becomes a member.
+//! Full state exchange (push-pull) between two nodes over gRPC. A node also joins this way.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,22 +23,22 @@ use crate::swim::{Claim, Refusal, Update};
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new node may take to accept a connection.
 const REACH_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time between two tries to reach a cluster, or to be taken in.
+/// The pause between two attempts to find or join a cluster.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A cluster that was found.
+/// A cluster that a joining node has found.
 #[derive(Debug, Clone)]
 pub struct Contact {
+    /// The cluster's id.
     pub cluster_id: Uuid,
     /// `HOST:PORT` of its master.
     pub master: Arc<str>,
 }
 
-/// Asks the nodes at some addresses, in turn and until one answers, which cluster they are of and who
-/// leads it.
+/// Asks the nodes at `addresses` in turn for their cluster id and a master, until one answers.
 ///
 /// # Errors
-/// The address of a node that does not want this one, and its reason.
+/// The address of a node that rejects this one, and its reason.
 pub async fn find_cluster(
     addresses: &[String],
     cluster_id: Option<Uuid>,
@@ -52,7 +52,7 @@ pub async fn find_cluster(
             let reason = match found {
                 Ok((cluster_id, updates)) => match master_of(&updates) {
                     Some(master) => return Ok(Contact { cluster_id, master }),
-                    None => "it knows no master".to_owned(),
+                    None => "it does not know of a live master".to_owned(),
                 },
                 Err(status) if status.code() == Code::FailedPrecondition => {
                     return Err((address.clone(), status.message().to_owned()));
@@ -63,7 +63,7 @@ pub async fn find_cluster(
                 },
             };
             if !warned {
-                tracing::warn!(peer = address, error = reason, "no cluster found yet, trying on");
+                tracing::warn!(peer = address, error = reason, "no cluster found yet; retrying");
             }
         }
         warned = true;
@@ -71,7 +71,7 @@ pub async fn find_cluster(
     }
 }
 
-/// Returns where the cluster's master listens.
+/// Returns the address of a live master.
 fn master_of(updates: &[Arc<Update>]) -> Option<Arc<str>> {
     let alive = updates.iter().filter(|update| update.claim == Claim::Alive);
     let mut members = alive.filter_map(|update| update.member.as_ref());
@@ -79,10 +79,10 @@ fn master_of(updates: &[Arc<Update>]) -> Option<Arc<str>> {
     master.map(|member| Arc::clone(&member.address))
 }
 
-/// Tells the node at an address what is known, and returns what it knows, with its cluster's id.
+/// Sends `known` to the node at `address`, and returns that node's cluster id and state.
 ///
 /// # Errors
-/// Those of the connection; `FAILED_PRECONDITION` where it does not want this node.
+/// Connection errors, or `FAILED_PRECONDITION` if it rejects this node.
 pub(crate) async fn exchange(
     address: &str,
     cluster_id: Option<Uuid>,
@@ -107,7 +107,7 @@ pub(crate) async fn exchange(
     let reply = client.exchange(request).await.map_err(explain)?;
     let ExchangeReply { cluster_id, updates } = reply.into_inner();
     let cluster_id = codec::id(&cluster_id)
-        .ok_or_else(|| Status::failed_precondition("it does not tell its cluster's id"))?;
+        .ok_or_else(|| Status::failed_precondition("its reply has no cluster id"))?;
     Ok((cluster_id, updates.into_iter().filter_map(codec::update_from_wire).collect()))
 }
 
@@ -128,7 +128,7 @@ fn check_origin(request: &ExchangeRequest, cluster_id: Uuid, version: &str) -> R
     }
 }
 
-/// Refuses a node that cannot be found where it says.
+/// Rejects a node that is not reachable at its advertised address.
 async fn reach(address: &str) -> Result<(), Status> {
     let found = tokio::time::timeout(REACH_TIMEOUT, TcpStream::connect(address)).await;
     let reason = match found {
@@ -137,13 +137,13 @@ async fn reach(address: &str) -> Result<(), Status> {
         Err(_) => format!("no answer within {REACH_TIMEOUT:?}"),
     };
     Err(Status::failed_precondition(format!(
-        "it cannot be reached at {address} ({reason}); --advertise says where it can"
+        "it cannot be reached at {address} ({reason}); set a reachable address with --advertise"
     )))
 }
 
 /// Returns the name and the address of the node that sends a request.
 fn sender_of(request: &Request<ExchangeRequest>) -> (String, String) {
-    // Who tells something begins with itself.
+    // The first update describes the sender.
     let own = request.get_ref().updates.first().and_then(|update| update.member.as_ref());
     match own {
         Some(member) => (member.name.clone(), member.address.clone()),
@@ -151,11 +151,12 @@ fn sender_of(request: &Request<ExchangeRequest>) -> (String, String) {
     }
 }
 
-/// The service that other nodes exchange by.
+/// The gRPC service for state exchanges and member listings.
 pub struct ExchangeService(pub(crate) Arc<Gossip>);
 
 impl ExchangeService {
-    /// Refuses a new member whose version is incompatible with any other member. This node may be adjacent to both.
+    /// Refuses a new member whose version is incompatible with any other member. This node may be
+    /// adjacent to both.
     fn check_against_members(&self, new: &Member) -> Result<(), Status> {
         for (member, _) in self.0.members().iter().filter(|(it, _)| it.uuid != new.uuid) {
             release::check(&new.version, &member.version).map_err(|why| {
@@ -168,14 +169,14 @@ impl ExchangeService {
         Ok(())
     }
 
-    /// Takes what a node knows, and with that the node itself, and returns what this one does.
+    /// Admits the sender, merges its state, and returns this node's state.
     async fn answer(&self, request: ExchangeRequest) -> Result<ExchangeReply, Status> {
         let cluster_id = self.0.cluster_id();
         check_origin(&request, cluster_id, self.0.version())?;
         let known: Option<Vec<_>> =
             request.updates.into_iter().map(codec::update_from_wire).collect();
-        let known = known.ok_or_else(|| Status::invalid_argument("an update that is none"))?;
-        // Who tells something begins with itself.
+        let known = known.ok_or_else(|| Status::invalid_argument("malformed membership update"))?;
+        // The first update describes the sender.
         if let Some(member) = known.first().and_then(|update| update.member.as_ref())
             && !self.0.has(member)
         {
@@ -201,7 +202,7 @@ impl MembershipService for ExchangeService {
     ) -> Result<Response<ExchangeReply>, Status> {
         let (name, address) = sender_of(&request);
         let answer = self.answer(request.into_inner()).await;
-        // Anything else may pass.
+        // Other errors may be transient.
         if let Err(status) = &answer
             && status.code() == Code::FailedPrecondition
         {

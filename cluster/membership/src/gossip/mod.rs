@@ -1,4 +1,4 @@
-//! Runs SWIM over the network.
+//! Runs SWIM over the network: packets over UDP, and full state exchanges over gRPC.
 
 pub(crate) mod codec;
 mod encryption;
@@ -31,10 +31,10 @@ use crate::member::{Event, Health, Member, Membership, Role};
 use crate::release;
 use crate::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
 
-/// How long nothing is received after the socket has failed.
+/// The pause after a socket error.
 const SOCKET_PAUSE: Duration = Duration::from_millis(100);
 
-/// A node among the others of its cluster.
+/// The [`Membership`] of a running node, which drives [`Swim`] with a socket and a clock.
 #[derive(Debug)]
 pub struct Gossip {
     cluster_id: Uuid,
@@ -42,11 +42,11 @@ pub struct Gossip {
     clock: ClockRef,
     socket: UdpSocket,
     state: Mutex<State>,
-    /// Something may be due sooner than it was.
+    /// Wakes the run loop, because the next timeout may have moved.
     changed: Notify,
-    /// Why the node has to stop.
+    /// The reason why the node must stop, once there is one.
     refused: watch::Sender<Option<String>>,
-    /// Whom the node has refused.
+    /// Logs the peers that this node rejects.
     refusals: Refusals,
 }
 
@@ -55,15 +55,15 @@ struct State {
     swim: Swim,
     subscribers: Vec<mpsc::UnboundedSender<Event>>,
     resolver: Resolver,
-    /// Seal and open packets, where the cluster has a key.
+    /// Encrypts and decrypts packets, if the cluster has a key.
     sealing: Option<(Sealer, Opener)>,
     garbage: u64,
     foreign: u64,
 }
 
 impl Gossip {
-    /// Makes a node that knows nobody. Others hear of it by [`join`](Self::join), while it
-    /// [runs](Self::run).
+    /// Creates a node that knows no members. Call [`join`](Self::join) while [`run`](Self::run) is
+    /// running.
     pub fn new(
         own: Member,
         cluster_id: Uuid,
@@ -100,38 +100,39 @@ impl Gossip {
         self.cluster_id
     }
 
-    /// Returns what the node is called.
+    /// Returns the node's name.
     pub(crate) fn name(&self) -> String {
         self.lock().swim.own().id.as_str().to_owned()
     }
 
-    /// Returns the version of its program.
+    /// Returns the node's release version.
     pub(crate) fn version(&self) -> &str {
         self.caller.version()
     }
 
-    /// Returns how many packets were of no use.
+    /// Returns the number of malformed or foreign packets received.
     pub fn dropped_packets(&self) -> u64 {
         let state = self.lock();
         state.garbage + state.foreign
     }
 
+    /// Returns the log of rejected peers.
     pub fn refusals(&self) -> &Refusals {
         &self.refusals
     }
 
-    /// Returns the service by which others exchange with this node.
+    /// Returns the gRPC service for state exchanges.
     pub fn service(self: &Arc<Self>) -> MembershipServer<ExchangeService> {
         MembershipServer::new(ExchangeService(Arc::clone(self)))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Becomes a member by the node at an address, however long that takes. While that node does not answer, the
-    /// seeds are tried too.
+    /// Joins the cluster through the node at `address`, retrying indefinitely. While that node does
+    /// not answer, the seeds are tried too.
     ///
     /// # Errors
-    /// Why that node does not take this one in.
+    /// The reason why that node rejects this one.
     pub async fn join(self: &Arc<Self>, address: &str, seeds: &[String]) -> Result<(), String> {
         let mut warned = false;
         loop {
@@ -142,7 +143,7 @@ impl Gossip {
                 }
                 Err(status) if !warned => {
                     let error = status.message();
-                    tracing::warn!(peer = address, error, "not taken in yet, trying on");
+                    tracing::warn!(peer = address, error, "cannot join the cluster yet; retrying");
                     warned = true;
                 }
                 Err(_) => {}
@@ -156,10 +157,10 @@ impl Gossip {
         }
     }
 
-    /// Tells the node at an address all that is known, and takes what that knows.
+    /// Exchanges the full state with the node at `address`.
     ///
     /// # Errors
-    /// `FAILED_PRECONDITION` where it does not want this node; anything else may pass.
+    /// `FAILED_PRECONDITION` if it rejects this node. Other errors may be transient.
     pub(crate) async fn exchange_all(self: &Arc<Self>, address: &str) -> Result<(), Status> {
         let known = self.lock().swim.everything();
         let found = exchange(address, Some(self.cluster_id), known, &self.caller).await;
@@ -168,10 +169,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// Asks which node listens at an address, and exchanges with it unless it is a member or this node itself.
+    /// Identifies the node at `address`, and exchanges state with it unless it is already a member.
     ///
     /// # Errors
-    /// Those of [`exchange_all`](Self::exchange_all).
+    /// `FAILED_PRECONDITION` if it rejects this node. Other errors may be transient.
     pub async fn meet_seed(self: &Arc<Self>, address: &str) -> Result<Uuid, Status> {
         let (_, updates) =
             exchange(address, Some(self.cluster_id), Vec::new(), &self.caller).await?;
@@ -184,12 +185,12 @@ impl Gossip {
         Ok(node)
     }
 
-    /// Has this node stop.
+    /// Asks this node to stop. [`refused`](Self::refused) returns the reason.
     pub fn refuse(&self, reason: String) {
         self.refused.send_replace(Some(reason));
     }
 
-    /// Takes and sends packets until it is dropped.
+    /// Receives packets and handles timeouts until the future is dropped.
     pub async fn run(self: Arc<Self>) {
         let mut datagram = [0; PACKET_BYTES_MAX + 1];
         loop {
@@ -198,7 +199,7 @@ impl Gossip {
                 received = self.socket.recv_from(&mut datagram) => match received {
                     Ok((length, source)) => self.take(&datagram[..length], source),
                     Err(error) => {
-                        tracing::warn!(error = %error, "receiving packets of other nodes");
+                        tracing::warn!(error = %error, "cannot receive gossip packets");
                         self.clock.sleep(SOCKET_PAUSE).await;
                     }
                 },
@@ -210,7 +211,7 @@ impl Gossip {
         }
     }
 
-    /// Tells the others that this node leads the masters, in which term, or does not any more.
+    /// Advertises the term in which this node is the Raft leader, or 0 if it no longer is.
     pub fn leads(self: &Arc<Self>, leading_term: u64) {
         self.change(|swim, now, _| {
             let own = Member { leading_term, ..(**swim.own()).clone() };
@@ -218,12 +219,12 @@ impl Gossip {
         });
     }
 
-    /// Says farewell to the others.
+    /// Announces that this node is leaving.
     pub fn leave(self: &Arc<Self>) {
         self.change(Swim::leave);
     }
 
-    /// Returns once the node has to stop, and why.
+    /// Waits until the node must stop, and returns the reason.
     pub async fn refused(&self) -> String {
         let mut refused = self.refused.subscribe();
         match refused.wait_for(Option::is_some).await.map(|reason| reason.clone()) {
@@ -233,20 +234,20 @@ impl Gossip {
         }
     }
 
-    /// Tells whether a node takes part already.
+    /// Returns whether `member` is already an active member, with the same description.
     pub(crate) fn has(&self, member: &Member) -> bool {
         let state = self.lock();
         let known = state.swim.others().find(|known| known.member.uuid == member.uuid);
         known.is_some_and(|known| known.claim <= Claim::Suspect && **known.member == *member)
     }
 
-    /// Takes what another node knows and returns what this one does.
+    /// Merges another node's state and returns this node's.
     pub(crate) fn exchanged(
         self: &Arc<Self>,
         known: Vec<Arc<Update>>,
     ) -> Result<Vec<Arc<Update>>, Refusal> {
         self.change(|swim, now, effects| {
-            // Who tells something begins with itself.
+            // The first update describes the sender.
             if let Some(member) = known.first().and_then(|update| update.member.as_ref()) {
                 swim.admit(now, member, effects)?;
             }
@@ -271,16 +272,16 @@ impl Gossip {
                 let State { garbage, foreign, .. } = &mut *state;
                 let count = if bad == BadPacket::Foreign { foreign } else { garbage };
                 *count += 1;
-                // Once for each power of two: somebody may send many.
+                // Logged at each power of two, so that a flood does not fill the log.
                 if count.is_power_of_two() {
                     let (garbage, foreign) = (state.garbage, state.foreign);
-                    tracing::warn!(peer = %source, garbage, foreign, "dropped packets so far");
+                    tracing::warn!(peer = %source, garbage, foreign, "dropped invalid packets");
                 }
             }
         }
     }
 
-    /// Changes what the node knows, and does what follows.
+    /// Calls the state machine and performs the resulting effects.
     fn change<T>(
         self: &Arc<Self>,
         change: impl FnOnce(&mut Swim, Instant, &mut Vec<Effect>) -> T,
@@ -321,28 +322,34 @@ impl Gossip {
         }
         drop(state);
         for (to, packet) in packets {
-            // Packets may get lost: where the network is busy they are.
+            // The protocol tolerates lost packets, so a full send buffer is ignored.
             let _ = self.socket.try_send_to(&packet, to);
         }
         self.changed.notify_one();
         answer
     }
 
-    /// Finds out which socket an address means.
+    /// Resolves a host name.
     async fn look_up(self: Arc<Self>, address: Arc<str>) {
         match tokio::net::lookup_host(&*address).await.map(|mut found| found.next()) {
             Ok(Some(socket)) => self.lock().resolver.found(&address, socket),
-            Ok(None) => tracing::warn!(peer = &*address, "the host of a node has no address"),
+            Ok(None) => {
+                tracing::warn!(peer = &*address, "the host name of a node resolves to no address")
+            }
             Err(error) => {
-                tracing::warn!(peer = &*address, error = %error, "the host of a node is not found");
+                tracing::warn!(peer = &*address, error = %error, "cannot resolve a host name");
             }
         }
     }
 
-    /// Exchanges all with the node at an address. Where that fails there are others, and another time.
+    /// Exchanges state with the node at `address`. A later exchange makes up for a failure.
     async fn meet(self: Arc<Self>, address: Arc<str>) {
         if let Err(status) = self.exchange_all(&address).await {
-            tracing::debug!(peer = &*address, error = status.message(), "no exchange");
+            tracing::debug!(
+                peer = &*address,
+                error = status.message(),
+                "membership exchange failed"
+            );
         }
     }
 
@@ -352,7 +359,7 @@ impl Gossip {
     }
 }
 
-/// Logs what becomes of other nodes. All hear of it, so only masters say it loudly.
+/// Logs a membership event. Every node sees it, so only masters log it above debug level.
 fn log_event(event: &Event, is_master: bool) {
     let (peer, message) = match event {
         Event::Joined(member) => (&member.id, "node joined"),
@@ -371,7 +378,7 @@ fn log_event(event: &Event, is_master: bool) {
 }
 
 impl State {
-    /// Writes a packet as it is sent.
+    /// Encodes a packet, and encrypts it if the cluster has a key.
     fn write(&mut self, cluster_id: Uuid, packet: &Packet) -> Vec<u8> {
         let open = codec::encode(cluster_id, packet);
         match &mut self.sealing {

@@ -1,4 +1,4 @@
-//! Where the hosts are that members name.
+//! A cache of the DNS lookups of member addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use rainstorm_base::time::Instant;
 
-/// How long an answer holds, and how long none is waited for again.
+/// How long a result is valid, and how long until an unanswered lookup is repeated.
 const CACHE_TTL: Duration = Duration::from_mins(1);
 
-/// Answers to the question which socket an address such as `HOST:PORT` means.
+/// Maps `HOST:PORT` addresses to socket addresses.
 #[derive(Debug, Default)]
 pub(crate) struct Resolver {
     known: BTreeMap<Arc<str>, Answer>,
@@ -23,7 +23,7 @@ struct Answer {
 }
 
 impl Resolver {
-    /// Returns the socket of an address, where that is known, and whether it has to be looked up.
+    /// Returns the cached socket address, if any, and whether a lookup is due.
     pub(crate) fn find(&mut self, now: Instant, address: &Arc<str>) -> (Option<SocketAddr>, bool) {
         if let Ok(socket) = address.parse() {
             return (Some(socket), false);
@@ -37,7 +37,7 @@ impl Resolver {
         (socket, due)
     }
 
-    /// Takes an answer.
+    /// Stores the result of a lookup.
     pub(crate) fn found(&mut self, address: &Arc<str>, socket: SocketAddr) {
         if let Some(answer) = self.known.get_mut(address) {
             answer.socket = Some(socket);

@@ -1,4 +1,4 @@
-//! The members as people see them.
+//! The status of members, for display.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use rainstorm_proto::state::{MemberRole, MemberState};
 use crate::member::{Member, Role};
 use crate::swim::{Claim, Incarnation, Known, Swim};
 
-/// How long a suspected node that is there takes to say so, at most.
+/// The time that a live node needs at most to refute a suspicion.
 const REFUTATION_TIME: Duration = Duration::from_millis(500);
 
-/// Lists all that a node knows of, by name.
+/// Lists all known nodes, sorted by name.
 pub(crate) fn members(swim: &Swim, now: Instant, now_ms: TimestampMs) -> Vec<MemberStatus> {
     let at = |since| now_ms - now.since(since).as_millis() as i64;
     let own =
@@ -26,7 +26,7 @@ pub(crate) fn members(swim: &Swim, now: Instant, now_ms: TimestampMs) -> Vec<Mem
     members
 }
 
-/// Names what is said of a node since a while.
+/// Returns the displayed state of a node whose claim is `time` old.
 fn state(claim: Claim, time: Duration) -> MemberState {
     match claim {
         Claim::Alive => MemberState::Alive,

@@ -1,35 +1,36 @@
-//! How SWIM behaves.
+//! SWIM's parameters.
 
 use std::time::Duration;
 
-/// Times and counts of the protocol. The defaults are for one data centre, of 2 to 1,000 nodes.
+/// SWIM's timeouts and fan-outs. The defaults suit 2 to 1,000 nodes in one data centre.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
-    /// Time from one probe to the next. Default 500 ms; less finds failures sooner and sends more.
+    /// The protocol period. Default 500 ms. A shorter one detects failures sooner and sends more
+    /// packets.
     pub probe_interval: Duration,
-    /// How long the answer to a ping may take before another way is tried. Default 150 ms; where
-    /// answers take longer than a quarter of this, it grows with them.
+    /// The wait for an ack before the next attempt. Default 150 ms. Four times the measured
+    /// round-trip time is used if that is longer.
     pub ping_timeout: Duration,
-    /// How many others are asked to try as well. Default 3.
+    /// The number of members that receive a ping-req. Default 3.
     pub relays: usize,
-    /// How long a suspected node has to answer, at least: as long as a pause that is to be borne, less
-    /// what it takes to find out. Default 2.5 s.
+    /// The shortest suspicion timeout: the longest pause to tolerate, minus the detection time.
+    /// Default 2.5 s.
     pub suspicion_min: Duration,
-    /// How long while nobody else suspects it. Default 5 s.
+    /// The suspicion timeout without confirmations. Default 5 s.
     pub suspicion_max: Duration,
-    /// How many others have to suspect a node for the least time to hold. Default 3.
+    /// The number of confirmations that reduce the timeout to `suspicion_min`. Default 3.
     pub confirmations: usize,
-    /// How many of those that hear of a suspicion try the node themselves. Default 8.
+    /// The expected number of members that probe a suspected node themselves. Default 8.
     pub verifiers: usize,
-    /// Time between two rounds in which news is told. Default 100 ms.
+    /// The interval between gossip rounds. Default 100 ms.
     pub news_interval: Duration,
-    /// How many are told in a round. Default 3.
+    /// The number of recipients per gossip round. Default 3.
     pub news_fanout: usize,
-    /// Time between two full exchanges with somebody. Default 30 s.
+    /// The interval between full state exchanges. Default 30 s.
     pub exchange_interval: Duration,
-    /// Time between two tries to reach one of the members that were given up. Default 2 s.
+    /// The interval between attempts to reconnect to a dead member. Default 2 s.
     pub recall_interval: Duration,
-    /// How long a member that was given up is kept in mind. Default 24 h.
+    /// How long a dead member is remembered. Default 24 h.
     pub recall_for: Duration,
 }
 

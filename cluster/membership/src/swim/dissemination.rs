@@ -1,4 +1,4 @@
-//! News on its way to everybody.
+//! The queue of updates to disseminate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,29 +7,31 @@ use uuid::Uuid;
 
 use super::packet::{Claim, Update};
 
-/// Bytes of updates in a packet: with its head and encryption, 1,400 in all.
+/// The most bytes of updates per packet. With the header and encryption, a packet has at most
+/// 1,400.
 const UPDATE_BYTES_MAX: usize = 1_200;
-/// Bytes of an update, at most, without texts.
+/// The largest encoded update, not counting its strings.
 const UPDATE_BYTES: usize = 91;
 
-/// How often an update is told by each node that hears of it: the more there are, the more often.
+/// Returns how often each node transmits an update, which is logarithmic in the cluster's size.
 fn retransmit_limit(members: usize) -> u32 {
     2 * ((members + 1).ilog2() + 1)
 }
 
-/// Updates that are told with every packet and in rounds of their own, each a limited number of times.
+/// Updates that are piggybacked on every packet and sent in gossip rounds, each a limited number of
+/// times.
 #[derive(Debug, Default)]
 pub(super) struct DisseminationQueue {
-    /// By how often each has been told, newest first.
+    /// The updates by transmission count, and then newest first.
     by_transmissions: BTreeMap<(u32, u64), Arc<Update>>,
-    /// Where each is. Several may suspect one node, and all are heard.
+    /// The key of each update in `by_transmissions`. Suspicions from different nodes are all kept.
     places: BTreeMap<(Uuid, Option<Uuid>), (u32, u64)>,
-    /// Counts down, so that what is new comes first.
+    /// Counts down, so that newer updates sort first.
     next: u64,
 }
 
 impl DisseminationQueue {
-    /// Takes an update in, in place of those that it overrides.
+    /// Adds an update and removes those that it overrides.
     pub(super) fn add(&mut self, update: Arc<Update>) {
         let suspects = update.claim == Claim::Suspect;
         let node = update.node;
@@ -52,17 +54,17 @@ impl DisseminationQueue {
         self.by_transmissions.insert(place, update);
     }
 
-    /// Tells whether there is nothing to tell.
+    /// Returns whether no updates are pending.
     pub(super) fn is_empty(&self) -> bool {
         self.by_transmissions.is_empty()
     }
 
-    /// Returns how many updates there are to tell.
+    /// Returns the number of pending updates.
     pub(super) fn len(&self) -> usize {
         self.by_transmissions.len()
     }
 
-    /// Notes that somebody has heard all of it at once, who tells it on in the same way.
+    /// Records that an exchange has carried all updates to a node, which spreads them the same way.
     pub(super) fn record_exchange(&mut self, members: usize) {
         let told: Vec<_> = self.by_transmissions.keys().copied().collect();
         for place in told {
@@ -70,7 +72,7 @@ impl DisseminationQueue {
         }
     }
 
-    /// Notes that an update was told, forgets it where that was often enough, and returns it.
+    /// Counts transmissions of an update, drops it at the retransmit limit, and returns it.
     fn told(&mut self, place: (u32, u64), times: u32, members: usize) -> Option<Arc<Update>> {
         let update = self.by_transmissions.remove(&place)?;
         let key = (update.node, (update.claim == Claim::Suspect).then_some(update.by));
@@ -84,7 +86,7 @@ impl DisseminationQueue {
         Some(update)
     }
 
-    /// Adds to a packet what has been told least, as much as fits.
+    /// Adds the least transmitted updates to a packet, as many as fit.
     pub(super) fn fill(&mut self, updates: &mut Vec<Arc<Update>>, members: usize) {
         let mut room = UPDATE_BYTES_MAX.saturating_sub(updates.iter().map(|it| bytes(it)).sum());
         let mut told = Vec::new();
@@ -105,7 +107,7 @@ impl DisseminationQueue {
     }
 }
 
-/// Returns how many bytes an update takes at most.
+/// Returns an upper bound of an update's encoded size.
 fn bytes(update: &Update) -> usize {
     let texts = update.member.as_ref().map_or(0, |member| {
         let weight = if member.weight == 1 { 0 } else { 3 };

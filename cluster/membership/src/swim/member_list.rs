@@ -1,4 +1,4 @@
-//! What a node knows of the others.
+//! The local list of other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,29 +17,29 @@ use crate::member::{Member, NodeId, Role};
 /// Another node.
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
-    /// What is to be said of it.
+    /// The update that describes its current state.
     pub(super) update: Arc<Update>,
     pub(super) member: Arc<Member>,
     pub(super) incarnation: Incarnation,
     pub(super) claim: Claim,
-    /// Since when that is said of it.
+    /// When it entered its current state.
     pub(super) since: Instant,
-    /// When it was heard last, if ever.
+    /// When it was last heard from, if ever.
     pub(super) heard: Option<Instant>,
-    /// How long answers of it take.
+    /// Its smoothed round-trip time.
     pub(super) round_trip: Option<Duration>,
-    /// Who suspects it.
+    /// The nodes that suspect it.
     pub(super) suspected_by: Vec<Uuid>,
-    /// Since when another process claims its data directory.
+    /// When another process first claimed its data directory.
     pub(super) challenged: Option<Instant>,
-    /// How much longer this node leaves it than others do.
+    /// The time that this node adds to the suspicion timeout.
     pub(super) extra_timeout: Duration,
-    /// When it is given a last chance.
+    /// When its final probe starts.
     deadline: Option<Instant>,
 }
 
 impl Peer {
-    /// Makes what is known once something is said of a node.
+    /// Creates the entry for a node that enters the state `claim`.
     pub(super) fn new(
         now: Instant,
         member: Arc<Member>,
@@ -63,23 +63,23 @@ impl Peer {
         }
     }
 
-    /// Tells whether it is suspected and its last chance is still to come.
+    /// Returns whether it is suspected and its final probe has not started.
     pub(super) fn has_deadline(&self) -> bool {
         self.deadline.is_some()
     }
 }
 
-/// All other nodes, and those among them that take part.
+/// All other known nodes. Those that are alive or suspected are *active*.
 #[derive(Debug, Default)]
 pub(super) struct MemberList {
     peers: BTreeMap<Uuid, Peer>,
-    /// Those that are alive or suspected, in the order in which they are probed.
+    /// The active nodes, in probe order.
     turns: Vec<Uuid>,
     turn: usize,
-    /// Those that were given up and may come back.
+    /// The nodes to reconnect to: dead nodes, and masters that have left.
     dead: Vec<Uuid>,
     deadlines: BTreeSet<(Instant, Uuid)>,
-    /// Those that take part, by their names and addresses.
+    /// The active nodes, by name and by address.
     names: BTreeMap<NodeId, Uuid>,
     addresses: BTreeMap<Arc<str>, Uuid>,
 }
@@ -97,7 +97,7 @@ impl MemberList {
         self.peers.values()
     }
 
-    /// Returns other nodes that take part and have a node's name or address.
+    /// Returns the other active nodes that have the name or address of `member`.
     pub(super) fn conflicting(&self, member: &Member) -> Vec<Peer> {
         let same = [self.names.get(&member.id), self.addresses.get(&member.address)];
         let others: BTreeSet<_> =
@@ -105,7 +105,7 @@ impl MemberList {
         others.into_iter().filter_map(|node| self.peers.get(node).cloned()).collect()
     }
 
-    /// Returns how many others take part.
+    /// Returns the number of other active nodes.
     pub(super) fn len(&self) -> usize {
         self.turns.len()
     }
@@ -114,7 +114,7 @@ impl MemberList {
         !self.dead.is_empty()
     }
 
-    /// Takes a node in, or what is now known of it.
+    /// Inserts or replaces a node.
     pub(super) fn put(&mut self, peer: Peer, random: &mut StdRng) {
         let node = peer.member.uuid;
         self.forget_deadline(node);
@@ -130,7 +130,7 @@ impl MemberList {
         let before = self.peers.get(&node).map(|peer| peer.claim);
         let took_part = matches!(before, Some(Claim::Alive | Claim::Suspect));
         if takes_part && !took_part {
-            // Somewhere among the others: whoever came at once is not probed at once.
+            // A random position, so that nodes that join together are not probed together.
             let place = random.random_range(0..=self.turns.len());
             self.turns.push(node);
             let last = self.turns.len() - 1;
@@ -143,7 +143,7 @@ impl MemberList {
             self.addresses.insert(Arc::clone(&peer.member.address), node);
         }
         self.dead.retain(|known| *known != node);
-        // A master that left comes back knowing nobody.
+        // A master that has left may restart without knowing any member.
         let leads = peer.member.roles.contains(&Role::Master);
         if peer.claim == Claim::Dead || (peer.claim == Claim::Left && leads) {
             self.dead.push(node);
@@ -151,7 +151,7 @@ impl MemberList {
         self.peers.insert(node, peer);
     }
 
-    /// Forgets those that were given up or left before a point in time.
+    /// Forgets the nodes that died or left before `before`.
     pub(super) fn forget_before(&mut self, before: Instant) {
         let is_over =
             |peer: &Peer| matches!(peer.claim, Claim::Dead | Claim::Left) && peer.since < before;
@@ -159,7 +159,7 @@ impl MemberList {
         self.dead.retain(|node| self.peers.contains_key(node));
     }
 
-    /// Returns whose turn it is to be probed. Everybody has one before anybody has another.
+    /// Returns the next node to probe. Each is probed once per shuffled round.
     pub(super) fn next_probe_target(&mut self, random: &mut StdRng) -> Option<Uuid> {
         if self.turn >= self.turns.len() {
             self.turn = 0;
@@ -170,7 +170,7 @@ impl MemberList {
         node
     }
 
-    /// Returns some of those that take part, and not `except`.
+    /// Returns up to `count` random active nodes other than `except`.
     pub(super) fn sample(&self, count: usize, except: Uuid, random: &mut StdRng) -> Vec<&Peer> {
         let found = sample(random, self.turns.len(), self.turns.len().min(count + 1));
         let found = found.into_iter().map(|place| self.turns[place]);
@@ -178,7 +178,7 @@ impl MemberList {
         others.filter_map(|node| self.peers.get(&node)).collect()
     }
 
-    /// Returns one of those that were given up, and all masters among them.
+    /// Returns one random node to reconnect to, plus all masters among those nodes.
     pub(super) fn reconnect_targets(&self, random: &mut StdRng) -> BTreeSet<Uuid> {
         let leads = |node: &&Uuid| {
             self.peers.get(node).is_some_and(|peer| peer.member.roles.contains(&Role::Master))
@@ -187,7 +187,7 @@ impl MemberList {
         masters.chain(self.dead.choose(random)).copied().collect()
     }
 
-    /// Says when a node that is suspected is given its last chance.
+    /// Sets when the final probe of a suspected node starts.
     pub(super) fn set_deadline(&mut self, node: Uuid, deadline: Instant) {
         self.forget_deadline(node);
         if let Some(peer) = self.peers.get_mut(&node) {
@@ -196,7 +196,7 @@ impl MemberList {
         }
     }
 
-    /// Takes out a node whose deadline has come.
+    /// Returns a node whose deadline has passed, and clears the deadline.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<Uuid> {
         let (_, node) = *self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
         self.forget_deadline(node);
@@ -207,7 +207,7 @@ impl MemberList {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Moves all deadlines: nobody was listening for so long.
+    /// Postpones all deadlines, after this process was paused.
     pub(super) fn postpone(&mut self, time: Duration) {
         for (deadline, node) in std::mem::take(&mut self.deadlines) {
             self.set_deadline(node, deadline + time);

@@ -1,19 +1,18 @@
-//! SWIM: a failure detector that costs each node the same however many there are, and whose findings
-//! travel with its own packets.
+//! SWIM, as a state machine without I/O. The load per node does not depend on the cluster's size,
+//! and updates are piggybacked on the failure detector's packets.
 //!
-//! After "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das,
-//! Gupta, Motivala 2002), with what "Lifeguard" (Dadgar, Phillips, Currey 2018) adds: suspicion that
-//! shortens as others confirm it, telling a node what is said of it, and nodes that doubt themselves
-//! before others. A state machine without I/O: it is told the time and what has come, and says what
-//! is to be sent.
+//! It follows "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol"
+//! (Das, Gupta and Motivala, 2002). From "Lifeguard" (Dadgar, Phillips and Currey, 2018) it takes
+//! suspicion timeouts that shrink with confirmations, notifying the suspect first, and local health
+//! awareness.
 //!
-//! - Every node pings another one each half second, all in turn. One that does not answer is tried again,
-//!   also by way of others; then it is *suspected*, which everybody hears within a moment. Some of them try
-//!   for themselves.
-//! - A suspected node that hears of it says that it is alive, in a newer incarnation, which overrides the
-//!   suspicion. For that it has some seconds, and a last chance after that; then it is *dead*.
-//! - A node that hears nothing from anybody has itself to doubt: it accuses nobody.
-//! - Those that were given up are tried again now and then, so that a cluster that was cut in two heals.
+//! - Each node pings one member per protocol period, round-robin. Without an ack it retries, also
+//!   with ping-reqs through other members, and then *suspects* the target. Some of the members that
+//!   learn of the suspicion probe the target too.
+//! - A suspected node *refutes* the suspicion by announcing a higher incarnation. If it has not
+//!   done so after the suspicion timeout and a final probe, it is declared *dead*.
+//! - A node that hears from no member assumes that it is isolated, and suspects no one.
+//! - Dead members are probed occasionally, so that a partition heals.
 
 mod config;
 mod dissemination;
@@ -41,60 +40,60 @@ pub use self::packet::{Claim, Incarnation, Kind, Packet, Update, boot_of};
 use self::probe::{Probe, Purpose};
 use crate::member::{Event, Member};
 
-/// How late a timer may be before the node takes it that it stood still.
+/// A timer that fires later than this means that the process was paused.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long an answer of a node says that it still has the data directory that another one claims.
+/// How long a node's ack proves that it still owns a data directory that another process claims.
 const CHALLENGE: Duration = Duration::from_secs(2);
-/// Changes in one exchange that are told one by one; more are told by further exchanges.
+/// The most changes from one exchange that are gossiped. Larger sets spread by further exchanges.
 const GOSSIPED_CHANGES_MAX: usize = 16;
-/// News that rounds alone can tell.
+/// The most queued updates that gossip rounds can spread without extra exchanges.
 const GOSSIP_QUEUE_MAX: usize = 64;
-/// Nodes that are tried after an exchange because somebody else has given them up.
+/// The most nodes probed after an exchange because the other side considers them dead.
 const VERIFIED_MAX: usize = 32;
-/// Time between two exchanges while there is much to tell.
+/// The interval between exchanges while many updates are pending.
 const BUSY_EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Something that is to be done.
+/// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Send a packet to an address.
     Send(Arc<str>, Packet),
-    /// Exchange all that is known with the node at an address, by [`Swim::everything`] and
+    /// Exchange the full state with the node at an address, using [`Swim::everything`] and
     /// [`Swim::merge`] on both sides.
     Exchange(Arc<str>),
-    /// Tell those who want to know.
+    /// Notify subscribers of an event.
     Tell(Event),
-    /// Say that a node is not taken in, because its version is incompatible.
+    /// Report that a node was rejected because its version is incompatible.
     KeepOut(Arc<Member>),
-    /// Another process has this node's data directory, or its name, and the better claim to it: stop.
+    /// Stop this node: another process has a better claim to its data directory or name.
     Stop(String),
 }
 
-/// Why a node is not taken in.
+/// Why a node is not admitted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Another node has its name.
-    #[error("its name is that of the node at {address}")]
+    #[error("its name is in use by the node at {address}")]
     NameTaken {
-        /// Where that listens.
+        /// The address of the other node.
         address: Arc<str>,
     },
-    /// A node has its name that does not answer: to be tried again.
-    #[error("its name is that of the node at {address}, which may come back")]
+    /// A suspected node has its name. The caller should retry.
+    #[error("its name is in use by the node at {address}, which is unreachable but may return")]
     NameMayBeFree {
-        /// Where that listened.
+        /// The address of the other node.
         address: Arc<str>,
     },
-    /// It is not known yet whether another node still has its data directory: to be tried again.
-    #[error("the node at {address} may have its data directory")]
+    /// Another node may still own its data directory. The caller should retry.
+    #[error("the node at {address} may still be using its data directory")]
     DirectoryMayBeFree {
-        /// Where that listens.
+        /// The address of the other node.
         address: Arc<str>,
     },
-    /// A node that answers has its data directory, or a copy of it.
-    #[error("the node at {address} has its data directory, or a copy of it")]
+    /// A live node has its data directory, or a copy of it.
+    #[error("the node at {address} is using its data directory, or a copy of it")]
     DirectoryInUse {
-        /// Where that listens.
+        /// The address of the other node.
         address: Arc<str>,
     },
 }
@@ -115,18 +114,18 @@ pub struct Swim {
     next_gossip: Instant,
     next_exchange: Instant,
     next_reconnect: Instant,
-    /// When anybody was heard last.
+    /// When any member was last heard from.
     heard: Instant,
-    /// How much this node has reason to doubt itself, from 0.
+    /// Lifeguard's local health score. 0 is healthy, and higher values add probe attempts.
     health_score: u32,
-    /// How long answers take.
+    /// The smoothed round-trip time.
     round_trip: Duration,
-    /// Whether news that is taken in is told on: not where there is so much that exchanges are faster.
+    /// Whether applied updates are gossiped. It is off while merging a large exchange.
     is_disseminating: bool,
 }
 
 impl Swim {
-    /// Starts a node that knows nobody. `seed` decides whatever is left to chance.
+    /// Creates a node that knows no members. `seed` makes its random choices reproducible.
     #[must_use]
     pub fn new(config: Config, own: Member, now: Instant, seed: u64) -> Self {
         Self {
@@ -150,26 +149,25 @@ impl Swim {
         }
     }
 
-    /// Returns what the node tells about itself.
+    /// Returns this node's description.
     #[must_use]
     pub fn own(&self) -> &Arc<Member> {
         &self.own
     }
 
-    /// Returns which of the things that it tells about itself is the newest.
+    /// Returns this node's incarnation.
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
     }
 
-    /// Returns since when it runs.
+    /// Returns when this node started.
     #[must_use]
     pub fn started(&self) -> Instant {
         self.started
     }
 
-    /// Returns the others that are known, also those that were given up or left, in the order of their
-    /// UUIDs.
+    /// Returns all other known nodes in UUID order, including those that are dead or have left.
     pub fn others(&self) -> impl Iterator<Item = Known<'_>> {
         self.member_list.iter().map(|peer| Known {
             member: &peer.member,
@@ -194,7 +192,7 @@ impl Swim {
         probes.chain(others).min().unwrap_or(Instant::MAX)
     }
 
-    /// Does what is due.
+    /// Runs the probes, gossip rounds and exchanges that are due.
     pub fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         self.compensate_pause(now);
         self.retry_probes(now, effects);
@@ -228,7 +226,7 @@ impl Swim {
         }
     }
 
-    /// Takes a packet that came from an address.
+    /// Handles a packet from `source`.
     pub fn handle_packet(
         &mut self,
         now: Instant,
@@ -259,15 +257,15 @@ impl Swim {
         }
     }
 
-    /// Returns all that is known, for a full exchange.
+    /// Returns the full state for an exchange, starting with this node.
     #[must_use]
     pub fn everything(&self) -> Vec<Arc<Update>> {
         let others = self.member_list.iter().map(|peer| Arc::clone(&peer.update));
         std::iter::once(self.self_update(Claim::Alive)).chain(others).collect()
     }
 
-    /// Takes what another node knows. What it has given up is tried before it is believed: the two may
-    /// have been cut off from each other.
+    /// Merges another node's full state. Members that it considers dead are probed first, because
+    /// it may have been partitioned from them.
     pub fn merge(&mut self, now: Instant, known: Vec<Arc<Update>>, effects: &mut Vec<Effect>) {
         self.compensate_pause(now);
         self.heard = now;
@@ -310,7 +308,7 @@ impl Swim {
         }
     }
 
-    /// Tells something else about this node from now on.
+    /// Replaces this node's description, and gossips it with a higher incarnation.
     pub fn tell_of_self(&mut self, now: Instant, own: Member) {
         self.own = Arc::new(own);
         self.incarnation.round += 1;
@@ -318,15 +316,15 @@ impl Swim {
         self.queue.add(self.self_update(Claim::Alive));
     }
 
-    /// Says farewell to some. Whoever does not hear it from them finds out.
+    /// Tells some members that this node is leaving. The others learn it by gossip.
     pub fn leave(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         self.schedule_gossip(now);
         self.queue.add(self.self_update(Claim::Left));
         self.gossip_to(self.config.news_fanout * 3, effects);
     }
 
-    /// Tells whether a node can be taken in as a new one. Where it claims the data directory of one that
-    /// listens elsewhere, that one is asked first.
+    /// Checks whether a node may join. If it claims the data directory of a member at another
+    /// address, that member is probed first.
     ///
     /// # Errors
     /// See [`Refusal`].
@@ -371,7 +369,7 @@ impl Swim {
         })
     }
 
-    /// Tells what is new to some.
+    /// Sends pending updates to `count` random members.
     fn gossip_to(&mut self, count: usize, effects: &mut Vec<Effect>) {
         let told = self.member_list.sample(count, self.own.uuid, &mut self.random);
         let told: Vec<_> =
@@ -381,8 +379,8 @@ impl Swim {
         }
     }
 
-    /// Sends a packet, with news. A node that others doubt is told so first, and one that is not known here may not
-    /// know of this node's last start.
+    /// Sends a packet with piggybacked updates. A recipient that is not considered alive is told so
+    /// first, and an unknown recipient gets this node's description.
     fn send(
         &mut self,
         to: Option<Uuid>,
@@ -398,7 +396,7 @@ impl Swim {
         self.send_with(said, address, kind, effects);
     }
 
-    /// Sends a packet with something that its receiver should know, and news.
+    /// Sends a packet with the update `first`, followed by piggybacked updates.
     fn send_with(
         &mut self,
         first: Option<Arc<Update>>,
@@ -413,7 +411,7 @@ impl Swim {
         effects.push(Effect::Send(Arc::clone(address), packet));
     }
 
-    /// Has others hear of it soon.
+    /// Queues an update for dissemination.
     fn disseminate(&mut self, now: Instant, update: Arc<Update>) {
         if !self.is_disseminating {
             return;
@@ -422,14 +420,14 @@ impl Swim {
         self.queue.add(update);
     }
 
-    /// Has the first news told soon.
+    /// Schedules an early gossip round if the queue was empty.
     fn schedule_gossip(&mut self, now: Instant) {
         if self.queue.is_empty() {
             self.next_gossip = now + self.jitter(self.config.news_interval / 4);
         }
     }
 
-    /// Exchanges all with somebody before long: there is too much to tell it piece by piece.
+    /// Schedules an early exchange, because there are too many updates for gossip.
     fn exchange_soon(&mut self, now: Instant) {
         let soon = now + BUSY_EXCHANGE_INTERVAL / 2 + self.jitter(BUSY_EXCHANGE_INTERVAL / 2);
         self.next_exchange = self.next_exchange.min(soon);
@@ -439,7 +437,7 @@ impl Swim {
         time.mul_f64(self.random.random())
     }
 
-    /// Leaves out a time in which this node stood still: it says nothing of others.
+    /// Shifts the timers after this process was paused, so that it does not blame other nodes.
     fn compensate_pause(&mut self, now: Instant) {
         let due = self.next_timeout();
         let late = now.since(due);
@@ -454,17 +452,17 @@ impl Swim {
     }
 }
 
-/// What is known of another node.
+/// The local view of another node.
 #[derive(Debug, Clone, Copy)]
 pub struct Known<'a> {
-    /// What it tells about itself.
+    /// Its description.
     pub member: &'a Arc<Member>,
-    /// When it told that.
+    /// The incarnation that the claim refers to.
     pub incarnation: Incarnation,
-    /// What is said of it.
+    /// Its state.
     pub claim: Claim,
-    /// Since when.
+    /// When it entered that state.
     pub since: Instant,
-    /// How long its answers take.
+    /// Its smoothed round-trip time.
     pub round_trip: Option<Duration>,
 }

@@ -1,4 +1,4 @@
-//! What nodes tell each other.
+//! SWIM's packets and updates.
 
 use std::sync::Arc;
 
@@ -6,99 +6,99 @@ use uuid::Uuid;
 
 use crate::member::Member;
 
-/// Says which of the things that are told about a node is the newest. A node alone raises its own.
+/// Orders the updates about a node. Only the node itself increases its incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Incarnation {
-    /// How often the node has been started.
+    /// The node's boot counter.
     pub boot: u64,
-    /// How often it has had to say since that it is alive, or has changed what it tells about itself.
+    /// The number of refutations and description changes since the node started.
     pub round: u32,
 }
 
-/// Rounds of one start that a [number](Incarnation::number) tells apart.
+/// The rounds per boot that a [number](Incarnation::number) can distinguish.
 const ROUNDS: u64 = 1_000_000;
 
 impl Incarnation {
-    /// Returns both as one number for people, which grows with them: 3,000,002 in the second round after the third
-    /// start.
+    /// Returns the incarnation as one increasing number for display: 3,000,002 is boot 3, round 2.
     #[must_use]
     pub fn number(self) -> u64 {
         self.boot.saturating_mul(ROUNDS).saturating_add(u64::from(self.round).min(ROUNDS - 1))
     }
 }
 
-/// Returns the start that the [number](Incarnation::number) of an incarnation is of.
+/// Returns the boot counter in the [number](Incarnation::number) of an incarnation.
 #[must_use]
 pub fn boot_of(number: u64) -> u64 {
     number / ROUNDS
 }
 
-/// What is said of a node. Of one incarnation the later ones override those before them.
+/// The state that an update claims for a node. Within one incarnation, a later variant overrides an
+/// earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Claim {
-    /// It says so itself.
+    /// The node has announced that it is alive.
     Alive,
-    /// It does not answer somebody.
+    /// A probe of the node has failed.
     Suspect,
-    /// It has not answered for so long that it is given up.
+    /// The node has not refuted a suspicion in time.
     Dead,
-    /// It said farewell.
+    /// The node has left gracefully.
     Left,
 }
 
-/// Something about a node, on its way from member to member.
+/// A membership update, which spreads by gossip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Update {
     /// The node.
     pub node: Uuid,
-    /// Which of its incarnations is meant.
+    /// The incarnation that the claim refers to.
     pub incarnation: Incarnation,
-    /// What is said.
+    /// The claimed state.
     pub claim: Claim,
-    /// Who says it.
+    /// The node that made the claim.
     pub by: Uuid,
-    /// What the node tells about itself: always where it is alive, and in full exchanges.
+    /// The node's description. It is always present for `Alive` and in full state exchanges.
     pub member: Option<Arc<Member>>,
 }
 
-/// A packet between two nodes. It may get lost, come twice or late.
+/// A packet between two nodes. It may be lost, duplicated or delayed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet {
-    /// Who sends it.
+    /// The sender.
     pub from: Uuid,
     /// The sender's incarnation.
     pub incarnation: Incarnation,
-    /// What it is for.
+    /// The type of the packet.
     pub kind: Kind,
-    /// News that travels along.
+    /// The piggybacked updates.
     pub updates: Vec<Arc<Update>>,
 }
 
-/// What a packet is for.
+/// The type of a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
     /// Asks a node for an [`Ack`](Self::Ack). Another node at its address does not answer.
     Ping {
         /// The node.
         to: Uuid,
-        /// Comes back with the answer.
+        /// The number that the ack repeats.
         sequence: u32,
     },
-    /// Answers.
+    /// The reply to a ping or a ping-req.
     Ack {
-        /// That of the question.
+        /// The number of the request.
         sequence: u32,
     },
-    /// Asks for a ping of somebody else, and for an `Ack` where that answers.
+    /// SWIM's ping-req: asks the receiver to ping `target` and to relay the ack.
     PingRequest {
-        /// Who is to be pinged.
+        /// The node to ping.
         target: Uuid,
-        /// Where it listens.
+        /// Its address.
         address: Arc<str>,
-        /// Comes back with the answer.
+        /// The number that the ack repeats.
         sequence: u32,
     },
-    /// Carries news alone.
+    /// A gossip packet, which only carries updates.
     News,
 }
 

@@ -1,4 +1,4 @@
-//! Questions whether a node is there.
+//! The failure detector: direct pings and indirect ping-reqs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,39 +9,39 @@ use uuid::Uuid;
 use super::packet::{Claim, Incarnation, Kind, Update};
 use super::{Effect, Swim};
 
-/// Questions that are asked for others at a time.
+/// Ping-reqs of other nodes are ignored while more probes than this are in progress.
 const RELAYED_MAX: usize = 256;
-/// What a node doubts itself at most.
+/// The highest local health score.
 const HEALTH_SCORE_MAX: u32 = 4;
 
-/// Pings of one node until it answers or is not expected to any more.
+/// A series of pings to one node, until it acknowledges or the attempts run out.
 #[derive(Debug)]
 pub(super) struct Probe {
     target: Uuid,
     pub(super) purpose: Purpose,
     tries: u32,
     begun: Instant,
-    /// When it is tried again, or has failed.
+    /// When the current attempt times out.
     pub(super) next: Instant,
 }
 
-/// Why a node is asked.
+/// Why a node is probed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It is its turn.
+    /// It is the target of this protocol period.
     Periodic,
-    /// Others say that it does not answer, or is dead in this incarnation.
+    /// Another node suspects it, or has declared this incarnation dead.
     Verify(Option<Incarnation>),
-    /// Its time is over.
+    /// Its suspicion timeout has expired.
     Final,
-    /// It was given up, and may be back.
+    /// It is dead, and may have returned.
     Reconnect,
-    /// Somebody else asks.
+    /// Another node sent a ping-req.
     Relay { address: Arc<str>, asker: Arc<str>, sequence: u32 },
 }
 
 impl Purpose {
-    /// Returns how often a node is tried, more often where packets seem to get lost.
+    /// Returns the number of attempts, which is higher while packets seem to get lost.
     fn tries(&self, health_score: u32) -> u32 {
         match self {
             Self::Periodic => 3 + health_score,
@@ -51,7 +51,7 @@ impl Purpose {
         }
     }
 
-    /// Tells whether others are to help with a try, counted from 0.
+    /// Returns whether an attempt, counted from 0, also sends ping-reqs.
     fn uses_ping_req(&self, attempt: u32) -> bool {
         match self {
             Self::Periodic => attempt > 0,
@@ -62,7 +62,7 @@ impl Purpose {
 }
 
 impl Swim {
-    /// Begins to ask a node, unless that is under way.
+    /// Starts a probe, unless an equal one is in progress.
     pub(super) fn start_probe(
         &mut self,
         now: Instant,
@@ -84,7 +84,7 @@ impl Swim {
         self.send_attempt(now, self.next_sequence, effects);
     }
 
-    /// Tries on where no answer has come in time.
+    /// Retries the probes that have timed out.
     pub(super) fn retry_probes(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let due = self.probes.iter().filter(|(_, probe)| probe.next <= now);
         let due: Vec<u32> = due.map(|(sequence, _)| *sequence).collect();
@@ -137,7 +137,7 @@ impl Swim {
         }
     }
 
-    /// Takes an answer, by the node itself or by one that asked it.
+    /// Handles a direct or relayed ack.
     pub(super) fn handle_ack(
         &mut self,
         now: Instant,
@@ -162,7 +162,7 @@ impl Swim {
                 self.send(None, &asker, Kind::Ack { sequence }, effects);
             }
             Purpose::Reconnect => {
-                // Where one is back others may be, and it may know them.
+                // Other dead nodes may be back too, and this one may know them.
                 self.next_reconnect = now + self.config.news_interval;
                 if let Some(peer) = self.member_list.get(target) {
                     effects.push(Effect::Exchange(Arc::clone(&peer.member.address)));
@@ -172,19 +172,19 @@ impl Swim {
         }
     }
 
-    /// Draws the conclusion from silence.
+    /// Handles a probe whose attempts have all failed.
     fn handle_probe_failure(&mut self, now: Instant, probe: Probe, effects: &mut Vec<Effect>) {
         let Probe { target, purpose, .. } = probe;
         let isolated = self.is_isolated(now);
         match purpose {
-            // Whoever asks for others finds out without being told.
+            // The sender of a ping-req has its own timeout.
             Purpose::Relay { .. } | Purpose::Reconnect => {}
             Purpose::Final if isolated => {
                 self.member_list.set_deadline(target, now + self.config.ping_timeout);
             }
             Purpose::Final => self.accuse(now, target, Claim::Dead, effects),
             Purpose::Periodic | Purpose::Verify(_) if isolated => {}
-            // What was said of it is no longer true.
+            // The suspicion has been refuted meanwhile.
             Purpose::Verify(None) if !self.is_suspected(target) => {}
             Purpose::Periodic | Purpose::Verify(_) => {
                 self.accuse(now, target, Claim::Suspect, effects);
@@ -202,7 +202,7 @@ impl Swim {
         let update = Arc::new(Update { node: target, incarnation, claim, by, member: None });
         match claim {
             Claim::Suspect => self.suspect(now, &update, effects),
-            // It may have been heard while it was being tried.
+            // Contact during the final probe sets a new deadline.
             _ if peer.claim == Claim::Suspect && !peer.has_deadline() => {
                 self.mark_gone(now, update, effects);
             }
@@ -210,8 +210,8 @@ impl Swim {
         }
     }
 
-    /// Tells whether nobody has been heard for so long that this node has itself to doubt. Among very few,
-    /// or after a long time, it is the others after all.
+    /// Returns whether all members have been silent for so long that this node is probably the
+    /// faulty one. That is not assumed in a very small cluster, or after a long silence.
     fn is_isolated(&self, now: Instant) -> bool {
         let silence = now.since(self.heard);
         self.member_list.len() > 2
@@ -227,7 +227,7 @@ impl Swim {
         }
     }
 
-    /// Returns how long an answer may take: longer where answers do.
+    /// Returns the ack timeout, which grows with the round-trip time.
     fn ping_timeout(&self) -> Duration {
         self.config.ping_timeout.max(self.round_trip * 4)
     }

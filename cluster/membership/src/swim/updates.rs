@@ -1,4 +1,4 @@
-//! What is said of nodes, and what a node makes of it.
+//! Applies membership updates: alive, suspect, dead and left.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use super::{BUSY_EXCHANGE_INTERVAL, Config, Effect, Swim};
 use crate::member::{Event, Member};
 use crate::release;
 
-/// How much later than those that try a suspected node themselves others do so.
+/// The extra suspicion timeout of nodes that do not verify a suspicion themselves.
 const UNVERIFIED_DELAY: Duration = Duration::from_millis(1500);
 
 impl Swim {
-    /// Notes that a node was heard, which it cannot be if it is dead.
+    /// Records direct contact with a node, which shows that it is alive.
     pub(super) fn record_contact(
         &mut self,
         now: Instant,
@@ -29,7 +29,7 @@ impl Swim {
     ) {
         let known = self.member_list.get_mut(node);
         let Some(peer) = known.filter(|peer| peer.incarnation.boot >= incarnation.boot) else {
-            // Somebody who knows this node and is not known here, or not since its last start.
+            // The sender is unknown here, or has restarted.
             if self.next_exchange > now + BUSY_EXCHANGE_INTERVAL {
                 self.next_exchange = now + BUSY_EXCHANGE_INTERVAL;
                 effects.push(Effect::Exchange(Arc::clone(source)));
@@ -45,7 +45,7 @@ impl Swim {
         }
     }
 
-    /// Takes an update.
+    /// Applies an update.
     pub(super) fn handle_update(
         &mut self,
         now: Instant,
@@ -73,14 +73,15 @@ impl Swim {
         }
     }
 
-    /// Answers what is said of this node.
+    /// Handles an update about this node, refuting it if necessary.
     fn refute(&mut self, now: Instant, update: &Update, effects: &mut Vec<Effect>) {
         let Incarnation { boot, round } = update.incarnation;
-        // Of two with the same start, one goes on.
+        // Of two processes with the same boot counter, the one with the lower address survives.
         let elsewhere = update.member.as_ref().is_some_and(|it| it.address < self.own.address);
         if boot > self.incarnation.boot || (boot == self.incarnation.boot && elsewhere) {
             let address = update.member.as_ref().map_or("another address", |it| &it.address);
-            let reason = format!("a node at {address} has its data directory, or a copy of it");
+            let reason =
+                format!("a node at {address} is using its data directory, or a copy of it");
             effects.push(Effect::Stop(reason));
         } else if update.claim != Claim::Alive && update.incarnation >= self.incarnation {
             self.incarnation.round = round + 1;
@@ -94,7 +95,7 @@ impl Swim {
         Arc::new(Update { node, incarnation: self.incarnation, claim, by: node, member })
     }
 
-    /// Takes in what a node says of itself.
+    /// Applies a node's announcement that it is alive.
     fn handle_alive(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
         let Some(member) = update.member.clone() else { return };
         let known = self.member_list.get(update.node);
@@ -134,8 +135,8 @@ impl Swim {
         self.disseminate(now, update);
     }
 
-    /// Declares a node dead that has restarted with an incompatible version. Others find
-    /// out for themselves: said of its new start, this would only be denied.
+    /// Marks a node as dead that has restarted with an incompatible version. This is not
+    /// disseminated, because the node would only refute it.
     fn reject_incompatible(
         &mut self,
         now: Instant,
@@ -152,8 +153,8 @@ impl Swim {
         self.put(now, Peer::new(now, member, update.incarnation, Claim::Dead, by));
     }
 
-    /// Tells whether a node may be taken in under its name. One that is gone, or whose place it has taken,
-    /// has no claim to it any more; of two that are there the one with the smaller UUID keeps it.
+    /// Returns whether `member` may use its name. A suspected node, or one whose address `member`
+    /// has taken over, loses the name. Of two live nodes, the one with the smaller UUID keeps it.
     fn resolve_name_conflict(
         &mut self,
         now: Instant,
@@ -162,7 +163,7 @@ impl Swim {
     ) -> bool {
         if member.id == self.own.id || member.address == self.own.address {
             if member.uuid < self.own.uuid && member.address != self.own.address {
-                let reason = format!("its name is that of the node at {}", member.address);
+                let reason = format!("its name is in use by the node at {}", member.address);
                 effects.push(Effect::Stop(reason));
             }
             return false;
@@ -178,7 +179,7 @@ impl Swim {
         true
     }
 
-    /// Takes it that a node is suspected by somebody.
+    /// Applies a suspicion, or a confirmation of one.
     pub(super) fn suspect(
         &mut self,
         now: Instant,
@@ -197,7 +198,7 @@ impl Swim {
             let Update { incarnation, claim, by, .. } = **update;
             let mut suspected = Peer::new(now, Arc::clone(&peer.member), incarnation, claim, by);
             (suspected.heard, suspected.round_trip) = (peer.heard, peer.round_trip);
-            // Others give it a last chance before: what they find is heard here.
+            // The verifiers time out first, and their verdict arrives by gossip.
             suspected.extra_timeout = if verifies { Duration::ZERO } else { UNVERIFIED_DELAY };
             if peer.claim == Claim::Alive {
                 effects.push(Effect::Tell(Event::Unreachable(peer.member.id.clone())));
@@ -216,7 +217,7 @@ impl Swim {
         }
     }
 
-    /// Gives a suspected node the time that its accusers leave it: less, the more they are.
+    /// Sets the suspicion timeout, which shrinks with each independent confirmation.
     fn set_deadline(&mut self, node: Uuid) {
         let Config { suspicion_min, suspicion_max, confirmations, .. } = self.config;
         let Some(peer) = self.member_list.get(node) else { return };
@@ -233,7 +234,7 @@ impl Swim {
         self.member_list.set_deadline(node, deadline);
     }
 
-    /// Gives a node up, or lets it go.
+    /// Marks a node as dead or as having left.
     pub(super) fn mark_gone(
         &mut self,
         now: Instant,

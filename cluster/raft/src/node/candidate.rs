@@ -1,4 +1,4 @@
-//! Who leads.
+//! The candidate role: pre-vote and leader election.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +8,17 @@ use uuid::Uuid;
 use super::{HardState, Raft, Role};
 use crate::message::{Group, Kind, Position};
 
-/// An election that this node wants to win.
+/// An election that this node is running.
 #[derive(Debug, Clone)]
 pub(crate) struct Election {
-    /// Whether it is only to be found out whether others would vote for it: a node that was cut off does no
-    /// harm when it is back.
+    /// Whether this is a pre-vote, which does not increment the term. A node that was partitioned
+    /// therefore cannot disrupt the cluster when it returns.
     pre_vote: bool,
     by: BTreeSet<Uuid>,
 }
 
 impl Raft {
-    /// Asks the voters for theirs, if this node is one.
+    /// Starts a pre-vote or an election, if this node is eligible.
     pub(crate) fn campaign(&mut self, now: Instant, pre_vote: bool) {
         self.reset_election_timer(now);
         self.leader = None;
@@ -77,8 +77,8 @@ impl Raft {
         }
     }
 
-    /// Tells whether the node is a voter, or was before the last change, which may not be decided: it may be the
-    /// only one that has the whole log then.
+    /// Returns whether this node is a voter, or was one before an uncommitted configuration change.
+    /// In that case it may be the only node with the complete log.
     fn is_eligible(&self) -> bool {
         let (group, since) = self.log.group();
         let before = self.log.group_at(since.saturating_sub(1));

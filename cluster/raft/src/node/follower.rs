@@ -1,4 +1,4 @@
-//! What a node does with the entries of a leader.
+//! The follower role: accepting entries from the leader.
 
 use rainstorm_base::time::Instant;
 use uuid::Uuid;
@@ -7,7 +7,7 @@ use super::{Raft, Role};
 use crate::message::{Entry, Index, Position};
 
 impl Raft {
-    /// Takes a node for the leader of the term, which it is.
+    /// Accepts `leader` as the leader of the current term.
     pub(crate) fn become_follower(&mut self, now: Instant, leader: Uuid) {
         self.role = Role::Follower;
         self.leader = Some(leader);
@@ -15,8 +15,10 @@ impl Raft {
         self.reset_election_timer(now);
     }
 
-    /// Takes entries that follow on one. Returns up to where the log is the leader's; or, where this node
-    /// has another or none at that place, behind which entry the two may agree.
+    /// Appends entries that follow the position `before`.
+    ///
+    /// Returns the match index. If the log has no entry at `before`, returns as an error the index
+    /// after which the leader should retry.
     pub(crate) fn append_entries(
         &mut self,
         before: Position,
@@ -27,7 +29,7 @@ impl Raft {
             return Err(last);
         }
         if before.index >= base && self.log.term_at(before.index) != Some(before.term) {
-            // What is decided is the same everywhere.
+            // Committed entries are the same on all nodes.
             return Err(self.log.before_term_of(before.index).max(self.commit_index));
         }
         let matched = before.index + entries.len() as u64;

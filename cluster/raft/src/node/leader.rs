@@ -1,4 +1,4 @@
-//! What a leader does.
+//! The leader role: replication, commitment, reads and configuration changes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,60 +9,64 @@ use uuid::Uuid;
 use super::{Raft, Role};
 use crate::message::{Content, Entry, Group, Index, Kind, Message, Position};
 
-/// How much of the log a message carries, unless a single entry has more.
+/// The most bytes of entries in one message, unless a single entry is larger.
 const MESSAGE_BYTES: usize = 1 << 20;
-/// Messages with entries that are on their way to a node.
+/// The most unacknowledged AppendEntries messages per follower.
 const IN_FLIGHT_MAX: usize = 16;
 
-/// Why the nodes of a log are not changed.
+/// Why a configuration change was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    #[error("this node does not lead")]
+    /// This node is not the leader.
+    #[error("this node is not the leader")]
     NotLeader,
-    #[error("another change is under way")]
+    /// The last change, or the leader's first entry, is not committed yet.
+    #[error("another change of the masters is in progress; try again")]
     Busy,
+    /// The change affects more than one voter, or leaves none.
     #[error("only one voter can be added or removed at a time")]
     TooManyVoters,
 }
 
-/// What a leader keeps in mind.
+/// The volatile state of a leader.
 #[derive(Debug, Clone)]
 pub(crate) struct LeaderState {
-    /// The first entry of its term.
+    /// The index of the first entry of its term.
     term_start: Index,
     peers: BTreeMap<Uuid, Progress>,
-    /// Counts the times that it has asked the others whether it still leads.
+    /// The number of the latest heartbeat round that confirms leadership for reads.
     round: u64,
-    /// The last of them that most have answered.
+    /// The latest round that a quorum has acknowledged.
     confirmed: u64,
     reads: VecDeque<PendingRead>,
 }
 
-/// A read that waits for a round.
+/// A read that waits for its round to be confirmed.
 #[derive(Debug, Clone)]
 struct PendingRead {
     round: u64,
     index: Index,
-    /// Another node that asked.
+    /// The follower that forwarded the read, if any.
     from: Option<Uuid>,
     number: u64,
 }
 
-/// Another node, as the leader sees it.
+/// The replication progress of a follower.
 #[derive(Debug, Clone)]
 struct Progress {
-    /// Up to where it has the leader's log, for sure.
+    /// The highest index known to be replicated on it (`matchIndex` in the paper).
     matched: Index,
-    /// What it is sent next.
+    /// The next index to send (`nextIndex` in the paper).
     next: Index,
-    /// The last entries of messages on their way.
+    /// The last index of each message in flight.
     in_flight: VecDeque<Index>,
-    /// Whether it is not known yet where its log and the leader's part: one message at a time then.
+    /// Whether the point where the logs diverge is still unknown. Only one message is in flight
+    /// then.
     is_probing: bool,
-    /// Whether it is to hear something even if there is nothing new.
+    /// Whether it needs a heartbeat even if there are no new entries.
     is_due: bool,
     last_contact: Instant,
-    /// The last round that it has answered.
+    /// The latest round that it has acknowledged.
     round: u64,
 }
 
@@ -89,14 +93,14 @@ impl LeaderState {
         self.peers.iter().map(|(node, peer)| (*node, peer.matched)).collect()
     }
 
-    /// Has all others hear something.
+    /// Schedules a heartbeat to every follower.
     fn schedule_heartbeats(&mut self) {
         self.peers.values_mut().for_each(|peer| peer.is_due = true);
     }
 }
 
 impl Raft {
-    /// Begins to lead the term for which most have voted for this node.
+    /// Becomes the leader after winning the election of the current term.
     pub(crate) fn become_leader(&mut self, now: Instant) {
         let last = self.log.last().index;
         let others = self.group().others(self.own);
@@ -115,9 +119,11 @@ impl Raft {
         self.reset_election_timer(now);
     }
 
-    /// Appends commands and returns the position of the first. Each is decided when it comes back among the
-    /// [`Ready`](crate::node::Ready) with its position; another entry there says that it never will be. `None`
-    /// where this node does not lead.
+    /// Appends commands and returns the position of the first, or `None` if this node is not the
+    /// leader.
+    ///
+    /// A command is committed when [`Ready::committed`](crate::Ready::committed) has an entry with
+    /// its position. An entry of another term at its index means that it never will be.
     pub fn propose(&mut self, commands: Vec<Bytes>) -> Option<Position> {
         if !self.is_leader() {
             return None;
@@ -129,7 +135,7 @@ impl Raft {
         Some(first)
     }
 
-    /// Has another group decide from now on.
+    /// Appends a configuration change, which takes effect immediately.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -156,7 +162,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Has the voter lead that is the furthest. It may not come to that.
+    /// Asks the most up-to-date voter to start an election. The transfer may fail.
     pub fn transfer_leadership(&mut self) {
         let Role::Leader(state) = &self.role else { return };
         let voters = &self.log.group().0.voters;
@@ -167,7 +173,7 @@ impl Raft {
         }
     }
 
-    /// Tells all others that this node leads, unless most have not been heard of: then it does not.
+    /// Sends heartbeats, or steps down if no quorum has responded within the election timeout.
     pub(crate) fn heartbeat(&mut self, now: Instant) {
         let Role::Leader(state) = &mut self.role else { return };
         let (own, election_timeout) = (self.own, self.config.election_timeout);
@@ -185,7 +191,7 @@ impl Raft {
         self.deadline = now + self.config.heartbeat_interval;
     }
 
-    /// Takes the answer to entries.
+    /// Handles a response to AppendEntries.
     pub(crate) fn handle_append_response(
         &mut self,
         now: Instant,
@@ -207,7 +213,8 @@ impl Raft {
                 peer.in_flight.retain(|last| *last > matched);
             }
             Err(behind) => {
-                // Mostly an old answer, if this is less. But a disk may have lost the end of its log.
+                // A lower index usually means a stale response, but a disk may have lost the end of
+                // its log.
                 peer.matched = peer.matched.min(behind);
                 peer.next = behind.min(last) + 1;
                 peer.is_probing = true;
@@ -218,7 +225,7 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// Finds out up to where most have the log.
+    /// Advances the commit index to the highest entry that a quorum has persisted.
     pub(crate) fn advance_commit_index(&mut self, now: Instant) {
         let Role::Leader(state) = &self.role else { return };
         let (own, saved) = (self.own, self.persisted_index);
@@ -228,31 +235,31 @@ impl Raft {
         };
         let (group, since) = self.log.group();
         let reached = group.quorum_value(matched);
-        // Entries of earlier terms are decided by one of this.
+        // Entries of earlier terms are committed only through an entry of this term.
         if reached < state.term_start || reached <= self.commit_index {
             return;
         }
         self.commit_index = reached;
         if since <= reached && !group.voters.contains(&own) {
-            // The others know by then, or will find out.
+            // This leader has been removed. The remaining voters elect a new one.
             self.step_down(now);
         } else {
             self.confirm_reads();
         }
     }
 
-    /// Has a read wait until it is sure that nobody else leads meanwhile.
+    /// Queues a read until a quorum confirms that this node is still the leader.
     pub(crate) fn queue_read(&mut self, from: Option<Uuid>, number: u64) {
         let commit_index = self.commit_index;
         let Role::Leader(state) = &mut self.role else { return };
-        // Until its first entry is decided, a leader does not know what is.
+        // A leader does not know the commit index until its first entry is committed.
         let index = commit_index.max(state.term_start);
         let round = state.round + 1;
         state.reads.push_back(PendingRead { round, index, from, number });
         self.confirm_reads();
     }
 
-    /// Answers reads whose round most have answered, and begins the next round if any wait for one.
+    /// Releases the reads whose round is confirmed, and starts another round if reads are waiting.
     fn confirm_reads(&mut self) {
         let Role::Leader(state) = &mut self.role else { return };
         let (own, round) = (self.own, state.round);
@@ -286,7 +293,7 @@ impl Raft {
         }
     }
 
-    /// Sends the others what they lack.
+    /// Sends each follower the entries that it is missing.
     pub(crate) fn replicate(&mut self) {
         let Role::Leader(state) = &mut self.role else { return };
         let (term, committed, round) = (self.hard_state.term, self.commit_index, state.round);
@@ -294,7 +301,7 @@ impl Raft {
         for (node, peer) in &mut state.peers {
             let mut is_due = std::mem::take(&mut peer.is_due);
             if is_due && peer.is_probing {
-                // What was sent may be lost.
+                // The last probe may have been lost.
                 peer.in_flight.clear();
             }
             let mut send = |kind| messages.push((*node, Message { term, kind }));

@@ -6,7 +6,7 @@ mod candidate;
 mod follower;
 mod leader;
 #[cfg(test)]
-mod model;
+mod tests;
 
 use std::time::Duration;
 
@@ -21,13 +21,13 @@ use self::leader::LeaderState;
 use crate::log::RaftLog;
 use crate::message::{Entry, Group, Index, Kind, Message, Position, Term};
 
-/// Times of the protocol.
+/// The protocol's timeouts.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Time between two signs of life of a leader. Default 150 ms.
+    /// The interval between the leader's heartbeats. Default 150 ms.
     pub(crate) heartbeat_interval: Duration,
-    /// How long a leader may be silent, at least, before another is elected; at most twice as long. Default
-    /// 1 s: so long a leader may stand still.
+    /// The least time without a leader before an election starts. The actual timeout is random, up
+    /// to twice this. Default 1 s, which is the longest pause that a leader survives.
     pub(crate) election_timeout: Duration,
 }
 
@@ -40,50 +40,52 @@ impl Default for Config {
     }
 }
 
-/// What a node has promised, which it must not forget.
+/// The term and vote, which a node must persist before it responds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HardState {
-    /// The newest term that it knows of.
+    /// The latest term that the node has seen.
     pub term: Term,
-    /// Whom it voted for in that.
+    /// The candidate that it voted for in that term.
     pub vote: Option<Uuid>,
 }
 
-/// What a node finds on its disk.
+/// The state that a node recovers from its disk.
 #[derive(Debug, Clone)]
 pub struct PersistentState {
+    /// The term and vote.
     pub hard_state: HardState,
-    /// Up to where a snapshot covers the log.
+    /// The last position that the snapshot covers.
     pub base: Position,
-    /// Who decided at that place.
+    /// The configuration at `base`.
     pub group: Group,
-    /// The entries behind it.
+    /// The entries after `base`.
     pub entries: Vec<Entry>,
 }
 
-/// What is to be done, in this order.
+/// The work for the driver, to be done in the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ready {
-    /// To be sent; it may get lost, come twice or out of order.
+    /// Messages to send now. They may be lost, duplicated or reordered.
     pub messages: Vec<(Uuid, Message)>,
-    /// To be saved durably, together with `entries`.
+    /// The hard state to persist, together with `entries`.
     pub hard_state: Option<HardState>,
-    /// They take the place of all that were saved from the first of them on.
+    /// Entries to persist. They replace all stored entries from their first index on.
     pub entries: Vec<Entry>,
-    /// To be sent once all of that is saved.
+    /// Messages to send only after `hard_state` and `entries` are persisted.
     pub persisted_messages: Vec<(Uuid, Message)>,
-    /// They are decided, and follow those of the time before. This node has saved them, so they need not wait for
-    /// what stands above.
+    /// Newly committed entries to apply. This node has persisted them, so they need not wait for
+    /// the steps above.
     pub committed: Vec<Entry>,
-    /// Reads, by their numbers, that can be answered when all up to an entry has been taken in.
+    /// Read numbers, each with the index that must be applied before the read is served.
     pub reads: Vec<(u64, Index)>,
-    /// A node whose snapshot is needed; see [`Raft::restore`].
+    /// A node to fetch a snapshot from. See [`Raft::restore`].
     pub fetch: Option<Uuid>,
-    /// The log contradicts what was decided: a node that voted has lost its disk. Stop.
+    /// The leader contradicts a committed entry, so a voter has lost its disk. The node must stop.
     pub contradicted: bool,
 }
 
 impl Ready {
+    /// Returns whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -96,7 +98,7 @@ enum Role {
     Leader(LeaderState),
 }
 
-/// One node of a log.
+/// One node of a Raft group.
 #[derive(Debug, Clone)]
 pub struct Raft {
     config: Config,
@@ -106,24 +108,24 @@ pub struct Raft {
     log: RaftLog,
     role: Role,
     leader: Option<Uuid>,
-    /// When the leader was heard last.
+    /// When the leader was last heard from.
     last_contact: Instant,
-    /// When there is something to do unless something comes.
+    /// When the next election or heartbeat is due.
     deadline: Instant,
-    /// All up to here are decided,
+    /// The highest index known to be committed.
     commit_index: Index,
-    /// were handed out as such,
+    /// The highest index returned in [`Ready::committed`].
     applied_index: Index,
-    /// were given to be saved,
+    /// The highest index returned in [`Ready::entries`].
     written_index: Index,
-    /// and are saved.
+    /// The highest index that the driver has persisted.
     persisted_index: Index,
     ready: Ready,
 }
 
 impl Raft {
-    /// Goes on with what was saved. `seed` decides whatever is left to chance. Where this is the only voter
-    /// it leads at once.
+    /// Restores a node from its persistent state. `seed` makes its timeouts reproducible. A sole
+    /// voter becomes the leader immediately.
     pub fn new(config: Config, own: Uuid, saved: PersistentState, now: Instant, seed: u64) -> Self {
         let PersistentState { hard_state, base, group, entries } = saved;
         let mut log = RaftLog::new(base, group);
@@ -154,50 +156,52 @@ impl Raft {
         raft
     }
 
-    /// Returns whom the node takes for the leader.
+    /// Returns the leader, if this node knows one.
     pub fn leader(&self) -> Option<Uuid> {
         self.leader
     }
 
-    /// Tells whether the node leads.
+    /// Returns whether this node is the leader.
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
+    /// Returns the current term and vote.
     pub fn hard_state(&self) -> HardState {
         self.hard_state
     }
 
-    /// Returns who decides, as far as this node knows.
+    /// Returns the latest configuration in this node's log.
     pub fn group(&self) -> &Group {
         self.log.group().0
     }
 
-    /// Returns who decided when an entry was the last one.
+    /// Returns the configuration in effect at `index`.
     pub fn group_at(&self, index: Index) -> &Group {
         self.log.group_at(index)
     }
 
+    /// Returns the position of the last entry.
     pub fn last(&self) -> Position {
         self.log.last()
     }
 
-    /// Returns the position of an entry that is kept, or of the last that is not.
+    /// Returns the position at `index`, if that is the base or an entry in memory.
     pub fn position(&self, index: Index) -> Option<Position> {
         self.log.term_at(index).map(|term| Position { term, index })
     }
 
-    /// Returns the entries behind one.
+    /// Returns the entries after `index`.
     pub fn entries_after(&self, index: Index) -> Vec<Entry> {
         self.log.range(index + 1, Index::MAX)
     }
 
-    /// Returns up to where the entries are no longer kept.
+    /// Returns the index up to which the log has been compacted.
     pub(crate) fn base(&self) -> Index {
         self.log.base().index
     }
 
-    /// Returns up to where each of the others has the log, as far as a leader knows.
+    /// Returns the match index of each follower. It is empty unless this node is the leader.
     pub fn match_indexes(&self) -> Vec<(Uuid, Index)> {
         match &self.role {
             Role::Leader(state) => state.match_indexes(),
@@ -210,7 +214,7 @@ impl Raft {
         if self.is_alone() && self.is_leader() { Instant::MAX } else { self.deadline }
     }
 
-    /// Does what is due.
+    /// Sends heartbeats or starts a pre-vote, if the deadline has passed.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.next_timeout() > now {
             return;
@@ -221,7 +225,7 @@ impl Raft {
         }
     }
 
-    /// Takes a message of another node.
+    /// Handles a message from another node.
     pub fn handle_message(&mut self, now: Instant, from: Uuid, message: Message) {
         let Message { term, kind } = message;
         if term > self.hard_state.term {
@@ -233,7 +237,7 @@ impl Raft {
             Kind::RequestVote { pre_vote, last } => {
                 self.handle_request_vote(now, from, is_stale, pre_vote, last);
             }
-            // It learns from the answer that its term is over.
+            // The response tells the stale leader about the newer term.
             Kind::AppendEntries { round, .. } | Kind::SnapshotRequired { round } if is_stale => {
                 let last = self.log.last().index;
                 self.send_after_persist(
@@ -243,7 +247,7 @@ impl Raft {
             }
             _ if is_stale => {}
             Kind::RequestVoteResponse { pre_vote, granted } => {
-                self.handle_vote(now, from, pre_vote, granted)
+                self.handle_vote(now, from, pre_vote, granted);
             }
             Kind::AppendEntries { before, entries, committed, round } => {
                 self.become_follower(now, from);
@@ -263,7 +267,7 @@ impl Raft {
                 );
             }
             Kind::AppendEntriesResponse { result, round } => {
-                self.handle_append_response(now, from, result, round)
+                self.handle_append_response(now, from, result, round);
             }
             Kind::ReadIndex { read } => self.queue_read(Some(from), read),
             Kind::ReadIndexResponse { read, index } => self.ready.reads.push((read, index)),
@@ -271,8 +275,10 @@ impl Raft {
         }
     }
 
-    /// Asks up to where the log has to be known for a read that begins now. Where no answer comes among the
-    /// [`Ready`], messages were lost or nobody leads, and the read is to be tried again.
+    /// Requests the read index for a linearizable read with the number `read`.
+    ///
+    /// The result arrives in [`Ready::reads`]. If it does not, a message was lost or there is no
+    /// leader, and the caller must retry.
     pub fn read(&mut self, read: u64) {
         match self.leader {
             Some(leader) if leader != self.own => self.send(leader, Kind::ReadIndex { read }),
@@ -280,26 +286,27 @@ impl Raft {
         }
     }
 
-    /// Returns what is to be done now.
+    /// Returns the pending work.
     pub fn take_ready(&mut self) -> Ready {
         self.replicate();
         let mut ready = std::mem::take(&mut self.ready);
         ready.entries = self.log.range(self.written_index + 1, Index::MAX);
         self.written_index = self.log.last().index;
-        // What only others have saved comes once this node has, too.
+        // A committed entry is applied only after this node has persisted it too.
         let known = self.commit_index.min(self.persisted_index);
         ready.committed = self.log.range(self.applied_index + 1, known);
         self.applied_index = self.applied_index.max(known);
         ready
     }
 
-    /// Hears that all that was to be saved of the last [`Ready`] is.
+    /// Reports that the hard state and entries of the last [`Ready`] are durable.
     pub fn on_persisted(&mut self, now: Instant) {
         self.persisted_index = self.written_index;
         self.advance_commit_index(now);
     }
 
-    /// Takes a snapshot in the place of all up to a position. Entries behind it stay if they follow on it.
+    /// Installs a snapshot that ends at `base`. Later entries are kept if the log matches at
+    /// `base`.
     pub fn restore(&mut self, base: Position, group: Group) {
         if base.index <= self.applied_index {
             return;
@@ -316,22 +323,25 @@ impl Raft {
         self.written_index = self.written_index.max(base.index);
     }
 
-    /// Keeps no entries up to one that was handed out. Nodes that need them need a snapshot.
+    /// Drops the applied entries up to `index`. Followers that still need them get a snapshot.
     pub(crate) fn compact_to(&mut self, index: Index) {
         if index <= self.applied_index && index > self.log.base().index {
             self.log.compact_to(index);
         }
     }
 
-    /// Keeps of what was handed out no more than some bytes. Nodes that need more need a snapshot.
+    /// Drops applied entries beyond `kept_bytes`. Followers that still need them get a snapshot.
     pub fn compact(&mut self, kept_bytes: usize) {
         if let Some(index) = self.log.excess(kept_bytes) {
             self.compact_to(index.min(self.applied_index));
         }
     }
 
-    /// Takes entries back that could not be saved, as if they had never come; the promises of their [`Ready`] are not to
-    /// be sent. A leader whose entries others may have leads no more, so that it gives their places to no others.
+    /// Discards entries that could not be persisted. The `persisted_messages` of their [`Ready`]
+    /// must not be sent.
+    ///
+    /// A leader with followers steps down, because they may have these entries, and it must not
+    /// reuse their positions.
     pub fn discard_unpersisted(&mut self, now: Instant) {
         if self.is_leader() && !self.is_alone() {
             self.step_down(now);
@@ -340,7 +350,7 @@ impl Raft {
         self.written_index = self.persisted_index;
     }
 
-    /// Tells whether nobody else has to agree.
+    /// Returns whether this node is the only voter and there are no learners.
     pub fn is_alone(&self) -> bool {
         let group = self.group();
         group.learners.is_empty() && group.voters.len() == 1 && group.voters.contains(&self.own)
@@ -365,7 +375,7 @@ impl Raft {
         self.ready.messages.push((to, message));
     }
 
-    /// Sends what holds only once this node has saved what it knows.
+    /// Queues a message that may be sent only after the current state is persisted.
     fn send_after_persist(&mut self, to: Uuid, kind: Kind) {
         let message = self.message(kind);
         self.ready.persisted_messages.push((to, message));

@@ -1,7 +1,7 @@
-//! Nodes on disks that forget what was not saved, and a network that loses, delays, repeats and cuts: one
-//! seed, one run. After each step all that must hold of a log is looked at.
+//! A deterministic simulation of a Raft group. Disks lose unpersisted data, and the network drops,
+//! delays, duplicates and partitions. The safety properties are checked after every step.
 //!
-//! `RAINSTORM_RAFT_SEEDS` says how many runs there are, `RAINSTORM_RAFT_SEED` which is the only one.
+//! `RAINSTORM_RAFT_SEEDS` sets the number of runs, and `RAINSTORM_RAFT_SEED` selects a single one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +32,7 @@ enum Event {
 #[derive(Debug, Clone)]
 struct Disk {
     saved: PersistentState,
-    /// All entries up to the base: what a snapshot says, without its being one.
+    /// The entries up to the base, which stand in for a snapshot.
     covered: Vec<Entry>,
 }
 
@@ -41,13 +41,14 @@ struct Node {
     disk: Disk,
     /// `None` while it is down.
     raft: Option<Raft>,
-    /// What was taken in, from the first entry on.
+    /// The applied entries, from the first on.
     applied: Vec<Entry>,
     side: u32,
     paused_until: Instant,
     timer: Instant,
 }
 
+/// A simulated Raft group with its disks, network and clock.
 #[derive(Debug)]
 pub struct World {
     now: Instant,
@@ -57,16 +58,16 @@ pub struct World {
     random: StdRng,
     /// How likely things go wrong with a message, or a step.
     fault_rate: f64,
-    /// What any node has taken in: no other may ever find something else there.
+    /// The entries that any node has applied. No node may ever apply different ones.
     committed: Vec<Entry>,
     leaders: BTreeMap<Term, usize>,
-    /// Reads under way, with what was decided when they began.
+    /// The reads in progress, each with the commit index at its start.
     reads: BTreeMap<u64, Index>,
     read: u64,
     /// Reads that were answered, with the index that they wait for.
     read_indexes: BTreeMap<u64, Index>,
     commands: u64,
-    /// All that has happened, where somebody wants to know.
+    /// The events so far, if tracing is on.
     trace: Option<Vec<String>>,
 }
 
@@ -115,7 +116,7 @@ impl World {
         world
     }
 
-    /// Starts a node with what is on its disk.
+    /// Starts a node from its disk.
     fn start(&mut self, node: usize) {
         let (now, seed) = (self.now, self.random.random());
         let Node { disk, raft, applied, .. } = &mut self.nodes[node];
@@ -176,7 +177,7 @@ impl World {
         self.nodes[node].timer = due;
     }
 
-    /// What one node takes in is what all do.
+    /// Applies entries, and checks that all nodes apply the same ones.
     fn take(&mut self, node: usize, entries: Vec<Entry>) {
         for entry in entries {
             let applied = &mut self.nodes[node].applied;
@@ -185,14 +186,14 @@ impl World {
             applied.push(entry.clone());
             match self.committed.get(place) {
                 Some(committed) => {
-                    assert_eq!(*committed, entry, "node {node} has decided otherwise")
+                    assert_eq!(*committed, entry, "node {node} has committed a different entry");
                 }
                 None => self.committed.push(entry),
             }
         }
     }
 
-    /// A term has one leader, and that knows all that was decided.
+    /// Checks that a term has one leader, which has all committed entries.
     fn check_leader(&mut self, node: usize) {
         let Some(raft) = self.nodes[node].raft.as_ref().filter(|raft| raft.is_leader()) else {
             return;
@@ -231,6 +232,7 @@ impl World {
         }
     }
 
+    /// Processes events for `time` of simulated time.
     pub fn run(&mut self, time: Duration) {
         let until = self.now + time;
         while let Some(next) = self.queue.first_entry()
@@ -259,7 +261,7 @@ impl World {
         self.now = until;
     }
 
-    /// A node gets what another has taken in, if that still runs.
+    /// Installs a snapshot of another node, if that is still running.
     fn fetched(&mut self, node: usize, from: usize) {
         let Node { raft: Some(raft), applied, side, .. } = &self.nodes[from] else { return };
         let Some(last) = applied.last().filter(|_| *side == self.nodes[node].side) else { return };
@@ -277,7 +279,7 @@ impl World {
         self.drive(node);
     }
 
-    /// A node writes a snapshot and forgets what it covers.
+    /// Takes a snapshot on a node and compacts its log.
     fn compact(&mut self, node: usize) {
         let Node { disk, raft: Some(raft), applied, .. } = &mut self.nodes[node] else { return };
         let Some(base) = applied.last().map(|last| last.at) else { return };
@@ -295,16 +297,17 @@ impl World {
         (0..self.nodes.len()).filter(leads).max_by_key(term)
     }
 
+    /// Returns a random node.
     pub fn some_node(&mut self) -> usize {
         self.random.random_range(0..self.nodes.len())
     }
 
-    /// Gives a node a command, which is lost unless that takes itself for the leader.
+    /// Proposes a command on a node. It is lost unless that node considers itself the leader.
     pub fn propose(&mut self, node: usize, command: Bytes) {
         self.change(node, |raft, _| _ = raft.propose(vec![command]));
     }
 
-    /// Has a node ask for a read index, and returns the number of the read.
+    /// Requests a read index on a node, and returns the number of the read.
     pub fn begin_read(&mut self, node: usize) -> u64 {
         self.read += 1;
         let read = self.read;
@@ -323,7 +326,7 @@ impl World {
         &self.nodes[node].applied
     }
 
-    /// Does one of the things that people, disks and cables do.
+    /// Injects a random event: a request, a fault or a configuration change.
     pub fn inject_fault(&mut self) {
         let node = self.some_node();
         match self.random.random_range(0..100) {
@@ -349,7 +352,7 @@ impl World {
             90..92 => self.change(node, |raft, _| raft.transfer_leadership()),
             92..97 => self.change_group(node),
             _ => {
-                self.fault_rate = [0.0, 0.05, 0.2].choose(&mut self.random).copied().unwrap_or(0.0)
+                self.fault_rate = [0.0, 0.05, 0.2].choose(&mut self.random).copied().unwrap_or(0.0);
             }
         }
     }
@@ -371,7 +374,10 @@ impl World {
         });
     }
 
-    /// Ends all trouble; then all that belong to the log have to agree, and decide something new.
+    /// Ends all faults, and checks that the members agree and can commit a new entry.
+    ///
+    /// # Panics
+    /// If the nodes do not converge.
     pub fn settle(&mut self) {
         self.fault_rate = 0.0;
         for node in 0..self.nodes.len() {
@@ -405,7 +411,11 @@ impl Disk {
     }
 }
 
-/// Calls `run` with the seeds that the environment asks for, or else so many, and names the one that fails.
+/// Calls `run` with the seeds from the environment, or else with `count` seeds, and reports the
+/// seed that fails.
+///
+/// # Panics
+/// If a run fails, or an environment variable is not a number.
 pub fn for_each_seed(count: u64, run: fn(u64)) {
     let seeds = match std::env::var("RAINSTORM_RAFT_SEED") {
         Ok(seed) => vec![seed.parse().expect("a seed")],

@@ -5,7 +5,7 @@ use super::*;
 /// How long things go wrong in a run.
 const TROUBLE: Duration = Duration::from_secs(20);
 
-/// Runs nodes through trouble and adds what happened to a trace.
+/// Runs nodes under faults and appends the events to a trace.
 fn run(seed: u64, trace: Option<Vec<String>>) -> Option<Vec<String>> {
     let (nodes, voters) = [(3, 3), (5, 5), (4, 3), (5, 1), (2, 2)][seed as usize % 5];
     let mut world = World { trace, ..World::new(seed, nodes, voters) };

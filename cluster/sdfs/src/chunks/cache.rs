@@ -1,12 +1,12 @@
-//! Hot chunks in memory.
+//! The in-memory chunk cache.
 
 use std::hash::Hash;
 
 use bytes::Bytes;
 use lru::LruCache;
 
-/// A cache bounded in bytes that one large scan does not empty: a chunk starts on probation, in a
-/// quarter of the room, and only one that is asked for again gets into the rest.
+/// A segmented LRU cache, bounded in bytes, that a large scan cannot flush. A chunk enters the
+/// probation segment, a quarter of the capacity, and is promoted on its second access.
 #[derive(Debug)]
 pub(crate) struct ByteCache<K: Hash + Eq> {
     probation: Segment<K>,
@@ -15,11 +15,11 @@ pub(crate) struct ByteCache<K: Hash + Eq> {
     misses: u64,
 }
 
-/// What a cache has been good for.
+/// The statistics of a chunk cache.
 #[derive(Debug, Clone, Copy)]
 pub struct CacheStats {
     pub hits: u64,
-    /// Chunks that had to be read.
+    /// The number of chunks that had to be read.
     pub misses: u64,
     pub held_bytes: u64,
 }
@@ -42,7 +42,7 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         }
     }
 
-    /// Returns a cached chunk and remembers that it was asked for.
+    /// Returns a cached chunk and records the access.
     pub(crate) fn get(&mut self, key: &K) -> Option<Bytes> {
         if let Some(bytes) = self.protected.entries.get(key) {
             self.hits += 1;
@@ -56,7 +56,7 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         Some(bytes)
     }
 
-    /// Takes a chunk that was read from disk.
+    /// Inserts a chunk after a miss.
     pub(crate) fn insert(&mut self, key: K, bytes: Bytes) {
         self.misses += 1;
         if !self.protected.entries.contains(&key) {
@@ -78,7 +78,7 @@ impl<K: Hash + Eq> Segment<K> {
         Self { entries: LruCache::unbounded(), held_bytes: 0, limit_bytes }
     }
 
-    /// Returns what had to leave.
+    /// Returns the evicted entries.
     fn insert(&mut self, key: K, bytes: Bytes) -> Vec<(K, Bytes)> {
         self.held_bytes += bytes.len();
         if let Some(before) = self.entries.put(key, bytes) {

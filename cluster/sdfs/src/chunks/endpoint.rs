@@ -1,4 +1,4 @@
-//! One node that holds chunks: this one, or another over gRPC.
+//! Access to the chunks of one node, local or over gRPC.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -21,28 +21,28 @@ use crate::error::{FsError, Result};
 use crate::peers::{Peers, remote};
 use crate::threads::Threads;
 
-/// How long a node may take for a chunk.
+/// The timeout for transferring one chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How sure a node is to make that it has a chunk.
+/// How thoroughly a node checks that it has a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verification {
-    /// Its inventory says so.
+    /// It looks the chunk up in its inventory.
     Listed,
-    /// It has just been [confirmed](ChunkStore::confirm).
+    /// It reads and [confirms](ChunkStore::confirm) the chunk.
     Read,
 }
 
-/// What is asked of a node about its own disk.
+/// The operations on one node's chunk store.
 #[async_trait]
 pub(crate) trait ChunkEndpoint: Send + Sync {
     /// Stores a chunk durably.
     async fn put(&self, id: ChunkId, content: Bytes) -> Result<()>;
 
-    /// Returns a chunk; an error of the kind `Data` where it is missing or damaged.
+    /// Reads a chunk. Fails with the kind `Data` if the chunk is missing or damaged.
     async fn get(&self, id: ChunkId) -> Result<Bytes>;
 
-    /// Returns those of some chunks that it has.
+    /// Returns those of `ids` that the node stores.
     async fn filter_stored(
         &self,
         ids: Vec<ChunkId>,
@@ -50,28 +50,28 @@ pub(crate) trait ChunkEndpoint: Send + Sync {
     ) -> Result<Vec<ChunkId>>;
 }
 
-/// The way to other nodes.
+/// Connections to the other nodes.
 pub(crate) trait Nodes: Debug + Send + Sync {
-    /// Returns those that are believed to answer.
+    /// Returns the nodes that are believed to be alive.
     fn reachable(&self) -> BTreeSet<Uuid>;
 
     fn endpoint(&self, node: Uuid) -> Result<Arc<dyn ChunkEndpoint>>;
 }
 
-/// The disk of this node.
+/// The chunk store of this node.
 #[derive(Debug)]
 pub(crate) struct LocalEndpoint {
     pub(super) node: Uuid,
     pub(super) store: Arc<ChunkStore>,
     pub(super) threads: Threads,
-    /// Whether it takes nothing any more.
+    /// Whether the node is being decommissioned, and so rejects new chunks.
     pub(super) is_leaving: AtomicBool,
-    /// Rung when there is something to tidy up.
+    /// Wakes the repair loop.
     pub(super) wakeup: Notify,
 }
 
 impl LocalEndpoint {
-    /// Tells whether it has a chunk, as far as is known without looking.
+    /// Returns whether the inventory lists a chunk.
     pub(super) fn holds(&self, id: &ChunkId) -> bool {
         self.store.held().get(id.as_bytes()).is_some()
     }

@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use crate::ring::keys::{Key, key_of};
 
-/// Names a chunk: the BLAKE3 hash of its bytes.
+/// The id of a chunk: the BLAKE3 hash of its bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ChunkId([u8; 32]);
 
 impl ChunkId {
-    /// Names the bytes of all pieces together.
+    /// Returns the id of the concatenated pieces.
     pub(crate) fn of(pieces: &[Bytes]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for piece in pieces {
@@ -20,6 +20,7 @@ impl ChunkId {
         Self(*hasher.finalize().as_bytes())
     }
 
+    /// Creates an id from a hash. Returns `None` unless it has 32 bytes.
     pub fn from_slice(hash: &[u8]) -> Option<Self> {
         hash.try_into().ok().map(Self)
     }
@@ -28,6 +29,7 @@ impl ChunkId {
         Self(hash)
     }
 
+    /// Returns the hash.
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -36,7 +38,7 @@ impl ChunkId {
         Bytes::copy_from_slice(&self.0)
     }
 
-    /// Returns where on the ring it lies.
+    /// Returns the chunk's key on the ring.
     pub fn key(&self) -> Key {
         key_of(&self.0)
     }

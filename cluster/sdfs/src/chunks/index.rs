@@ -1,7 +1,8 @@
-//! Index chunks: they hold the long lists of chunks, so that records stay small.
+//! Index chunks, which hold long chunk lists so that records stay small.
 //!
-//! An index chunk is a chunk like any other. Its bytes are entries, each the hash of a chunk and its length as four
-//! bytes, little-endian. One lists some 450 GiB. This is version 1, which has no header.
+//! An index chunk is stored like any other. Each entry is a chunk's hash followed by its length as
+//! four little-endian bytes. One index chunk covers about 450 GiB. This is version 1, which has no
+//! header.
 
 use bytes::Bytes;
 use rainstorm_base::format::Format;
@@ -12,12 +13,12 @@ use super::node::Chunks;
 use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
 
-/// The most chunks of content that a record names itself.
+/// The most data chunks that a record lists directly.
 pub(crate) const DIRECT_CHUNKS: usize = 3;
 const ENTRY_BYTES: usize = 36;
 const FORMAT: Format = Format::new("index", 1);
 
-/// Returns the bytes of the index chunks that list some chunks.
+/// Encodes a list of chunks as the contents of index chunks.
 pub(crate) fn encode(chunks: &[ChunkRef]) -> Vec<Bytes> {
     let entry =
         |chunk: &ChunkRef| (*chunk.id.as_bytes()).into_iter().chain(chunk.length.to_le_bytes());
@@ -35,10 +36,10 @@ fn decode(id: ChunkId, bytes: &[u8]) -> Result<Vec<ChunkRef>> {
         Some(ChunkRef { id: ChunkId::from_slice(hash)?, length: u32::from_le_bytes(*length) })
     };
     let chunks: Option<_> = bytes.chunks(ENTRY_BYTES).map(entry).collect();
-    chunks.ok_or_else(|| FsError::corrupt(what, "it is no index"))
+    chunks.ok_or_else(|| FsError::corrupt(what, "it is not a valid index chunk"))
 }
 
-/// Returns how many chunks of content a list stands for.
+/// Returns the number of data chunks in a list.
 pub(crate) fn count(list: &ChunkList) -> u64 {
     if list.is_indexed {
         length_of(&list.chunks) / ENTRY_BYTES as u64
@@ -48,10 +49,10 @@ pub(crate) fn count(list: &ChunkList) -> u64 {
 }
 
 impl Chunks {
-    /// Returns the chunks of content that a list stands for.
+    /// Returns the data chunks of a list, reading its index chunks if it has any.
     ///
     /// # Errors
-    /// `Corrupt` where no node has one of its index chunks.
+    /// `Corrupt` if no node has one of its index chunks.
     pub(crate) async fn resolve(&self, list: &ChunkList) -> Result<Vec<ChunkRef>> {
         if !list.is_indexed {
             return Ok(list.chunks.to_vec());
@@ -63,7 +64,7 @@ impl Chunks {
         Ok(chunks)
     }
 
-    /// Returns what an index chunk lists.
+    /// Returns the entries of an index chunk.
     pub(crate) async fn read_index(&self, id: ChunkId) -> Result<Vec<ChunkRef>> {
         decode(id, &self.get(id).await?)
     }

@@ -9,11 +9,11 @@ use super::id::ChunkId;
 use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
 
-/// The chunks that a record names, in order.
+/// The chunks that a record references, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ChunkList {
     pub(crate) chunks: Box<[ChunkRef]>,
-    /// Whether they are [index chunks](crate::chunks::index), which list those that have the content.
+    /// Whether they are [index chunks](crate::chunks::index), which list the data chunks.
     pub(crate) is_indexed: bool,
 }
 
@@ -39,17 +39,17 @@ impl ChunkList {
 
     pub(crate) fn from_proto(chunks: &[proto::Chunk], is_indexed: bool) -> Result<Self> {
         let chunks = chunks.iter().map(chunk_from_proto).collect::<Option<_>>();
-        let impossible = || FsError::corrupt("record", "it names an impossible chunk");
+        let impossible = || FsError::corrupt("record", "it references an invalid chunk");
         Ok(Self { chunks: chunks.ok_or_else(impossible)?, is_indexed })
     }
 }
 
-/// Returns the bytes of chunks together.
+/// Returns the total length of chunks.
 pub(crate) fn length_of(chunks: &[ChunkRef]) -> u64 {
     chunks.iter().map(|chunk| u64::from(chunk.length)).sum()
 }
 
-/// Returns the chunks that a range touches, and where the first of them begins.
+/// Returns the file offset of the first chunk that overlaps `range`, and all such chunks.
 pub(crate) fn within<'a>(chunks: &'a [ChunkRef], range: &Range<u64>) -> (u64, &'a [ChunkRef]) {
     let (mut start, mut first) = (0, 0);
     while let Some(chunk) = chunks.get(first)
@@ -66,7 +66,7 @@ pub(crate) fn within<'a>(chunks: &'a [ChunkRef], range: &Range<u64>) -> (u64, &'
     (start, &chunks[first..last])
 }
 
-/// Finds the chunks that a range touches, and the part of each.
+/// Returns the chunks that overlap `range`, each with its part of the range.
 pub(crate) fn cut(chunks: &[ChunkRef], range: &Range<u64>) -> Vec<(ChunkId, Range<usize>)> {
     let mut parts = Vec::new();
     let mut start = 0;

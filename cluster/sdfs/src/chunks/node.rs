@@ -1,4 +1,4 @@
-//! A node's part in keeping chunks.
+//! The chunk layer of one node.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +21,7 @@ use crate::error::{FsError, Result};
 use crate::peers::Peers;
 use crate::threads::Threads;
 
-/// The chunks of a cluster, as one of its nodes reaches them, and those on its own disk. Cheap to clone.
+/// A node's chunk store, and its access to the chunks of the cluster. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Chunks {
     inner: Arc<Inner>,
@@ -31,21 +31,21 @@ pub struct Chunks {
 struct Inner {
     local: Arc<LocalEndpoint>,
     replicas: Arc<Replicas>,
-    /// Its place on the ring, if there may be others, and the task that keeps it.
+    /// The Chord router and its task, unless the node is standalone.
     router: Option<(Arc<Router>, AbortOnDropHandle<()>)>,
-    /// Reads for other nodes, which must not wait for what this one asks of them.
+    /// Reads on behalf of other nodes. They must not wait for this node's own remote reads.
     served: SingleFlight,
     repair_lock: tokio::sync::Mutex<()>,
     dismissed: CancellationToken,
 }
 
 impl Chunks {
-    /// Opens the chunks of a node's directory, blocking on the disk. The current tokio runtime lends its threads.
+    /// Opens a node's chunk store, blocking on the disk. It uses the current tokio runtime.
     ///
     /// # Errors
     /// `Io`.
     pub(crate) fn open(config: &Config) -> Result<Self> {
-        // Connections of their own: the log never waits behind a chunk.
+        // Chunks have their own connections, so that Raft messages never queue behind them.
         let (peers, runtime) = (Arc::new(Peers::of(config)), Handle::current());
         let router = config.masters.as_ref().map(|masters| {
             let (members, clock) = (Arc::clone(&masters.members), Arc::clone(&config.clock));
@@ -55,7 +55,7 @@ impl Chunks {
         Self::among(config, peers, Threads::current(), router)
     }
 
-    /// Opens them with any way to other nodes.
+    /// Opens the store with the given transport, which tests can simulate.
     pub(crate) fn among(
         config: &Config,
         others: Arc<dyn Nodes>,
@@ -74,6 +74,7 @@ impl Chunks {
         })
     }
 
+    /// Returns the id of this node.
     pub fn own(&self) -> Uuid {
         self.inner.local.node
     }
@@ -82,6 +83,7 @@ impl Chunks {
         &self.inner.local
     }
 
+    /// Returns the access to the replicas on all nodes.
     pub fn replicas(&self) -> &Arc<Replicas> {
         &self.inner.replicas
     }
@@ -90,25 +92,26 @@ impl Chunks {
         &self.inner.local.store
     }
 
-    /// Returns the node's place on the ring.
+    /// Returns the node's Chord router.
     ///
     /// # Errors
-    /// `Invalid` where there is none, as the node has no others.
+    /// `Invalid` if the node is standalone.
     pub(crate) fn router(&self) -> Result<&Router> {
-        let alone = || FsError::Invalid("this node is on no ring".to_owned());
+        let alone = || FsError::Invalid("this node is not part of a ring".to_owned());
         Ok(&self.inner.router.as_ref().ok_or_else(alone)?.0)
     }
 
-    pub fn repair_lock(&self) -> &tokio::sync::Mutex<()> {
+    /// Returns the lock that each repair pass holds. Holding it suspends repair.
+    pub(super) fn repair_lock(&self) -> &tokio::sync::Mutex<()> {
         &self.inner.repair_lock
     }
 
-    /// Has somebody look soon for chunks that are not needed.
+    /// Wakes the repair loop.
     pub(crate) fn request_repair(&self) {
         self.local().wakeup.notify_one();
     }
 
-    /// Removes nothing any more, so that the directory can be opened anew, and leaves the ring.
+    /// Stops all removals, so that the directory can be reopened, and leaves the Chord ring.
     pub fn close(&self) {
         self.store().close();
         if let Ok(router) = self.router() {
@@ -116,7 +119,8 @@ impl Chunks {
         }
     }
 
-    /// Lets the node end for good if it is leaving and has nothing any more, and tells whether that is so.
+    /// Lets the node shut down permanently if it is being decommissioned and has no chunks left.
+    /// Returns whether it is dismissed.
     pub fn dismiss(&self) -> bool {
         if self.local().is_leaving.load(Ordering::Relaxed) && self.store().held().len() == 0 {
             self.inner.dismissed.cancel();
@@ -129,12 +133,12 @@ impl Chunks {
         self.inner.dismissed.cancelled().await;
     }
 
-    /// Returns who has chunks, as far as this node knows.
+    /// Returns the latest ring layout known here, with its placement.
     pub fn topology(&self) -> Arc<Topology> {
         self.replicas().topology()
     }
 
-    /// Returns how much is here: chunks, their bytes, and the room on the disk.
+    /// Returns the number of local chunks, their total bytes, and the disk's space.
     ///
     /// # Errors
     /// `Io`.
@@ -156,27 +160,28 @@ impl Chunks {
         }
     }
 
-    /// Lists the chunks that are here, with their lengths.
+    /// Lists the local chunks with their lengths.
     pub fn list(&self) -> Vec<(ChunkId, u32)> {
         let held = self.store().held();
         held.iter().map(|(hash, held)| (ChunkId::of_hash(*hash), held.length)).collect()
     }
 
-    /// Tells whether this node has a chunk, as far as it knows without looking.
+    /// Returns whether the inventory lists a chunk.
     #[cfg(test)]
     pub(crate) fn holds(&self, id: &ChunkId) -> bool {
         self.local().holds(id)
     }
 
-    /// Returns a chunk, wherever it is.
+    /// Returns a chunk from the cache or from any node.
     ///
     /// # Errors
-    /// `Corrupt` where no node has it whole, `Remote` where one may that does not answer.
+    /// `Corrupt` if no node has an intact replica, or `Remote` if an unreachable node may have one.
     pub async fn get(&self, id: ChunkId) -> Result<Bytes> {
         self.replicas().cached(id, Box::pin(self.fetch(id))).await
     }
 
-    /// Reads a chunk from the nodes of the epoch, or else from those that Chord finds: the epoch may be old.
+    /// Reads a chunk from the nodes of the layout. If that fails, the layout may be stale, so it
+    /// tries the nodes that Chord finds.
     pub(crate) async fn fetch(&self, id: ChunkId) -> Result<Bytes> {
         let fetched = self.replicas().fetch(id).await;
         let (Err(_), Ok(router)) = (&fetched, self.router()) else { return fetched };
@@ -188,10 +193,10 @@ impl Chunks {
         self.replicas().fetch_from(id, nodes).await.or(fetched)
     }
 
-    /// Returns a chunk from this node's memory or disk.
+    /// Returns a chunk from this node's cache or disk.
     ///
     /// # Errors
-    /// `Corrupt` where it is not here, or not whole.
+    /// `Corrupt` if it is missing or damaged here.
     pub(crate) async fn get_here(&self, id: ChunkId) -> Result<Bytes> {
         self.replicas().cached_by(&self.inner.served, id, self.local().get(id)).await
     }
@@ -200,9 +205,6 @@ impl Chunks {
 // TEMPORARY
 #[allow(missing_docs, clippy::pedantic)]
 impl Chunks {
-    pub fn tidying(&self) -> &tokio::sync::Mutex<()> {
-        Self::repair_lock(self)
-    }
     pub fn holders(&self) -> &Arc<Replicas> {
         Self::replicas(self)
     }

@@ -1,7 +1,7 @@
-//! Who needs a chunk: records, writers that are about to refer to it, readers in the middle of it.
+//! Reference counts of chunks. Records reference chunks, and writes and reads in progress pin them.
 //!
-//! An index chunk that is needed refers to all that it lists. The log does not say what that is, so until every one
-//! has been read no chunk counts as unneeded.
+//! A referenced index chunk references all the chunks that it lists. The Raft log does not contain
+//! those lists, so no chunk is garbage until every index chunk has been read.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,7 +11,7 @@ use super::list::{ChunkList, ChunkRef};
 use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::inventory::{Held, Inventory};
 
-/// Counts references to chunks, and knows all that records refer to.
+/// Counts the references to chunks, and keeps an inventory of those that records reference.
 #[derive(Debug, Default)]
 pub(crate) struct References {
     inner: Mutex<Inner>,
@@ -20,16 +20,16 @@ pub(crate) struct References {
 #[derive(Debug, Default)]
 struct Inner {
     needs: HashMap<ChunkId, Needs>,
-    /// What records refer to.
+    /// The chunks that records reference.
     catalog: Inventory,
-    /// What the index chunks list that are needed and were read,
+    /// The entries of the referenced index chunks that have been read.
     listed: HashMap<ChunkId, Vec<ChunkRef>>,
-    /// and those that are still to be.
+    /// The referenced index chunks that have not been read yet.
     unread: BTreeSet<ChunkId>,
     has_garbage: bool,
 }
 
-/// How often a chunk is needed.
+/// The reference counts of one chunk.
 #[derive(Debug, Default)]
 struct Needs {
     records: u32,
@@ -46,17 +46,17 @@ impl References {
         }
     }
 
-    /// Takes a record's reference to each of its chunks back.
+    /// Removes a record's reference to each of its chunks.
     pub(crate) fn remove(&self, list: &ChunkList) {
         self.locked().remove(&list.chunks);
     }
 
-    /// Returns the index chunks of which it is not known what they list.
+    /// Returns the referenced index chunks that have not been read yet.
     pub(crate) fn unread_indexes(&self) -> Vec<ChunkId> {
         self.locked().unread.iter().copied().collect()
     }
 
-    /// Takes note of what an index chunk lists.
+    /// Adds references to the entries of an index chunk.
     pub(crate) fn note_index(&self, index: ChunkId, listed: Vec<ChunkRef>) {
         let mut inner = self.locked();
         if inner.unread.remove(&index) {
@@ -65,7 +65,7 @@ impl References {
         }
     }
 
-    /// Keeps chunks from being removed until the guard is dropped.
+    /// Protects chunks from garbage collection until the guard is dropped.
     pub(crate) fn pin(self: &Arc<Self>, chunks: Vec<ChunkId>) -> Pins {
         let mut inner = self.locked();
         for chunk in &chunks {
@@ -79,25 +79,25 @@ impl References {
         self.locked().needs.contains_key(chunk)
     }
 
-    /// Returns those of some chunks that nobody needs.
+    /// Returns those of `chunks` that are neither referenced nor pinned.
     pub(crate) fn unneeded(&self, mut chunks: Vec<ChunkId>) -> Vec<ChunkId> {
         let inner = self.locked();
         chunks.retain(|chunk| inner.unread.is_empty() && !inner.needs.contains_key(chunk));
         chunks
     }
 
-    /// Tells how a node's chunks differ from those that records refer to.
+    /// Compares a node's digests with the chunks that records reference.
     pub(crate) fn answer(&self, question: &[Summary]) -> Vec<Answer> {
         self.locked().catalog.answer(question)
     }
 
-    /// Tells whether there are chunks that nobody needs any more since this was asked last.
+    /// Returns whether any chunk has become garbage since the last call.
     pub(crate) fn take_garbage(&self) -> bool {
         std::mem::take(&mut self.locked().has_garbage)
     }
 
     fn locked(&self) -> std::sync::MutexGuard<'_, Inner> {
-        // Every change is a whole one, so a panic elsewhere leaves nothing half done.
+        // No update can be left half done by a panic.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -136,7 +136,7 @@ impl Inner {
     }
 }
 
-/// Chunks that are in use by a reader or a writer.
+/// A guard that protects chunks from garbage collection during a read or write.
 #[derive(Debug)]
 pub(crate) struct Pins {
     references: Arc<References>,
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chunk_is_needed_by_records_and_by_whoever_is_at_work_with_it() {
+    fn a_chunk_is_kept_by_references_and_by_pins() {
         let references = Arc::new(References::default());
         let id = ChunkId::of(&[b"a".as_slice().into()]);
         let list = ChunkList { chunks: [ChunkRef { id, length: 1 }].into(), is_indexed: false };

@@ -1,4 +1,4 @@
-//! What the masters know of chunks, asked of one of them.
+//! The gRPC client of the masters' chunk catalog.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use crate::peers::remote;
 use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::layout::RingLayout;
 
-/// A master of another node.
+/// The catalog of a master in another process.
 #[derive(Debug)]
 pub(crate) struct RemoteCatalog(MastersClient<Connection>);
 
@@ -49,5 +49,5 @@ impl Catalog for RemoteCatalog {
 }
 
 fn malformed() -> FsError {
-    FsError::Invalid("a master's answer makes no sense".to_owned())
+    FsError::Invalid("a master sent a malformed reply".to_owned())
 }

@@ -1,8 +1,8 @@
-//! Keeping a node's disk in order: it has the chunks that it owns and files need, and no others.
+//! Repair and garbage collection: each node keeps exactly the referenced chunks that it owns.
 //!
-//! A node compares what it has with what records refer to, by their sums. What it lacks it gets from whoever
-//! has it. What nobody needs it removes, if nobody has wanted it since it asked; what it does not own any more
-//! it keeps until all owners have it.
+//! A node compares the digests of its inventory with those of the masters' catalog, and fetches the
+//! chunks that it is missing. It deletes an unreferenced chunk unless a write has touched it since
+//! the comparison. It keeps a chunk that it no longer owns until all owners have it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,33 +29,35 @@ use crate::ring::keys::KeyRange;
 use crate::ring::layout::RingLayout;
 use crate::threads::Threads;
 
-/// Time between two looks, if nobody rings.
+/// The interval between passes, unless one is requested sooner.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Chunks that are brought at a time.
+/// The number of chunks fetched concurrently.
 const CONCURRENT: usize = 2;
-/// How fast each of them is, at most: readers and writers need the disks too.
+/// The rate limit of each fetch, which leaves disk bandwidth for readers and writers.
 const BYTES_PER_SECOND: f64 = 64e6;
-/// Chunks in one question to the masters, and to owners, who read each of them.
+/// The most chunks per request to the masters and, below, per request to owners, which read each
+/// chunk.
 const ASKED_MAX: usize = 10_000;
 const CONFIRMED_MAX: usize = 64;
-/// How many others are to have what a node has that goes.
+/// The number of replicas that a departing node leaves on other nodes.
 const HANDED_OVER: usize = 2;
 
-/// What the masters know of chunks.
+/// The masters' view of the chunks.
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
-    /// Returns who has chunks.
+    /// Returns the current ring layout.
     async fn layout(&self) -> Result<RingLayout>;
 
-    /// Tells how chunks differ from those that records refer to.
+    /// Compares a node's digests with the chunks that records reference.
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>>;
 
-    /// Returns those of some chunks that no record refers to, and none that is being written.
+    /// Returns those of `chunks` that no record references and no write has pinned.
     async fn unneeded(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkId>>;
 }
 
 impl Chunks {
-    /// Opens the chunks of a node that is no master, and keeps its disk in order until the handle is dropped.
+    /// Opens the chunk store of a node that is not a master, and runs repair until the handle is
+    /// dropped.
     ///
     /// # Errors
     /// `Io`.
@@ -67,10 +69,11 @@ impl Chunks {
         Ok((chunks, AbortOnDropHandle::new(repair_lock)))
     }
 
-    /// Keeps the disk in order for as long as `catalog` returns something.
+    /// Runs repair and scrubbing until `catalog` returns `None`.
     pub(crate) async fn run_repair(self, catalog: impl Fn() -> Option<Arc<dyn Catalog>>) {
         let clock = &self.replicas().clock;
-        // Anywhere, so that a node that is often started anew gets to all of them.
+        // Scrubbing starts at a random hash, so that a node that restarts often still covers all
+        // chunks.
         let mut checked = *blake3::hash(&clock.now_ms().to_le_bytes()).as_bytes();
         let mut check_due = clock.instant() + INTERVAL;
         loop {
@@ -81,9 +84,9 @@ impl Chunks {
             }
             let Some(catalog) = catalog() else { return };
             if let Err(error) = self.repair(catalog.as_ref()).await {
-                tracing::debug!(error = %error, "chunks are looked through later");
+                tracing::debug!(error = %error, "chunk repair failed; retrying later");
             }
-            // However often the bell rings.
+            // Scrubbing keeps its pace, however often repair is requested.
             if clock.instant() >= check_due {
                 checked = self.scrub_next(checked).await;
                 check_due = clock.instant() + INTERVAL;
@@ -91,11 +94,11 @@ impl Chunks {
         }
     }
 
-    /// Reads the chunk that comes after another, so that damage is found before all copies have some.
+    /// Verifies the chunk after `checked`, so that damage is found while other replicas are intact.
     async fn scrub_next(&self, checked: ChunkHash) -> ChunkHash {
         let next =
             [checked, ChunkHash::default()].iter().find_map(|hash| self.store().held().after(hash));
-        // What is damaged rings the bell. Where one is gone, all may be.
+        // A damaged chunk triggers repair. If one file is missing, others may be too.
         if let Some(hash) = next
             && self.local().get(ChunkId::of_hash(hash)).await.is_err()
         {
@@ -108,10 +111,10 @@ impl Chunks {
         next.unwrap_or_default()
     }
 
-    /// Brings what is missing and removes what is not needed; returns how many were removed.
+    /// Fetches missing chunks and deletes garbage. Returns the number of chunks deleted.
     ///
     /// # Errors
-    /// Where the masters do not answer, and `Io`. What was done until then stays.
+    /// If the masters do not answer, and `Io`. Progress up to the error is kept.
     pub(crate) async fn repair(&self, catalog: &dyn Catalog) -> Result<usize> {
         let _one_at_a_time = self.repair_lock().lock().await;
         self.replicas().set_layout(&catalog.layout().await?);
@@ -153,7 +156,7 @@ impl Chunks {
         }
     }
 
-    /// Gets chunks here that this node should have, first those that the fewest other owners have.
+    /// Fetches missing chunks, starting with those that have the fewest replicas.
     async fn fetch_missing(&self, mut missing: Vec<ChunkId>) {
         let (topology, mut copies) = (self.topology(), BTreeMap::new());
         for some in missing.chunks(ASKED_MAX) {
@@ -170,11 +173,11 @@ impl Chunks {
             failed.extend(outcome.err());
         }
         if let Some(error) = failed.last() {
-            tracing::warn!(chunks = failed.len(), error = %error, "chunks of files are not brought here");
+            tracing::warn!(chunks = failed.len(), error = %error, "cannot repair chunks");
         }
     }
 
-    /// Copies a chunk to this disk, past the cache.
+    /// Copies a chunk to this disk, bypassing the cache.
     async fn fetch_one(&self, id: ChunkId) -> Result<()> {
         let clock = &self.replicas().clock;
         let began = clock.instant();
@@ -185,7 +188,7 @@ impl Chunks {
         Ok(())
     }
 
-    /// Removes what nobody needs, and what all owners have.
+    /// Deletes unreferenced chunks, and chunks that this node does not own and all owners have.
     async fn collect_garbage(
         &self,
         catalog: &dyn Catalog,
@@ -200,7 +203,7 @@ impl Chunks {
         needed.retain(|(id, _)| !owners(id).is_empty() && !owners(id).contains(&self.own()));
         for some in needed.chunks(CONFIRMED_MAX) {
             let mut ids: Vec<ChunkId> = some.iter().map(|(id, _)| *id).collect();
-            // No owner reads a chunk while another one lacks it.
+            // The cheap check comes first, so that no owner reads a chunk that another still lacks.
             for verification in [Verification::Listed, Verification::Read] {
                 let copies = self.count(by_owner(topology, &ids), verification).await;
                 ids.retain(|id| copies.get(id) == Some(&owners(id).len()));
@@ -220,8 +223,8 @@ impl Chunks {
         self.local().blocking(move |store| store.remove(&gone)).await
     }
 
-    /// Has two others at least keep what this node has, as far as there are as many, before it goes. Returns how
-    /// many chunks were lacking.
+    /// Before this node shuts down, ensures that two other nodes, or all if there are fewer, have
+    /// each of its chunks. Returns the number of chunks copied.
     pub async fn hand_over(&self) -> usize {
         let mut given = 0;
         for some in self.list().chunks(CONFIRMED_MAX) {
@@ -239,7 +242,7 @@ impl Chunks {
         given
     }
 
-    /// Has so many of some nodes store a chunk, in the order of the ring. Tells whether they do.
+    /// Stores a chunk on `copies` of `nodes`, in ring order. Returns whether that succeeded.
     async fn push_to(&self, id: ChunkId, nodes: &BTreeSet<Uuid>, mut copies: usize) -> bool {
         let Ok(content) = self.local().get(id).await else { return false };
         for node in self.topology().placement.sources(id.key(), usize::MAX) {
@@ -251,7 +254,7 @@ impl Chunks {
         copies == 0
     }
 
-    /// Asks nodes about chunks, and returns how many have each that any has.
+    /// Asks nodes which of the chunks they have, and returns the replica count of each chunk found.
     async fn count(
         &self,
         mut asked: BTreeMap<Uuid, Vec<ChunkId>>,

@@ -1,4 +1,4 @@
-//! Chunks on the disks of their owners: how nodes and clients put and find them.
+//! Replicated writes and reads of chunks, for nodes and clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -21,21 +21,21 @@ use crate::ring::layout::RingLayout;
 use crate::ring::placement::Placement;
 use crate::threads::Threads;
 
-/// Chunks of one file that are written or read at a time.
+/// The chunks of one file that are transferred concurrently.
 pub(crate) const CONCURRENT_CHUNKS: usize = 4;
-/// How long nodes are waited for before another one is asked as well.
+/// How long to wait for a node before sending a hedged request to another.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
-/// For how long a node is asked last that another one has overtaken.
+/// How long a slow node is tried last.
 const SLOW_PENALTY: Duration = Duration::from_secs(5);
-/// Nodes after a key that are asked in the order of the ring; a reader goes on with all others.
+/// The number of nodes after a key that are tried in ring order. A read then tries all others.
 const NEIGHBOURS: usize = 16;
 
-/// An epoch, and who owns what in it.
+/// A ring layout, with the placement computed from it.
 #[derive(Debug)]
 pub struct Topology {
     pub layout: RingLayout,
     pub(crate) placement: Placement,
-    /// What this node owns: all, until there is an epoch.
+    /// The key ranges that this node owns. Before the first layout it owns all keys.
     pub(super) owned: Vec<KeyRange>,
 }
 
@@ -48,16 +48,16 @@ impl Topology {
     }
 }
 
-/// The nodes of the ring, and the chunks of theirs that this process has in memory.
+/// Reads and writes chunks on their owners, through this process's chunk cache.
 #[derive(Debug)]
 pub struct Replicas {
-    /// A client has none.
+    /// The local store. A client has none.
     own: Option<Arc<LocalEndpoint>>,
     others: Arc<dyn Nodes>,
     topology: Mutex<Arc<Topology>>,
     cache: Mutex<ByteCache<ChunkId>>,
     reads: SingleFlight,
-    /// Until when.
+    /// When the penalty of each slow node ends.
     slow_until: Mutex<BTreeMap<Uuid, Instant>>,
     pub(crate) clock: ClockRef,
     pub(crate) threads: Threads,
@@ -78,12 +78,12 @@ impl Replicas {
         Self { own, others, topology, cache, reads, slow_until, clock, threads }
     }
 
-    /// Returns who has chunks, as far as is known here.
+    /// Returns the latest ring layout known here, with its placement.
     pub(crate) fn topology(&self) -> Arc<Topology> {
         Arc::clone(&locked(&self.topology))
     }
 
-    /// Goes by an epoch from now on, unless a newer one is known.
+    /// Adopts a layout, unless a newer one is known.
     pub(crate) fn set_layout(&self, layout: &RingLayout) {
         let mut topology = locked(&self.topology);
         if layout.number <= topology.layout.number {
@@ -96,14 +96,14 @@ impl Replicas {
         }
     }
 
-    /// Returns the nodes that answer, and this one.
+    /// Returns the live nodes, including this one.
     pub(crate) fn reachable(&self) -> BTreeSet<Uuid> {
         let mut nodes = self.others.reachable();
         nodes.extend(self.own_node());
         nodes
     }
 
-    /// Makes one chunk of pieces.
+    /// Concatenates and hashes the pieces of a chunk.
     pub(crate) async fn make_chunk(&self, pieces: Vec<Bytes>) -> Result<(ChunkRef, Bytes)> {
         let name = move || {
             let content =
@@ -114,11 +114,11 @@ impl Replicas {
         self.threads.blocking(name).await
     }
 
-    /// Stores a chunk at all its owners at once. The next nodes on the ring stand in for those that fail or are
-    /// slow; once a majority has it, the rest is waited for no longer than [`HEDGE_DELAY`].
+    /// Writes a chunk to all its owners in parallel. The next nodes on the ring replace owners that
+    /// fail or are slow. Once a majority has the chunk, the rest get at most [`HEDGE_DELAY`].
     ///
     /// # Errors
-    /// `Remote` where fewer disks have it than a majority of its owners would be.
+    /// `Remote` if fewer nodes than a majority of the owners have stored it.
     pub(crate) async fn put(&self, id: ChunkId, content: &Bytes) -> Result<()> {
         let (topology, is_suspect) = (self.topology(), self.suspicion());
         let mut candidates = topology.placement.sources(id.key(), NEIGHBOURS);
@@ -127,7 +127,8 @@ impl Replicas {
         let copies = topology.layout.replicas.min(candidates.len());
         let (majority, mut candidates) = (copies / 2 + 1, candidates.into_iter());
         let (mut puts, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
-        let (mut stored, mut wanted, mut cause) = (0, copies, "no other answers".to_owned());
+        let (mut stored, mut wanted, mut cause) =
+            (0, copies, "no other node is reachable".to_owned());
         while stored < copies {
             for node in candidates.by_ref().take(wanted - stored - asked.len()) {
                 asked.insert(node);
@@ -154,8 +155,9 @@ impl Replicas {
             }
         }
         if stored < majority {
-            let text =
-                format!("{stored} nodes have taken chunk {id}, and {majority} have to: {cause}");
+            let text = format!(
+                "stored {stored} of the {majority} required replicas of chunk {id}: {cause}"
+            );
             return Err(FsError::unavailable(text));
         }
         Ok(())
@@ -165,7 +167,7 @@ impl Replicas {
         self.endpoint(node)?.put(id, content).await
     }
 
-    /// Tells whether a majority of a chunk's owners confirm it, which is as good as a put.
+    /// Returns whether a majority of a chunk's owners confirm it, which is equivalent to a put.
     pub(crate) async fn has_write_quorum(&self, id: ChunkId) -> bool {
         let (mut owners, is_suspect) =
             (self.topology().placement.owners(id.key()), self.suspicion());
@@ -181,7 +183,7 @@ impl Replicas {
         lacking == 0
     }
 
-    /// Returns those of some chunks that a node has; none where it does not answer.
+    /// Returns those of `ids` that `node` stores, or none if it does not answer.
     pub(super) async fn filter_stored(
         &self,
         node: Uuid,
@@ -192,7 +194,8 @@ impl Replicas {
         endpoint.filter_stored(ids, verification).await.unwrap_or_default()
     }
 
-    /// Returns a chunk from memory, or else keeps it there once it is read, for all that want it meanwhile.
+    /// Returns a chunk from the cache, or runs `read` and caches the result. Concurrent callers
+    /// share one read.
     pub(crate) async fn cached(
         &self,
         id: ChunkId,
@@ -201,7 +204,7 @@ impl Replicas {
         self.cached_by(&self.reads, id, read).await
     }
 
-    /// Does the same for readers that share no reads with the others.
+    /// Like [`cached`](Self::cached), but shares reads only within `reads`.
     pub(super) async fn cached_by(
         &self,
         reads: &SingleFlight,
@@ -219,7 +222,8 @@ impl Replicas {
         locked(&self.cache).stats()
     }
 
-    /// Reads a chunk from the nearest disk: this node's, then that of an owner in its zone, of any owner, of any node.
+    /// Reads a chunk from the nearest replica. It tries this node, the owners in its zone, the
+    /// other owners, and then all other nodes.
     ///
     /// # Errors
     /// As [`fetch_from`](Self::fetch_from).
@@ -236,10 +240,11 @@ impl Replicas {
         self.fetch_from(id, nodes).await
     }
 
-    /// Asks one node after the other, and the next one as well where one is slow.
+    /// Tries `nodes` in order, with a hedged request to the next whenever one is slow.
     ///
     /// # Errors
-    /// `Corrupt` where all say that they do not have it whole; else `Remote`, naming those that may.
+    /// `Corrupt` if all of them answer and none has an intact replica. Otherwise `Remote`, naming
+    /// the nodes that did not answer.
     pub(super) async fn fetch_from(&self, id: ChunkId, nodes: Vec<Uuid>) -> Result<Bytes> {
         let (mut gets, mut asked, mut away) = (FuturesUnordered::new(), Vec::new(), Vec::new());
         let (mut nodes, mut newer) = (nodes.into_iter(), None);
@@ -269,19 +274,22 @@ impl Replicas {
         if Some(node) == self.own_node() { Ok(content) } else { self.verified(id, content).await }
     }
 
-    /// Returns what has come over the network if it is the chunk.
+    /// Checks content that was received over the network against its id.
     ///
     /// # Errors
     /// `Corrupt`.
     pub(crate) async fn verified(&self, id: ChunkId, content: Bytes) -> Result<Bytes> {
         let (found, content) = self.make_chunk(vec![content]).await?;
         if found.id != id {
-            return Err(FsError::corrupt(format!("chunk {id}"), "it has come with other bytes"));
+            return Err(FsError::corrupt(
+                format!("chunk {id}"),
+                "the received content does not match its hash",
+            ));
         }
         Ok(content)
     }
 
-    /// Returns what comes of something, unless that is [slow](HEDGE_DELAY).
+    /// Returns the result of `work`, or `None` after [`HEDGE_DELAY`].
     pub(super) async fn unless_slow<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -290,7 +298,7 @@ impl Replicas {
         }
     }
 
-    /// Returns a test for nodes that do not answer, or were slow lately.
+    /// Returns a predicate for nodes that are unreachable or were recently slow.
     fn suspicion(&self) -> impl Fn(&Uuid) -> bool + use<> {
         let (mut trusted, now) = (self.reachable(), self.clock.instant());
         let mut slow_until = locked(&self.slow_until);
@@ -318,16 +326,17 @@ impl Replicas {
 
 fn not_found(id: ChunkId, away: &[String]) -> FsError {
     if away.is_empty() {
-        return FsError::corrupt(format!("chunk {id}"), "no node has it whole");
+        return FsError::corrupt(format!("chunk {id}"), "no node has an intact replica");
     }
     let away = away.join(", ");
     FsError::unavailable(format!(
-        "chunk {id} is unavailable: nodes that may have it do not answer ({away}); see `rainstorm ring`"
+        "chunk {id} is unavailable: nodes that may have it do not answer ({away}); \
+         see `rainstorm ring`"
     ))
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is a whole one.
+    // No update can be left half done by a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,4 +1,4 @@
-//! Chord on a node: it keeps its place on the ring, and finds the owners of keys that it does not know.
+//! Runs Chord over gRPC, to find the owners of a key when the local layout is stale.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,12 +19,12 @@ use crate::ring::chord::{Chord, Config, Effect, Host, Lookup, Message};
 use crate::ring::keys::Key;
 use crate::ring::placement::points_by;
 
-/// Time between two looks at who is in the cluster.
+/// How often the membership is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a node may take to answer.
+/// The timeout of a Chord message.
 const RPC_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A node's place on the ring.
+/// Drives a node's [`Chord`] state machine.
 pub(crate) struct Router {
     own: Host,
     members: MembershipRef,
@@ -32,14 +32,14 @@ pub(crate) struct Router {
     clock: ClockRef,
     runtime: Handle,
     chord: Mutex<Chord>,
-    /// Who waits for what is found.
+    /// The callers waiting for lookups, by search number.
     searches: Mutex<BTreeMap<u64, oneshot::Sender<Lookup>>>,
-    /// Rung where something may be due sooner.
+    /// Wakes the run loop, because the next timeout may have moved.
     wakeup: Notify,
 }
 
 impl Router {
-    /// Begins a ring, which becomes one with that of the members as soon as there are others.
+    /// Starts a ring of one node, which merges with the members' ring once there are any.
     pub(crate) fn new(
         own: Uuid,
         members: MembershipRef,
@@ -49,7 +49,7 @@ impl Router {
         let seed = rainstorm_base::ids::unique_id().as_u64_pair().0;
         let member = members.members().into_iter().find(|(member, _)| member.uuid == own);
         let points = member.map_or(points_by(1), |(member, _)| host(member).points);
-        // Others know its address by the membership.
+        // Other nodes get its address from the membership.
         let own = Host { uuid: own, address: "".into(), points };
         let chord = Chord::new(Config::default(), own.clone(), Vec::new(), clock.instant(), seed);
         let (searches, wakeup) = (Mutex::default(), Notify::new());
@@ -65,7 +65,7 @@ impl Router {
         }
     }
 
-    /// Keeps the place for as long as this runs.
+    /// Maintains the routing table until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut members = Vec::new();
         loop {
@@ -91,17 +91,17 @@ impl Router {
         }
     }
 
-    /// Takes what another node says.
+    /// Handles a Chord message from another node.
     pub(crate) fn handle_message(&self, from: &Host, message: Message) {
         let mut effects = Vec::new();
         self.locked().handle_message(self.clock.instant(), from, message, &mut effects);
         self.perform(effects);
     }
 
-    /// Finds the nodes that come after a key, by asking one after the other.
+    /// Finds the successors of a key by an iterative lookup.
     ///
     /// # Errors
-    /// `Failed` where the node stops meanwhile.
+    /// `Failed` if the node stops meanwhile.
     pub(crate) async fn find(&self, key: Key) -> Result<Lookup> {
         let (reply, found) = oneshot::channel();
         let mut effects = Vec::new();
@@ -111,12 +111,12 @@ impl Router {
             self.searches.lock().unwrap_or_else(PoisonError::into_inner).insert(search, reply);
         }
         self.perform(effects);
-        // It may have to go on soon, where nobody answers.
+        // The lookup has added a timeout.
         self.wakeup.notify_one();
-        found.await.map_err(|_| FsError::Failed { reason: "the node stops".to_owned() })
+        found.await.map_err(|_| FsError::Failed { reason: "the node is shutting down".to_owned() })
     }
 
-    /// Leaves the ring. Whoever does not hear of it finds out.
+    /// Leaves the ring. Neighbours that miss the message notice by timeout.
     pub(crate) fn leave(&self) {
         let mut effects = Vec::new();
         self.locked().leave(&mut effects);
@@ -129,7 +129,7 @@ impl Router {
                 Effect::Send(to, message) => (to, message),
                 Effect::Found(search, lookup) => {
                     let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
-                    // Whoever asked may have gone.
+                    // The caller may have gone away.
                     let _ = searches.remove(&search).map(|reply| reply.send(lookup));
                     continue;
                 }
@@ -150,7 +150,7 @@ impl Router {
     }
 }
 
-/// A node without weight owns nothing, and helps to find the way all the same.
+/// A node of weight 0 owns no chunks, but still takes part in routing.
 fn host(Member { uuid, address, weight, .. }: Member) -> Host {
     Host { uuid, address, points: points_by(weight.max(1)) }
 }

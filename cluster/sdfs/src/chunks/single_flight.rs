@@ -1,4 +1,4 @@
-//! Reads of one chunk that overlap are one read.
+//! Deduplicates concurrent reads of the same chunk.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -9,12 +9,13 @@ use tokio::sync::OnceCell;
 use super::id::ChunkId;
 use crate::error::Result;
 
-/// The reads that are under way.
+/// The reads in progress.
 #[derive(Debug, Default)]
 pub(super) struct SingleFlight(Mutex<BTreeMap<ChunkId, Weak<OnceCell<Bytes>>>>);
 
 impl SingleFlight {
-    /// Returns what a read under way brings. Runs `read` where there is none, or that one fails or is dropped.
+    /// Returns the result of a read in progress. Runs `read` if there is none, or if that read
+    /// fails or is cancelled.
     pub(super) async fn run(
         &self,
         id: ChunkId,

@@ -1,7 +1,7 @@
-//! Chunks on disk: immutable bytes in files named by their BLAKE3 hash.
+//! Chunks on the local disk: immutable files named by their BLAKE3 hash.
 //!
-//! `chunks/ab/cdef…` holds the chunk whose hash is `abcdef…`: a header of 16 bytes, then the
-//! bytes. The name proves the content, so a chunk is verified whenever it leaves the disk.
+//! `chunks/ab/cdef…` holds the chunk with the hash `abcdef…`: a 16-byte header, then the content.
+//! Every read verifies the content against the name.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,28 +22,28 @@ const MAGIC: &[u8; 4] = b"RSCK";
 const VERSION: u16 = 1;
 const HEADER_BYTES: usize = 16;
 
-/// The chunks of a node. All calls block on the disk but where they say otherwise.
+/// The chunks on a node's disk. Methods block on the disk unless they say otherwise.
 #[derive(Debug)]
 pub(crate) struct ChunkStore {
     disk: DiskRef,
     chunks: PathBuf,
     incoming: PathBuf,
-    /// Numbers writes.
+    /// The next write number.
     next: AtomicU64,
 
     held: Mutex<Inventory>,
-    /// Whether nothing is removed any more; locked while something is. Readers never take it.
+    /// Whether removals have stopped. It is locked during each removal, and never by readers.
     closed: Mutex<bool>,
-    /// The directories of chunks whose own names are known to be durable.
+    /// The chunk directories whose own entries are known to be durable.
     groups: Mutex<BTreeSet<PathBuf>>,
-    /// Why nothing is stored any more.
+    /// The sync failure after which no more chunks are stored.
     failed: OnceLock<FsError>,
-    /// Whether the last file could not be written or synced, for another reason than a full disk.
+    /// Whether the last write or sync failed, for a reason other than a full disk.
     last_write_failed: AtomicBool,
 }
 
 impl ChunkStore {
-    /// Opens the chunks below a directory and removes what an earlier process did not finish.
+    /// Opens the store in `directory`, and removes the unfinished writes of an earlier process.
     pub(crate) fn open(disk: DiskRef, directory: &Path) -> Result<Self> {
         let store = Self {
             disk,
@@ -69,7 +69,7 @@ impl ChunkStore {
         Ok(store)
     }
 
-    /// Stores a chunk durably. One that is there and whole is kept.
+    /// Stores a chunk durably. An intact existing copy is not rewritten.
     pub(crate) fn put(&self, id: &ChunkId, pieces: &[Bytes]) -> Result<()> {
         let path = self.path(id);
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
@@ -79,27 +79,28 @@ impl ChunkStore {
         if !is_held || self.read_verified(id).is_err() {
             self.write(&path, pieces).map_err(FsError::io(format!("write chunk {id}")))?;
         }
-        // Also where it was there: the process that wrote it may have been killed before this.
+        // An existing copy is synced too: its writer may have been killed before this step.
         self.sync_directory(directory_of(&path))?;
         self.held().insert(*id.as_bytes(), Held { length, touched: self.number() });
         Ok(())
     }
 
-    /// Tells whether a chunk is whole and durable. A removal that was decided before does not happen then: of two
-    /// nodes that each rely on the other's copy, one keeps its own.
+    /// Returns whether a chunk is intact and durable. This also cancels a pending removal, so that
+    /// two nodes cannot each delete their replica while relying on the other's.
     pub(crate) fn confirm(&self, id: &ChunkId) -> bool {
         self.touch(id)
             && self.read(id).is_ok()
             && self.sync_directory(directory_of(&self.path(id))).is_ok()
     }
 
-    /// Tells whether a chunk is held. Whoever is about to remove it learns that it is wanted, or has finished.
+    /// Returns whether a chunk is stored, and marks it as in use. A concurrent removal either sees
+    /// the mark or has already finished.
     fn touch(&self, id: &ChunkId) -> bool {
         let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
         self.held().touch(id.as_bytes(), self.number())
     }
 
-    /// Tells whether a write has failed and none has succeeded since. Does not block.
+    /// Returns whether a write has failed and none has succeeded since. Does not block.
     pub(crate) fn has_failed(&self) -> bool {
         self.failed.get().is_some() || self.last_write_failed.load(Ordering::Relaxed)
     }
@@ -112,7 +113,7 @@ impl ChunkStore {
     }
 
     pub(crate) fn space(&self) -> Result<Space> {
-        let context = format!("ask for the free space of {}", self.incoming.display());
+        let context = format!("get the free space of {}", self.incoming.display());
         self.disk.space(&self.incoming).map_err(FsError::io(context))
     }
 
@@ -120,27 +121,27 @@ impl ChunkStore {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Returns what is on the disk, as far as is known without looking. Does not block.
+    /// Returns the in-memory inventory. Does not block on the disk.
     pub(crate) fn held(&self) -> MutexGuard<'_, Inventory> {
-        // Every change is a whole one.
+        // No update can be left half done by a panic.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a chunk's bytes, verified. One that is not whole does not count as held any more.
+    /// Reads and verifies a chunk. A damaged chunk is dropped from the inventory.
     ///
     /// # Errors
-    /// `Corrupt` where it is missing or damaged, `Io`.
+    /// `Corrupt` if it is missing or damaged, `Io`.
     pub(crate) fn read(&self, id: &ChunkId) -> Result<Bytes> {
         let read = self.read_verified(id);
         if let Err(FsError::Corrupt { what, reason }) = &read
             && self.held().remove(id.as_bytes()).is_some()
         {
-            tracing::warn!(what, reason, "a chunk is damaged, and will be brought again");
+            tracing::warn!(what, reason, "a chunk is damaged and will be repaired");
         }
         read
     }
 
-    /// Removes chunks that nobody has wanted since each was `touched`, and returns how many.
+    /// Removes those of `chunks` whose `touched` is unchanged, and returns their number.
     pub(crate) fn remove(&self, chunks: &[(ChunkId, Held)]) -> Result<usize> {
         let mut removed = 0;
         for (id, Held { touched, .. }) in chunks {
@@ -178,12 +179,12 @@ impl ChunkStore {
         }
     }
 
-    /// Removes nothing any more, so that the directory can be opened anew.
+    /// Stops all removals, so that the directory can be reopened.
     pub(crate) fn close(&self) {
         *self.closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
     }
 
-    /// Finds out what is on the disk.
+    /// Builds the inventory from the files on disk.
     fn scan_disk(&self) -> Result<()> {
         let list = || {
             let mut held = self.held();
@@ -221,10 +222,10 @@ impl ChunkStore {
         written.map(|()| incoming)
     }
 
-    /// Makes sure that a directory of chunks is there after a crash.
+    /// Creates a chunk directory durably.
     fn create_group(&self, group: &Path) -> Result<()> {
         let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
-        // Somebody may have removed it, or all of them.
+        // The directory, or its parent, may have been deleted externally.
         for path in [&self.chunks, group] {
             if !self.disk.exists(path) {
                 groups.remove(path);
@@ -239,7 +240,7 @@ impl ChunkStore {
         Ok(())
     }
 
-    /// Syncs a directory, unless that has ever failed: success would say nothing then.
+    /// Syncs a directory, unless a sync has failed before: a later success would prove nothing.
     fn sync_directory(&self, path: &Path) -> Result<()> {
         if self.failed.get().is_none()
             && let Err(error) = self.disk.sync_directory(path)
@@ -269,13 +270,13 @@ impl ChunkStore {
         }
         let content = Bytes::from(bytes).slice(HEADER_BYTES..);
         if ChunkId::of(std::slice::from_ref(&content)) != *id {
-            return Err(damaged("its bytes do not have its hash"));
+            return Err(damaged("its content does not match its hash"));
         }
         Ok(content)
     }
 }
 
-/// Magic, version, features, length, and room.
+/// Encodes the header: magic, version, features, length and padding.
 fn header(length: usize) -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(MAGIC);
@@ -343,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_has_wanted_meanwhile_is_not_removed() {
+    fn a_chunk_touched_meanwhile_is_not_removed() {
         let (_directory, store, id) = stored(b"rain");
         let seen = store.held().get(id.as_bytes()).unwrap();
         store.put(&id, &[Bytes::from_static(b"rain")]).unwrap();

@@ -1,4 +1,4 @@
-//! Epochs and inventories in messages.
+//! Conversion of ring layouts, inventory digests and Chord messages to and from protobuf.
 
 use bytes::Bytes;
 use rainstorm_proto::chunks as proto;
@@ -31,7 +31,7 @@ pub(crate) fn layout_to_wire(layout: &RingLayout) -> proto::Epoch {
     }
 }
 
-/// Reads an epoch, unless it is malformed or has a state that this release does not know.
+/// Decodes a ring layout. Returns `None` if it is malformed or has an unknown node state.
 pub fn layout_from_wire(layout: proto::Epoch) -> Option<RingLayout> {
     let node = |node: proto::Node| {
         let state = match proto::State::try_from(node.state).ok()? {
@@ -56,7 +56,7 @@ pub(crate) fn summary_to_wire(summary: &Summary) -> proto::Summary {
     }
 }
 
-/// Reads what a node says of its chunks, unless that makes no sense.
+/// Decodes a summary. Returns `None` if it is malformed.
 pub(crate) fn summary(summary: proto::Summary) -> Option<Summary> {
     let proto::Summary { first, last, digest } = summary;
     Some(Summary { range: KeyRange::new(first, last)?, digest: self::digest(&digest?)? })
@@ -94,7 +94,7 @@ pub(crate) fn held_chunk(chunk: &ChunkRef) -> proto::HeldChunk {
     proto::HeldChunk { hash: Bytes::copy_from_slice(chunk.id.as_bytes()), length: chunk.length }
 }
 
-/// Reads an answer, unless it is none.
+/// Decodes an answer. Returns `None` if it is malformed.
 pub(crate) fn answer(answer: proto::Answer) -> Option<Answer> {
     use proto::answer::Kind;
     Some(match answer.kind {
@@ -119,7 +119,7 @@ pub(crate) fn host_to_wire(host: &Host) -> proto::Host {
     }
 }
 
-/// Reads hosts of a ring; what is none is left out.
+/// Decodes hosts, skipping malformed ones.
 pub(crate) fn hosts_from_wire(hosts: Vec<proto::Host>) -> Vec<Host> {
     hosts.into_iter().filter_map(host).collect()
 }
@@ -147,7 +147,7 @@ pub(crate) fn message_to_wire(from: proto::Host, message: Message) -> proto::Rin
     proto::RingMessage { from: Some(from), kind: Some(kind) }
 }
 
-/// Reads what a host says, and who it is, unless that is nothing.
+/// Decodes a Chord message and its sender. Returns `None` if it is malformed.
 pub(crate) fn message_from_wire(message: proto::RingMessage) -> Option<(Host, Message)> {
     use proto::ring_message::Kind;
     let from = host(message.from?)?;
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_hosts_say_is_read_as_it_was_said() {
+    fn chord_messages_round_trip() {
         let host = |number: u128| Host {
             uuid: Uuid::from_u128(number),
             address: "h:1".into(),
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn inventories_are_compared_as_they_were_told() {
+    fn inventory_messages_round_trip() {
         let digest = Digest { chunks: 3, sum: u128::MAX - 5 };
         let summary = Summary { range: KeyRange::ALL, digest };
         assert_eq!(self::summary(summary_to_wire(&summary)), Some(summary));

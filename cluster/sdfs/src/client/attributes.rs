@@ -17,7 +17,7 @@ pub(crate) fn to_pairs(attributes: &Attributes) -> object_store::Result<Vec<(Str
     Ok(pairs)
 }
 
-/// Returns pairs as attributes; a name of a newer program becomes metadata of that name.
+/// Converts pairs to attributes. An unknown name, from a newer release, becomes user metadata.
 pub(crate) fn from_pairs(pairs: &[(String, String)]) -> Attributes {
     let pair =
         |(name, value): &(String, String)| (attribute(name), AttributeValue::from(value.clone()));

@@ -1,4 +1,4 @@
-//! What `object_store` has no words for: appending to files, and watching them.
+//! Appends and watches, which the `object_store` interface does not have.
 
 use std::sync::Arc;
 
@@ -14,12 +14,14 @@ use super::wire::{change_from_proto, error, is_transient};
 use crate::metadata::history::Change;
 
 impl RemoteStore {
-    /// Adds up to 1 MiB at the end of a file, in one piece and exactly once, and makes the file where there is none.
-    /// It comes behind all appends that had returned before, so a writer that waits for each keeps its order.
+    /// Appends up to 1 MiB atomically and exactly once, creating the file if necessary.
+    ///
+    /// The data follows that of all appends that have already returned, so a writer that awaits
+    /// each append keeps its order.
     ///
     /// # Errors
-    /// `Generic` where it is too long, the disk is full or no master answers. In the last case it may have been
-    /// done, or still be.
+    /// `Generic` if the data is too long, the disk is full or no master answers. In the last case
+    /// the append may have been applied, or may still be.
     pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         let (request_id, issued_after) = (request_id(), self.issued_after().await?);
         let request =
@@ -31,7 +33,7 @@ impl RemoteStore {
         appended.await.map(drop).map_err(|(status, node)| error(&status, &node, path, path))
     }
 
-    /// Returns an index of the masters' log that has all that was written until now.
+    /// Returns an index of the Raft log that includes all completed writes.
     pub async fn last_index(&self) -> Result<u64> {
         let reply = self
             .ask(|mut client| async move { client.last_index(proto::LastIndexRequest {}).await });
@@ -39,9 +41,11 @@ impl RemoteStore {
         Ok(reply.await.map_err(|(status, node)| error(&status, &node, &root, &root))?.index)
     }
 
-    /// Returns each change of a file, or of those below a directory, behind an index of the masters' log: once, in
-    /// order, and from whichever master leads. It ends only by an error, as where the masters no longer know what it
-    /// has missed.
+    /// Streams the changes of a file, or of all files below a directory, after the log index
+    /// `after`.
+    ///
+    /// Each change arrives once and in order, also across leader changes. The stream ends only with
+    /// an error, for example if the masters no longer have the missed changes.
     #[must_use]
     pub fn watch(&self, path: &Path, after: u64) -> BoxStream<'static, Result<Change>> {
         let watch = Watch { store: self.clone(), path: path.clone(), after, call: None };
@@ -53,13 +57,13 @@ impl RemoteStore {
     }
 }
 
-/// A call of Watch, and the master that answers it.
+/// An open Watch call, and the address of its master.
 type Call = (Streaming<proto::WatchReply>, Arc<str>);
 
 struct Watch {
     store: RemoteStore,
     path: Path,
-    /// Up to where all changes have been returned.
+    /// The index up to which all changes have been returned.
     after: u64,
     call: Option<Call>,
 }

@@ -1,4 +1,4 @@
-//! Chunks go between a client and their owners, and by way of the master only where that fails.
+//! Transfers chunks directly between a client and their owners, with the master as a fallback.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,16 +22,16 @@ use crate::error::Result;
 use crate::peers::{Addresses, Peers};
 use crate::threads::Threads;
 
-/// For how long it is believed where nodes are, or that they cannot be reached from here.
+/// How long node addresses, or the fact that the nodes are unreachable from here, are cached.
 const ADDRESSES_LIFETIME: Duration = Duration::from_secs(30);
 
-/// What a client knows of the ring.
+/// A client's view of the ring.
 #[derive(Debug)]
 pub(super) struct Ring {
     pub(super) replicas: Arc<Replicas>,
-    /// Has to be told where nodes are. A member knows that by itself.
+    /// The node addresses, from the master. A member has `None` and uses the membership.
     peers: Option<Arc<Peers>>,
-    /// When the master was asked.
+    /// When the master was last asked for the addresses.
     asked: Mutex<Instant>,
 }
 
@@ -60,7 +60,8 @@ impl Ring {
 }
 
 impl RemoteStore {
-    /// Returns the nodes of an epoch, or of a later one.
+    /// Returns access to the replicas, first refreshing a layout that is stale or numbered below
+    /// `layout`.
     async fn replicas(&self, layout: u64) -> Result<&Replicas> {
         let Ring { replicas, peers, asked } = &*self.ring;
         let (mut asked, now) = (asked.lock().await, SystemClock.instant());
@@ -79,7 +80,8 @@ impl RemoteStore {
         Ok(replicas)
     }
 
-    /// Stores a chunk for a write. One that its owners have is not sent, which is how a put is resumed.
+    /// Stores a chunk of a write. A chunk that its owners already have is not sent, which is how an
+    /// interrupted put resumes.
     pub(super) async fn store_chunk(
         self,
         request_id: Bytes,

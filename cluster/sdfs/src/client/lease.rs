@@ -1,4 +1,5 @@
-//! Keeps chunks that a client writes or reads from being collected, whichever master leads.
+//! Leases, which protect the chunks that a client writes or reads from garbage collection, also
+//! across leader changes.
 
 use bytes::Bytes;
 use rainstorm_base::time::{Clock as _, SystemClock};
@@ -10,23 +11,23 @@ use super::remote::{RemoteStore, request_id};
 use crate::fs::staging::RENEW_INTERVAL;
 
 impl RemoteStore {
-    /// Names chunks to the leader again and again, under the id of a request.
+    /// Renews the lease `request_id` on `hashes` periodically.
     pub(super) async fn renew(self, request_id: Bytes, hashes: watch::Receiver<Vec<Bytes>>) {
         loop {
             SystemClock.sleep(RENEW_INTERVAL).await;
             let (request_id, stored) = (request_id.clone(), hashes.borrow().clone());
-            // Whoever uses them finds out whether they are still there.
+            // A lost lease is detected when the chunks are used.
             let _ = self.stage(StageRequest { request_id, stored, ..Default::default() }).await;
         }
     }
 
-    /// Says that the chunks of a request are not needed. Where that fails, they expire.
+    /// Releases a lease. If the call fails, the lease expires.
     pub(super) async fn abandon(&self, request_id: Bytes) {
         let _ =
             self.stage(StageRequest { request_id, abandoned: true, ..Default::default() }).await;
     }
 
-    /// Keeps chunks that are read until the guard is dropped. A short read costs no call.
+    /// Leases chunks for reading until the guard is dropped. A short read makes no call.
     pub(super) fn lease(&self, hashes: Vec<Bytes>) -> DropGuard {
         let (store, read, began) = (self.clone(), CancellationToken::new(), SystemClock.instant());
         let guard = read.clone().drop_guard();

@@ -1,4 +1,4 @@
-//! Listings of another process's node. Each is one state of the masters' log.
+//! Listings over gRPC. Each one is a consistent snapshot of the metadata.
 
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
@@ -12,15 +12,15 @@ use super::store::meta;
 use super::wire::{error, info_from_proto};
 use crate::config::FileInfo;
 
-/// Files and directories in a page, unless the caller says how many.
+/// The default number of files and directories per page.
 const PAGE_KEYS: usize = 1000;
 
 impl RemoteStore {
-    /// Returns all files below a directory, and the index of the log at which they are so: a
-    /// [watch](Self::watch) from there tells all that changes.
+    /// Returns all files below a directory, and the log index of that snapshot. A
+    /// [watch](Self::watch) from that index reports every later change.
     ///
     /// # Errors
-    /// `Generic` where no master answers.
+    /// `Generic` if no master answers.
     pub async fn list_at_index(&self, directory: &Path) -> Result<(Vec<FileInfo>, u64)> {
         let (mut files, mut index) = (Vec::new(), 0);
         let mut pages = self.pages(directory.as_ref(), "", false);
@@ -31,7 +31,7 @@ impl RemoteStore {
         Ok((files, index))
     }
 
-    /// Lists the files below a directory whose paths come after a text.
+    /// Lists the files below `directory` whose paths sort after `after`.
     pub(super) fn files_after(
         &self,
         directory: &str,
@@ -43,7 +43,7 @@ impl RemoteStore {
         self.pages(directory, after, false).map_ok(files).try_flatten().boxed()
     }
 
-    /// Lists what lies directly in a directory.
+    /// The files and subdirectories directly in a directory.
     pub(super) async fn directory(&self, directory: &str) -> Result<ListResult> {
         let mut result = ListResult { common_prefixes: Vec::new(), objects: Vec::new() };
         let mut pages = self.pages(directory, "", true);
@@ -85,8 +85,8 @@ impl RemoteStore {
     }
 }
 
-/// Listings by any beginning of a path. A page's token is the last path that it covers; each page may be of another
-/// state of the log.
+/// Listing by any path prefix. A page token is the last path covered. Each page may be from a
+/// different snapshot.
 #[async_trait]
 impl PaginatedListStore for RemoteStore {
     async fn list_paginated(

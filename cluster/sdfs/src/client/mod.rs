@@ -1,4 +1,4 @@
-//! The files as an `object_store`, in the process that has them and over gRPC.
+//! The `object_store` implementations: in the master's own process, and over gRPC.
 
 pub(crate) mod attributes;
 mod changes;

@@ -1,4 +1,4 @@
-//! Files that are written to another process's node in parts.
+//! Multipart uploads over gRPC.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -21,11 +21,11 @@ use crate::chunks::list::{ChunkList, ChunkRef};
 use crate::chunks::replicas::CONCURRENT_CHUNKS;
 use crate::fs::upload::{Chunker, Cut};
 
-/// Where the parts of uploads by id lie.
+/// The directory that holds the parts of multipart uploads, by upload id.
 pub const UPLOADS: &str = "_uploads";
 
-/// Uploads by id, whose parts may come from any process and outlive a leader. Each part is a file until its upload is
-/// completed, which copies it, or aborted.
+/// Uploads by id, whose parts may come from any process and survive a leader change. Each part is a
+/// file until the upload is aborted or completed. Completing it copies the parts.
 #[async_trait]
 impl MultipartStore for RemoteStore {
     async fn create_multipart(&self, _: &Path) -> Result<MultipartId> {
@@ -66,16 +66,17 @@ impl MultipartStore for RemoteStore {
     }
 }
 
-/// A write in progress. Its chunks go to their owners as they fill, and the master gets their names at the end.
+/// A write in progress. Each full chunk goes to its owners, and the master gets the chunk list at
+/// the end.
 #[derive(Debug)]
 pub(super) struct RemoteUpload {
     store: RemoteStore,
     path: Path,
     header: proto::PutHeader,
     chunker: Chunker<ChunkRef>,
-    /// The hashes of the chunks that their owners have.
+    /// The hashes of the chunks stored so far.
     stored: watch::Sender<Vec<Bytes>>,
-    /// Has the master keep the chunks, from the first one on.
+    /// The task that renews the lease. It starts with the first chunk.
     renewing: Option<AbortOnDropHandle<()>>,
     has_ended: bool,
 }
@@ -104,7 +105,7 @@ impl RemoteUpload {
         })
     }
 
-    /// Returns what the master gets behind the header: a small file's bytes, or the names of chunks.
+    /// Returns the messages after the header: a small file's bytes, or the chunk list.
     async fn content(&mut self) -> Result<Vec<Part>> {
         if let Some(all) = self.chunker.small() {
             return Ok(vec![Part::Data(all), Part::Commit(proto::PutCommit::default())]);

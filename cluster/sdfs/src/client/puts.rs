@@ -1,4 +1,5 @@
-//! Writes that follow each other closely go by one call: beginning one takes as long as a small write does.
+//! Reuses Put streams for consecutive writes, because opening a stream costs as much as a small
+//! write.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,24 +12,24 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Status, Streaming};
 
-/// How long a call waits for another write. A node that is to stop waits for its calls.
+/// How long an idle stream stays open. It is short because shutdown waits for open calls.
 pub(crate) const PUTS_PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Calls that have answered all their writes, oldest first.
+/// The idle Put streams, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct PutCalls(Mutex<Vec<Call>>);
 
 #[derive(Debug)]
 struct Call {
     node: Arc<str>,
-    /// Holds the parts of one write at most.
+    /// Holds the messages of at most one write.
     parts: UnboundedSender<PutRequest>,
     replies: Streaming<PutReply>,
     answered: Instant,
 }
 
 impl PutCalls {
-    /// Sends the parts of a write to a node, and returns its answer.
+    /// Sends the messages of a write to a node, and returns its reply.
     pub(super) async fn put(
         &self,
         node: Arc<str>,
@@ -55,7 +56,7 @@ impl PutCalls {
         calls.pop()
     }
 
-    /// Returns `None` where the node had ended the call before the write came.
+    /// Returns `None` if the node closed the stream before the write arrived.
     async fn answer(&self, mut call: Call) -> Result<Option<PutReply>, Status> {
         let reply = call.replies.message().await?;
         if reply.is_some() {
@@ -71,7 +72,7 @@ impl PutCalls {
 
 fn send(sender: &UnboundedSender<PutRequest>, parts: &[PutRequest]) {
     for part in parts {
-        // The replies tell why the call has ended.
+        // The reply stream reports why the call ended.
         let _ = sender.send(part.clone());
     }
 }

@@ -1,4 +1,4 @@
-//! The files of another process's node as an `object_store`.
+//! SDFS as an `object_store`, over gRPC.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,30 +36,30 @@ use crate::metadata::record::{attributes_to_proto, etag_text};
 
 type GetPart = proto::get_reply::Part;
 
-/// Time between two tries to reach whoever leads.
+/// The pause between two attempts to reach the leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// For how long after the first failure that is tried: an election takes some seconds.
+/// How long to retry after the first failure. An election takes a few seconds.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// For how long requests are issued after the same index of the log. They expire that much sooner.
+/// How long a log index is reused for `issued_after`. Requests expire up to that much sooner.
 const INDEX_LIFETIME: Duration = Duration::from_secs(1);
 
-/// The files of another process's node, with the semantics of [`super::SdfsStore`]. A write whose
-/// answer is lost is settled by reading back. Cheap to clone.
+/// A gRPC client of SDFS, with the semantics of [`SdfsStore`](crate::SdfsStore). If the reply to a
+/// write is lost, it reads the file to learn the outcome. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RemoteStore {
     pub(super) route: Route,
     pub(super) ring: Arc<Ring>,
     pub(super) puts: Arc<PutCalls>,
-    /// An index that the log has reached, and when that was asked.
+    /// An index that the log has reached, and when it was fetched.
     known_index: Arc<Mutex<(u64, Instant)>>,
 }
 
 impl RemoteStore {
-    /// Makes the interface to the node at `HOST:PORT`; the first call connects. The current tokio
+    /// Creates a client of the node at `HOST:PORT`, which connects on first use. The current tokio
     /// runtime drives the connection.
     ///
     /// # Errors
-    /// `Invalid` where the address is none.
+    /// `Invalid` if the address is invalid.
     pub fn connect(address: &str, caller: &Caller) -> Result<Self, FsError> {
         let route = Route::to(address, caller);
         let route =
@@ -67,17 +67,17 @@ impl RemoteStore {
         Ok(Self::new(route))
     }
 
-    /// Makes the interface to whichever leads of the masters at some addresses.
+    /// Creates a client that follows the leader among the masters at `addresses`.
     ///
     /// # Errors
-    /// `Invalid` where there is no first address, or it is none.
+    /// `Invalid` if the first address is missing or invalid.
     pub fn of_masters(addresses: Vec<String>, key: Option<ClusterKey>) -> Result<Self, FsError> {
         let first = addresses.first().cloned().unwrap_or_default();
         let route = Route::to_masters(addresses, Caller::for_client(key), &first);
         route.map(Self::new).map_err(|error| FsError::Invalid(format!("address {first}: {error}")))
     }
 
-    /// Makes the interface to the node that a route leads to. Where it leads elsewhere later, so does this.
+    /// Creates a client that follows a route.
     #[must_use]
     pub fn new(route: Route) -> Self {
         let ring = Arc::new(Ring::of_client(route.caller().clone()));
@@ -89,14 +89,14 @@ impl RemoteStore {
         }
     }
 
-    /// Has it use the disk, the cache and the connections of a node.
+    /// Makes the client use a node's local chunks, cache and connections.
     #[must_use]
     pub fn fetching(self, chunks: &Chunks) -> Self {
         Self { ring: Arc::new(Ring::of_member(Arc::clone(chunks.replicas()))), ..self }
     }
 
-    /// Asks the node; where another one leads meanwhile, that. Whatever is asked may be asked twice. Returns
-    /// with an error who was asked last.
+    /// Performs a call, and retries it at the new leader after a leader change, so the call must be
+    /// idempotent. An error includes the last address tried.
     pub(super) async fn ask<T, F>(
         &self,
         call: impl Fn(FilesClient<Connection>) -> F,
@@ -110,7 +110,7 @@ impl RemoteStore {
             let client = FilesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
             let answer = tokio::select! {
                 answer = call(client) => answer,
-                () = self.route.moved(&node) => Err(Status::unavailable("another master leads")),
+                () = self.route.moved(&node) => Err(Status::unavailable("the leader has changed")),
             };
             match answer {
                 Ok(reply) => return Ok(reply.into_inner()),
@@ -123,13 +123,13 @@ impl RemoteStore {
         }
     }
 
-    /// Waits a little, and finds out who leads then.
+    /// Pauses, and then looks up the leader again.
     pub(super) async fn wait_and_refresh_route(&self) {
         SystemClock.sleep(RETRY_INTERVAL).await;
         self.route.refresh().await;
     }
 
-    /// Returns the index by which a new request expires; `None` where requests are never sent again.
+    /// Returns the `issued_after` of a new request, or `None` if requests are never retried.
     pub(super) async fn issued_after(&self) -> Result<Option<u64>> {
         if !self.route.follows_leader() {
             return Ok(None);
@@ -144,10 +144,10 @@ impl RemoteStore {
         Ok(Some(index))
     }
 
-    /// Returns what is known of a file, with more detail than `object_store` has.
+    /// Returns the metadata of a file, in more detail than `object_store` offers.
     ///
     /// # Errors
-    /// `NotFound`, or `Generic` where the node cannot be reached.
+    /// `NotFound`, or `Generic` if the node cannot be reached.
     pub async fn info(&self, path: &Path) -> Result<FileInfo> {
         let request = proto::HeadRequest { path: path.to_string() };
         let info = self.ask(|mut client| {
@@ -177,7 +177,7 @@ impl RemoteStore {
         Ok(())
     }
 
-    /// Reads back whether a write whose answer was lost has been applied.
+    /// Checks by the etag whether a write whose reply was lost has been applied.
     pub(super) async fn settle(
         &self,
         path: &Path,
@@ -228,7 +228,7 @@ impl ObjectStore for RemoteStore {
             upload.complete().await
         };
         match put().await {
-            // A new leader has had its chunks collected.
+            // The chunks were garbage collected after a leader change, so write them again.
             Err(Error::Generic { source, .. })
                 if source.downcast_ref().map(FsError::kind) == Some(FsErrorKind::Data) =>
             {
@@ -249,7 +249,8 @@ impl ObjectStore for RemoteStore {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         if let Some(version) = &options.version {
-            let source = format!("SDFS keeps no versions such as {version}").into();
+            let source =
+                format!("cannot read version {version}: SDFS does not keep versions").into();
             return Err(Error::NotSupported { source });
         }
         if options.head {
@@ -284,7 +285,7 @@ impl ObjectStore for RemoteStore {
         let data = stream::try_unfold((replies, false), move |(mut replies, is_lent)| {
             let (store, read, failed) = (store.clone(), read.clone(), failed.clone());
             async move {
-                // The call keeps chunks that were lent, and ends once they are read.
+                // The open call pins the chunks, and is dropped once they are read.
                 let reply = if is_lent { None } else { replies.message().await.map_err(failed)? };
                 let (bytes, is_lent) = match reply.and_then(|reply| reply.part) {
                     None => return Ok(None),

@@ -1,4 +1,4 @@
-//! The files as a master uses them: its own while it leads, and those of the one that does.
+//! A master's access to SDFS: local while it is the leader, and over gRPC otherwise.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ use super::remote::RemoteStore;
 use super::store::SdfsStore;
 use crate::log::replica::Lead;
 
-/// The files of the masters, from one of them.
+/// An `object_store` for a master, which sends each call to the current leader.
 #[derive(Debug)]
 pub struct RoutedStore {
     own: SdfsStore,
@@ -24,6 +24,7 @@ pub struct RoutedStore {
 }
 
 impl RoutedStore {
+    /// Creates a store that uses `own` while this master is the leader, and `leader` otherwise.
     pub fn new(own: SdfsStore, leader: RemoteStore, lead: watch::Receiver<Lead>) -> Self {
         Self { own, leader, lead }
     }

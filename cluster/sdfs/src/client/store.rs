@@ -1,4 +1,4 @@
-//! SDFS as an `object_store`.
+//! SDFS as an `object_store`, in the master's own process.
 
 use std::fmt;
 
@@ -23,21 +23,23 @@ use crate::metadata::command::{Condition, RequestId};
 use crate::metadata::map::DirectoryListing;
 use crate::metadata::record::etag_text;
 
-/// The files of this process's node. Etags are unique per write; an update of a file that is
-/// missing is `Precondition`; deleting one that is missing succeeds.
+/// The `object_store` interface to a local [`Sdfs`].
+///
+/// Etags are unique per write. Updating a missing file fails with `Precondition`, and deleting one
+/// succeeds.
 #[derive(Debug, Clone)]
 pub struct SdfsStore {
     fs: Sdfs,
 }
 
 impl SdfsStore {
-    /// Makes the interface to a node's files.
+    /// Creates the store.
     #[must_use]
     pub fn new(fs: Sdfs) -> Self {
         Self { fs }
     }
 
-    /// Adds bytes at the end of a file, as [`RemoteStore::append`](crate::RemoteStore::append) does.
+    /// Appends to a file, like [`RemoteStore::append`](crate::RemoteStore::append).
     pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         check_path(path)?;
         Ok(self.fs.append(path.as_ref(), data, RequestId::unique()).await?)
@@ -75,7 +77,8 @@ impl ObjectStore for SdfsStore {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         if let Some(version) = &options.version {
-            let source = format!("SDFS keeps no versions such as {version}").into();
+            let source =
+                format!("cannot read version {version}: SDFS does not keep versions").into();
             return Err(Error::NotSupported { source });
         }
         let head = options.head;
@@ -171,7 +174,7 @@ impl SdfsStore {
     }
 }
 
-/// Returns what `object_store` tells of a file.
+/// Converts a file's metadata for `object_store`.
 pub(crate) fn meta(info: &FileInfo) -> Result<ObjectMeta> {
     Ok(ObjectMeta {
         location: Path::parse(&info.path)?,
@@ -207,7 +210,7 @@ fn target(
     })
 }
 
-/// Refuses the root, which is no file.
+/// Rejects the root path, which is not a file.
 pub(crate) fn check_path(path: &Path) -> Result<(), FsError> {
     if path.as_ref().is_empty() {
         return Err(FsError::Invalid("the root is a directory, not a file".into()));

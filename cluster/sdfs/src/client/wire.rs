@@ -1,4 +1,4 @@
-//! Files on the wire: messages, and errors as status codes.
+//! Conversion of file metadata to and from protobuf, and of errors to and from gRPC statuses.
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -87,8 +87,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Path, Status> {
     Path::parse(path).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Tells an error of the store as a status. What the client needs is the code; the message is for
-/// people.
+/// Converts an error to a status. Clients act on the code, and only display the message.
 pub(crate) fn status(error: &Error) -> Status {
     let cause = std::error::Error::source(error);
     let fs_error = cause.and_then(|cause| cause.downcast_ref::<FsError>());
@@ -101,7 +100,7 @@ pub(crate) fn status(error: &Error) -> Status {
         Error::NotSupported { .. } | Error::NotImplemented { .. } => Code::Unimplemented,
         _ => match fs_error {
             Some(FsError::Full { .. }) => Code::ResourceExhausted,
-            // It does not help to ask again.
+            // A retry does not help.
             Some(FsError::Failed { .. }) => Code::Internal,
             Some(error) => match error.kind() {
                 FsErrorKind::Data => Code::DataLoss,
@@ -115,8 +114,8 @@ pub(crate) fn status(error: &Error) -> Status {
     Status::new(code, message)
 }
 
-/// Tells a status as the error that it was, for a call about `path` at a node. Copies name the
-/// target as `existing`.
+/// Converts a status from `node` back to an error about `path`. For a copy, `existing` is the
+/// target.
 pub(crate) fn error(status: &Status, node: &str, path: &Path, existing: &Path) -> Error {
     let source = Box::new(failure(status, node));
     match status.code() {
@@ -129,14 +128,14 @@ pub(crate) fn error(status: &Status, node: &str, path: &Path, existing: &Path) -
     }
 }
 
-/// Tells what a call to a node has failed with.
+/// Converts the status of a failed call to an [`FsError`].
 pub(super) fn failure(status: &Status, node: &str) -> FsError {
     let first = std::error::Error::source(status);
     let connection = std::iter::successors(first, |cause| cause.source()).last();
     let reason = if let Some(cause) = connection {
         format!("the master at {node} cannot be reached: {cause}")
     } else if outcome_unknown(status) {
-        format!("file store at {node}: {}", status.message())
+        format!("SDFS at {node}: {}", status.message())
     } else {
         status.message().to_owned()
     };
@@ -149,7 +148,7 @@ pub(super) fn failure(status: &Status, node: &str) -> FsError {
     FsError::Remote { kind, reason }
 }
 
-/// Tells whether a request may have been applied although it failed.
+/// Returns whether a request may have been applied although it failed.
 pub(crate) fn outcome_unknown(status: &Status) -> bool {
     matches!(
         status.code(),
@@ -161,13 +160,13 @@ pub(crate) fn outcome_unknown(status: &Status) -> bool {
     )
 }
 
-/// Tells whether a master was lost or does not lead, so that another one may answer.
+/// Returns whether the master was lost or is not the leader, so that another may answer.
 pub(crate) fn is_transient(status: &Status) -> bool {
     let is_of_connection = std::error::Error::source(status).is_some();
     status.code() == Code::Unavailable || (is_of_connection && outcome_unknown(status))
 }
 
-/// Cuts a listing into messages, the size of which is bounded as that of a file's pieces is.
+/// Splits a listing into messages of about [`PIECE_BYTES`] at most.
 pub(crate) fn list_pages(
     files: &[FileInfo],
     common_prefixes: Vec<String>,
@@ -193,13 +192,13 @@ pub(crate) fn list_pages(
     pages
 }
 
-/// What a message needs at most beside an entry's own bytes, to hold it.
+/// The largest protobuf overhead per entry.
 const ENTRY_BYTES: usize = 16;
 
 /// The most bytes of a file in one message.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
-/// Cuts bytes into pieces that fit into messages.
+/// Splits bytes into pieces that fit into messages.
 pub(crate) fn pieces(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         (!bytes.is_empty()).then(|| bytes.split_to(bytes.len().min(PIECE_BYTES)))

@@ -1,5 +1,5 @@
-//! Appends. Their bytes go through the log into the tail of a record, so that the log orders them and writers never
-//! conflict. A tail that has grown long is spilled into chunks.
+//! Appends. The bytes go through the Raft log into the tail of a record, so the log orders them and
+//! writers never conflict. A long tail is spilled into chunks.
 
 use std::sync::Arc;
 
@@ -12,17 +12,18 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::{Operation, Request, RequestId};
 use crate::metadata::record::{INLINE_BYTES, Record};
 
-/// The most bytes that one append has.
+/// The largest append, in bytes.
 pub const APPEND_BYTES: usize = 1 << 20;
 
 impl Sdfs {
-    /// Adds bytes at the end of a file, all or none, and makes the file where there is none.
+    /// Appends bytes atomically, creating the file if necessary.
     ///
     /// # Errors
     /// `Invalid` for more than [`APPEND_BYTES`]; `Full`, `Expired`, and those of the log.
     pub(crate) async fn append(&self, path: &str, data: Bytes, id: RequestId) -> Result<()> {
         if data.len() > APPEND_BYTES {
-            let text = format!("an append has at most {APPEND_BYTES} bytes, not {}", data.len());
+            let text =
+                format!("cannot append {} bytes at once; the limit is {APPEND_BYTES}", data.len());
             return Err(FsError::Invalid(text));
         }
         self.check_space(data.len() as u64)?;
@@ -31,18 +32,19 @@ impl Sdfs {
         let operation = Operation::Append { path: path.into(), data };
         self.submit(Request { id, operation }, Vec::new()).await?;
         if let Err(error) = self.spill(path).await {
-            tracing::debug!(error = %error, "the tail of a file stays until its next append");
+            tracing::debug!(error = %error, "cannot move the tail of a file into chunks");
         }
         Ok(())
     }
 
-    /// Returns the record of a path if its tail is too long, by itself or for the budget of all.
+    /// Returns the record of `path` if its tail exceeds the limit per record or the total inline
+    /// budget.
     fn overfull(&self, path: &str) -> Option<(Arc<Record>, Pins)> {
         let allowed = if self.has_inline_budget(0) { INLINE_BYTES } else { 0 };
         self.table().get(path).ok().filter(|(record, _)| record.tail.len() > allowed)
     }
 
-    /// Moves the tail of a file into chunks where it is too long.
+    /// Moves the tail of a file into chunks if it is too long.
     async fn spill(&self, path: &str) -> Result<()> {
         if self.overfull(path).is_none() {
             return Ok(());
@@ -52,8 +54,8 @@ impl Sdfs {
         let Some((record, _pins)) = self.overfull(path) else { return Ok(()) };
         let mut chunks = self.chunks().resolve(&record.chunks).await?;
         let mut rest = record.tail.clone();
-        // Short chunks are merged with what is about as long: a file has few of them, and each byte is written again
-        // only a few times.
+        // Short chunks are merged with data of similar length, so that a file has few of them and
+        // each byte is rewritten only a few times.
         while let Some(last) = chunks.pop_if(|last| {
             let length = last.length as usize;
             length <= 2 * rest.len() && length < CHUNK_BYTES

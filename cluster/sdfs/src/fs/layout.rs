@@ -1,4 +1,4 @@
-//! Epochs: who has chunks, as the leader proposes it.
+//! Changes of the ring layout, which the leader proposes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +10,12 @@ use crate::metadata::command::{Operation, Request};
 use crate::ring::layout::{Disk, Node, RingLayout, State};
 use crate::ring::liveness::LivenessTracker;
 
-/// How many nodes have each chunk, where there are as many.
+/// The replication factor, if there are enough nodes.
 const REPLICAS: usize = 3;
 
 impl Sdfs {
-    /// Has the masters agree on who has chunks, where that follows from who is there. Called about twice a
-    /// second by the one that leads, with the same watch.
+    /// Commits a new ring layout if the membership calls for one. The leader calls this about twice
+    /// a second, with the same tracker.
     pub async fn reconcile_layout(
         &self,
         liveness: &mut LivenessTracker,
@@ -23,7 +23,7 @@ impl Sdfs {
         left: &BTreeSet<Uuid>,
         maintained: &BTreeSet<Uuid>,
     ) {
-        // So that its wait begins with the term, and not with the first garbage.
+        // Starts the grace period with the term, rather than with the first garbage collection.
         self.knows_all_drafts();
         let mut layout = (*self.current_layout()).clone();
         if layout.number == 0 {
@@ -36,14 +36,14 @@ impl Sdfs {
             return;
         };
         if let Err(error) = self.commit_layout(next).await {
-            tracing::debug!(error = %error, "the epoch stays for now");
+            tracing::debug!(error = %error, "cannot change the ring layout");
         }
     }
 
-    /// Begins the first epoch of a cluster, in which this node has all chunks.
+    /// Commits a cluster's first ring layout, in which this node owns all chunks.
     ///
     /// # Errors
-    /// `Invalid` where there has been one.
+    /// `Invalid` if there already is a layout.
     pub async fn initialize_layout(&self) -> Result<()> {
         let node = Node { state: State::Active, disk: Disk { zone: "".into(), weight: 1 } };
         self.commit_layout(RingLayout {
@@ -54,10 +54,11 @@ impl Sdfs {
         .await
     }
 
-    /// Has a node own nothing any more, so that it gives its chunks to others.
+    /// Marks a node as leaving, so that its chunks move to other nodes.
     ///
     /// # Errors
-    /// `Invalid` where it has none, or no other node could take them, or its vote; `NotLeading`.
+    /// `Invalid` if it is not on the ring, or if its chunks or its vote cannot be replaced;
+    /// `NotLeading`.
     pub(crate) async fn decommission(&self, node: Uuid) -> Result<()> {
         self.catch_up().await?;
         self.check_removable(node)?;
@@ -71,7 +72,7 @@ impl Sdfs {
         let (number, nodes) = (layout.number, layout.nodes.len());
         let operation = Operation::SetLayout(layout);
         self.submit(Request::new(operation), Vec::new()).await?;
-        tracing::info!(epoch = number, nodes, "other nodes have chunks from now on");
+        tracing::info!(epoch = number, nodes, "changed the ring layout");
         // Chunks may have to move.
         self.chunks().request_repair();
         Ok(())

@@ -1,4 +1,4 @@
-//! A node's files.
+//! The file operations of a master, which combine the metadata log with the chunk layer.
 
 pub(crate) mod append;
 mod layout;
@@ -40,8 +40,8 @@ use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::layout::RingLayout;
 use crate::threads::Threads;
 
-/// The files of a node. Cheap to clone. Disk work is done on the blocking threads of the runtime
-/// that opened it, whichever runtime calls.
+/// SDFS on a master. Cheap to clone. Disk work runs on the blocking threads of the runtime that
+/// opened it, whichever runtime calls.
 #[derive(Clone)]
 pub struct Sdfs {
     inner: Arc<Inner>,
@@ -60,18 +60,18 @@ struct Inner {
 }
 
 impl Sdfs {
-    /// Opens the files of a directory and recovers what was acknowledged. The current tokio
-    /// runtime lends its blocking threads.
+    /// Opens SDFS in a directory and recovers all acknowledged writes. It uses the blocking threads
+    /// of the current tokio runtime.
     ///
     /// # Errors
-    /// `Corrupt` where the log or a snapshot is damaged, `Version`, `Io`.
+    /// `Corrupt` if the log or a snapshot is damaged, `Version`, `Io`.
     pub async fn open(config: Config) -> Result<Self> {
         let files = config.clone();
         let stored = Threads::current().blocking(move || StoredLog::open_or_found(&files)).await?;
         Self::start(config, stored).await
     }
 
-    /// Opens the files of a directory whose log has been read.
+    /// Starts SDFS from a log that has already been read.
     pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
         let fs = Threads::current().blocking(open).await?;
@@ -79,7 +79,7 @@ impl Sdfs {
         Ok(fs)
     }
 
-    /// Starts the log beside a node's chunks, blocking on the disk.
+    /// Starts the Raft thread next to an open chunk store, blocking on the disk.
     pub(crate) fn assemble(chunks: Chunks, config: Config, stored: StoredLog) -> Result<Self> {
         let network = || Arc::new(Network::new(&config, Handle::current()));
         let network = config.masters.is_some().then(network);
@@ -100,9 +100,9 @@ impl Sdfs {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Keeps the node's disk in order for as long as the files are open.
+    /// Runs repair and garbage collection until SDFS is dropped.
     pub(crate) fn run_repair(&self) -> impl Future<Output = ()> + use<> {
-        // Chunks of writes that a crash cut off are not needed now.
+        // The chunks of writes that a crash interrupted are garbage now.
         self.inner.chunks.request_repair();
         let files = Arc::downgrade(&self.inner);
         self.inner
@@ -111,43 +111,43 @@ impl Sdfs {
             .run_repair(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
     }
 
-    /// Returns the term in which this node leads.
+    /// Returns the term in which this node is the leader.
     ///
     /// # Errors
-    /// `NotLeading`, or why nobody does.
+    /// `NotLeading`, or an error that names the missing voters.
     pub(crate) fn own_term(&self) -> Result<Term> {
         let term = self.lead().borrow().own_term;
         term.ok_or_else(|| self.explain_lost_quorum(FsError::NotLeading))
     }
 
-    /// Returns the way to the other masters, where there may be any.
+    /// Returns the Raft transport, unless the master is standalone.
     pub(crate) fn network(&self) -> Option<&Network> {
         self.inner.network.as_deref()
     }
 
-    /// Returns the nodes that answer.
+    /// Returns the addresses of the live nodes.
     pub(crate) fn addresses(&self) -> Addresses {
         self.inner.network.as_ref().map(|network| network.peers().alive()).unwrap_or_default()
     }
 
-    /// Returns the node that has the files.
+    /// Returns the id of this node.
     pub fn node(&self) -> Uuid {
         self.inner.config.node
     }
 
-    /// Returns who leads the masters, now and after each change.
+    /// Returns a watch of the Raft leader and configuration.
     #[must_use]
     pub fn lead(&self) -> watch::Receiver<Lead> {
         self.inner.replica.lead()
     }
 
-    /// Returns the chunks of the cluster and of this node, which are where the log says.
+    /// Returns the chunk layer, updated to the current ring layout.
     pub fn chunks(&self) -> &Chunks {
         self.inner.chunks.replicas().set_layout(&self.current_layout());
         &self.inner.chunks
     }
 
-    /// Returns who has chunks, by the log.
+    /// Returns the current ring layout.
     pub(crate) fn current_layout(&self) -> Arc<RingLayout> {
         self.inner.table.layout()
     }
@@ -164,7 +164,7 @@ impl Sdfs {
         &self.inner.spilling
     }
 
-    /// Tells whether records may hold so many more bytes of content.
+    /// Returns whether the inline budget allows `bytes` more.
     pub(crate) fn has_inline_budget(&self, bytes: usize) -> bool {
         self.table().inline_bytes() + bytes as u64 <= self.inner.config.inline_bytes_max
     }
@@ -181,26 +181,26 @@ impl Sdfs {
         self.inner.drafts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the node of the masters' log.
+    /// Returns the handle to the Raft thread.
     pub fn replica(&self) -> &Replica {
         &self.inner.replica
     }
 
-    /// Returns once all that has been written until now, at any master, can be read here.
+    /// Waits until all completed writes, through any master, are visible here.
     ///
     /// # Errors
-    /// `NotLeading` where no master leads.
+    /// `NotLeading` if there is no leader.
     pub(crate) async fn catch_up(&self) -> Result<()> {
         self.inner.replica.catch_up().await.map_err(|error| self.explain_lost_quorum(error))
     }
 
-    /// Writes a file whose bytes are at hand. Returns its etag.
+    /// Writes a file from bytes in memory, and returns its etag.
     pub(crate) async fn put(&self, pieces: Vec<Bytes>, target: PutTarget) -> Result<Uuid> {
         let size = pieces.iter().map(Bytes::len).sum::<usize>();
         self.check_space(size as u64)?;
         if size > INLINE_BYTES {
             self.catch_up().await?;
-            // What cannot succeed should not write chunks first. The commit decides.
+            // Avoid storing chunks for a write that must fail. The commit checks again.
             self.table().check(target.request_id, &target.path, &target.condition)?;
         }
         let mut upload = Upload::new(self.clone(), target);
@@ -209,18 +209,18 @@ impl Sdfs {
         upload.complete().await
     }
 
-    /// Starts writing a file whose bytes are still to come.
+    /// Starts a streaming write.
     pub(crate) fn upload(&self, target: PutTarget) -> Upload {
         Upload::new(self.clone(), target)
     }
 
-    /// Removes a file; one that is not there is removed already.
+    /// Deletes a file. A missing file is not an error.
     pub(crate) async fn delete(&self, path: &str, id: RequestId) -> Result<()> {
         let operation = Operation::Delete { path: path.into() };
         self.submit(Request { id, operation }, Vec::new()).await
     }
 
-    /// Copies a file, or moves it; both share its chunks and are atomic on this node.
+    /// Copies or renames a file atomically. A copy shares the chunks.
     pub(crate) async fn copy(
         &self,
         from: &str,
@@ -233,10 +233,11 @@ impl Sdfs {
         self.submit(Request { id, operation }, Vec::new()).await
     }
 
-    /// Removes the chunks of this node that nobody needs any more and returns how many.
+    /// Runs repair and garbage collection on this node now, and returns the number of chunks
+    /// deleted.
     ///
     /// # Errors
-    /// `NotLeading` where no master tells, `Io`.
+    /// `NotLeading` if there is no leader, `Io`.
     pub async fn collect_chunks(&self) -> Result<usize> {
         self.chunks().repair(self).await
     }
@@ -253,8 +254,8 @@ impl Sdfs {
         Ok(())
     }
 
-    /// Refuses what would eat into what is held back of this disk, or of most masters'. The kernel knows that without the disk, in less time
-    /// than it takes to wake another thread.
+    /// Rejects a write that would use the reserve of this disk, or of the disks of most masters. It
+    /// runs inline: the kernel answers from memory, faster than another thread can wake.
     pub(crate) fn check_space(&self, needed_bytes: u64) -> Result<()> {
         crate::space::check_disk(
             &*self.inner.config.disk,
@@ -265,14 +266,16 @@ impl Sdfs {
         self.network().map_or(Ok(()), |network| network.check_space(voters))
     }
 
-    /// Finds out what the index chunks list that have not been read yet.
+    /// Reads the referenced index chunks that have not been read yet.
     async fn read_indexes(&self) {
         let references = &self.inner.references;
         let read = |id| async move {
             match self.chunks().read_index(id).await {
                 Ok(listed) => references.note_index(id, listed),
-                // Its owners warn of it.
-                Err(error) => tracing::debug!(error = %error, "no chunks are collected for now"),
+                // The chunk's owners log the warning.
+                Err(error) => {
+                    tracing::debug!(error = %error, "cannot read an index chunk");
+                }
             }
         };
         stream::iter(references.unread_indexes())
@@ -284,7 +287,7 @@ impl Sdfs {
 impl Drop for Inner {
     fn drop(&mut self) {
         self.chunks.close();
-        // Whoever keeps the disk tidy finds that there is nothing more to do.
+        // Wake the repair loop, so that it exits.
         self.chunks.request_repair();
         if let Some(network) = &self.network {
             network.close();

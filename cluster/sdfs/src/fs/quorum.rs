@@ -1,4 +1,4 @@
-//! Whether most masters are there, and which are not.
+//! Checks whether the masters have a quorum, and names the missing ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,27 +8,27 @@ use super::Sdfs;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 
-/// Says what the voters are called, a line for each: after a restart the membership knows only those that run.
+/// The names of the voters, one per line. After a restart the membership knows only running nodes.
 const NAMES_FILE: &str = "voters";
 
 impl Sdfs {
-    /// Says who is missing where that is why nothing is decided.
+    /// Replaces a leadership error with one that names the missing voters, if there is no quorum.
     pub fn explain_lost_quorum(&self, error: FsError) -> FsError {
         let outcome = match error {
             FsError::NotLeading => "",
-            FsError::Unsettled => "; whether the request was done is not known",
+            FsError::Unsettled => "; the outcome of the request is unknown",
             _ => return error,
         };
         self.describe_lost_quorum().map_or(error, |reason| FsError::unavailable(reason + outcome))
     }
 
-    /// Names the voters that are missing, if the others are no majority.
+    /// Names the missing voters, if the remaining ones are not a quorum.
     pub(crate) fn describe_lost_quorum(&self) -> Option<String> {
         let voters = self.lead().borrow().voters.clone();
         self.describe_missing(&voters)
     }
 
-    /// Refuses to do without a master unless the other voters could decide.
+    /// Checks that the voters other than `node` have a quorum.
     ///
     /// # Errors
     /// `Invalid`.
@@ -38,7 +38,7 @@ impl Sdfs {
             return Ok(());
         }
         if voters.is_empty() {
-            let text = "it is the only master that votes: have two more join first";
+            let text = "it is the only voting master; add two more masters first";
             return Err(FsError::Invalid(text.to_owned()));
         }
         self.describe_missing(&voters)
@@ -61,14 +61,14 @@ impl Sdfs {
         ))
     }
 
-    /// Writes down what the voters are called, where that is news. Blocks on the disk.
+    /// Saves the names of the voters if they have changed. Blocks on the disk.
     pub fn save_voter_names(&self) {
         let kept = self.saved_names();
         let names = self.names(&kept).into_iter().map(|(node, name)| format!("{node} {name}"));
         let lines: Vec<String> = names.collect();
         let Config { disk, directory, .. } = self.config();
         if lines.len() > 1 && !kept.lines().eq(&lines) {
-            // Ids have to do otherwise.
+            // If this fails, messages show node ids instead.
             let _ = disk.write_atomically(&directory.join(NAMES_FILE), [lines.join("\n")]);
         }
     }
@@ -79,7 +79,7 @@ impl Sdfs {
             .unwrap_or_default()
     }
 
-    /// Returns name and address of the voters, as the membership knows them or else as they were kept.
+    /// Returns the name and address of each voter, from the membership or else from the saved file.
     fn names(&self, kept: &str) -> BTreeMap<Uuid, String> {
         let kept = kept.lines().filter_map(|line| line.split_once(' '));
         let kept = kept.map(|(node, name)| (node.to_owned(), name.to_owned()));

@@ -1,4 +1,4 @@
-//! Reading files, and what has become of them.
+//! Reading, listing and watching files.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,19 +27,19 @@ pub(crate) struct Reading {
     pub(crate) bytes: BoxStream<'static, Result<Bytes>>,
 }
 
-/// A range of a file, for a node that reads chunks by itself.
+/// The chunks of a byte range, for a client that fetches them from their owners.
 pub(crate) struct Lent {
-    /// Where in the file the first chunk begins.
+    /// The file offset of the first chunk.
     pub(crate) start: u64,
     pub(crate) chunks: Vec<ChunkRef>,
-    /// What of the range lies behind all chunks.
+    /// The part of the range that is inline, after all chunks.
     pub(crate) tail: Bytes,
-    /// Keep the chunks, whatever becomes of the file.
+    /// Protect the chunks even if the file is replaced or deleted.
     pub(crate) pins: Pins,
 }
 
 impl Sdfs {
-    /// Returns what is known of a file.
+    /// Returns the metadata of a file.
     ///
     /// # Errors
     /// `NotFound`.
@@ -47,13 +47,13 @@ impl Sdfs {
         Ok((path.into(), self.table().get(path)?.0).into())
     }
 
-    /// Returns the records at an index that has all that was written until now, and that index.
+    /// Returns a snapshot of the records that includes all completed writes, and its index.
     pub(crate) async fn records(&self) -> Result<(Records, Index)> {
         self.catch_up().await?;
         Ok(self.table().records())
     }
 
-    /// Starts reading the range of a file that `choose` makes of what is known of it.
+    /// Starts reading the range that `choose` selects, given the file's metadata.
     ///
     /// # Errors
     /// `NotFound`, and what `choose` returns.
@@ -83,7 +83,7 @@ impl Sdfs {
                 let chunks = fs.chunks().clone();
                 let threads = chunks.replicas().threads.clone();
                 let bytes = threads.in_background(async move { chunks.get(id).await }).await?;
-                // The file's chunks stay until all of it was read.
+                // The chunks stay pinned until the whole range is read.
                 drop(pins);
                 Ok(bytes.slice(part))
             }
@@ -93,7 +93,8 @@ impl Sdfs {
         Ok(reads.buffered(CONCURRENT_CHUNKS).chain(tail).boxed())
     }
 
-    /// Returns the chunks of a file's content and then its index chunks; only these where one of them is lost.
+    /// Returns a file's data chunks and then its index chunks, or only the latter if one of them is
+    /// lost.
     ///
     /// # Errors
     /// `NotFound`.
@@ -109,7 +110,8 @@ impl Sdfs {
         Ok(chunks)
     }
 
-    /// Returns the nodes that own most of a file's bytes. One of many chunks has none: it is spread over all.
+    /// Returns the nodes that own more than half of a file's bytes. A file with index chunks has
+    /// none, because it is spread over all nodes.
     pub fn preferred_nodes(&self, path: &str) -> Vec<Uuid> {
         let Ok((record, _pins)) = self.table().get(path) else { return Vec::new() };
         let (topology, mut owned) = (self.chunks().topology(), BTreeMap::<Uuid, u64>::new());
@@ -124,7 +126,7 @@ impl Sdfs {
             .collect()
     }
 
-    /// Lends a range of a file that has this etag and any chunks.
+    /// Returns the pinned chunks of a range, if the file has this etag and has chunks.
     pub(crate) async fn lend(&self, path: &str, etag: &str, range: &Range<u64>) -> Option<Lent> {
         let (record, pins) = self.table().get(path).ok()?;
         if record.chunks.chunks.is_empty() || record.etag_text() != etag {
@@ -135,8 +137,8 @@ impl Sdfs {
         Some(Lent { start, chunks: chunks.to_vec(), tail: record.tail_within(range), pins })
     }
 
-    /// Returns the changes at or below a path behind an index, as they come: pages, each with the index up to which
-    /// nothing is left out. It ends with `Expired` where something would be.
+    /// Streams pages of the changes at or below `path` after the index `after`, each with the index
+    /// up to which it is complete. Ends with `Expired` if changes would be missed.
     pub(crate) fn watch(
         &self,
         path: Arc<str>,

@@ -1,8 +1,9 @@
-//! Chunks that no record refers to yet.
+//! Staging of chunks that no record references yet. The staged chunks of one write are its *draft*.
 //!
-//! The leader pins a chunk before anybody puts it, so that no node removes it. Pins are in its memory alone, and
-//! nobody repairs what is only pinned. So where the lead or the epoch has changed before the record is written, all
-//! chunks are made sure of again. A new leader has nothing removed until writers have had the time to pin theirs anew.
+//! The leader pins a chunk before it is stored, so that no node collects it. Pins exist only in the
+//! leader's memory, and repair ignores chunks that are only pinned. So if the term or the ring
+//! layout changes before the record is written, all chunks are verified again. A new leader allows
+//! no garbage collection until writers have had time to renew their pins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,21 +27,21 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::Request;
 use crate::metadata::record::Record;
 
-/// How long the chunks of a client stay that is not heard of. So long a put that broke off can be resumed.
+/// How long the draft of a silent client is kept, and so how long an interrupted put can resume.
 pub(crate) const DRAFT_LIFETIME: Duration = Duration::from_mins(10);
 
-/// Time between two times that a client names the chunks of its draft.
+/// The interval at which a client renews its draft.
 pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a master that has taken the lead waits to hear of drafts.
+/// How long a new leader waits for clients to renew their drafts.
 pub(crate) const GRACE: Duration = RENEW_INTERVAL.saturating_mul(3);
 
 /// The drafts of clients.
 #[derive(Debug, Default)]
 pub(crate) struct Drafts {
-    /// By the ids of their requests, with when each was heard of last.
+    /// The drafts by request id, each with the time of its last renewal.
     open: BTreeMap<Uuid, (Instant, Draft)>,
-    /// The last term in which this node has led, and from when on it knows of all drafts.
+    /// The last term in which this node was the leader, and when its grace period ends.
     known: Option<(Term, Instant)>,
 }
 
@@ -49,21 +50,21 @@ impl Drafts {
         self.open.remove(&request).map(|(_, draft)| draft)
     }
 
-    /// Forgets those whose clients have not been heard of for too long.
+    /// Drops the drafts that have not been renewed in time.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.open.retain(|_, (heard, _)| now.since(*heard) <= DRAFT_LIFETIME);
     }
 }
 
-/// The chunks of a request that is still to be submitted.
+/// The pinned chunks of a request that has not been submitted yet.
 #[derive(Debug, Default)]
 pub(crate) struct Draft {
-    /// This node's term as the leader, and the epoch, before the first was stored; `None` where that is not known.
+    /// The leader's term and the layout number before the first chunk was stored, if known.
     since: Option<(Term, u64)>,
     pins: BTreeMap<ChunkId, Pins>,
 }
 
-/// A chunk that is on disks and pinned.
+/// A chunk that is stored and pinned.
 #[derive(Debug)]
 pub(crate) struct StoredChunk {
     pub(crate) chunk: ChunkRef,
@@ -71,7 +72,8 @@ pub(crate) struct StoredChunk {
 }
 
 impl Draft {
-    /// Pins chunks that were stored a while ago. Those that were not pinned all the time may be gone.
+    /// Pins chunks that were stored earlier. A chunk that was not pinned throughout may be gone, so
+    /// it invalidates `since`.
     fn pin_stored(&mut self, references: &Arc<References>, ids: impl IntoIterator<Item = ChunkId>) {
         for id in ids {
             self.pins.entry(id).or_insert_with(|| {
@@ -92,13 +94,13 @@ impl Sdfs {
         Draft { since: self.term_and_layout().ok(), pins: BTreeMap::new() }
     }
 
-    /// Returns the term in which this node leads, and the number of the epoch.
+    /// Returns the term in which this node is the leader, and the layout number.
     fn term_and_layout(&self) -> Result<(Term, u64)> {
         Ok((self.own_term()?, self.current_layout().number))
     }
 
-    /// Tells whether this node has led for long enough that it knows of all drafts. The time counts from the first
-    /// question in a term.
+    /// Returns whether this leader's grace period is over, so that it knows all drafts. The period
+    /// starts with the first call in a term.
     pub(crate) fn knows_all_drafts(&self) -> bool {
         let Ok(term) = self.own_term() else { return false };
         let grace = if self.current_layout().nodes.len() > 1 { GRACE } else { Duration::ZERO };
@@ -107,7 +109,7 @@ impl Sdfs {
         drafts.known.get_or_insert((term, now + grace)).1 <= now
     }
 
-    /// Pins a chunk that a client is about to store. Tells whether that is likely to be on the ring already.
+    /// Pins a chunk that a client is about to store. Returns whether it is probably stored already.
     ///
     /// # Errors
     /// `NotLeading`.
@@ -119,7 +121,7 @@ impl Sdfs {
         })
     }
 
-    /// Keeps the chunks that a client has stored so far.
+    /// Renews the pins of the chunks that a client has stored so far.
     ///
     /// # Errors
     /// `NotLeading`.
@@ -135,7 +137,7 @@ impl Sdfs {
         Ok(change(draft))
     }
 
-    /// Writes a file of chunks that a client has stored. Returns its etag.
+    /// Writes a file from chunks that a client has stored, and returns its etag.
     ///
     /// # Errors
     /// As [`submit_draft`](Self::submit_draft).
@@ -150,7 +152,7 @@ impl Sdfs {
         self.put_chunks(draft, target, chunks).await
     }
 
-    /// Writes a file of the chunks of a draft. Returns its etag.
+    /// Writes a file from the chunks of a draft, and returns its etag.
     pub(crate) async fn put_chunks(
         &self,
         mut draft: Draft,
@@ -164,7 +166,7 @@ impl Sdfs {
         Ok(etag)
     }
 
-    /// Returns what a record says of these chunks, and stores index chunks where they are many.
+    /// Returns the chunk list for a record, storing index chunks if the list is long.
     pub(crate) async fn list_chunks(
         &self,
         draft: &mut Draft,
@@ -179,11 +181,11 @@ impl Sdfs {
         Ok(ChunkList { chunks: chunks.into(), is_indexed })
     }
 
-    /// Has the request done that refers to the chunks of a draft.
+    /// Submits the request that references the chunks of a draft.
     ///
     /// # Errors
-    /// `Corrupt` where one of them is gone: nothing was changed, and the caller writes them again. Else those of the
-    /// request.
+    /// `Corrupt` if a chunk is gone: nothing has changed, and the caller must write it again.
+    /// Otherwise the errors of the request.
     pub(crate) async fn submit_draft(&self, mut draft: Draft, request: Request) -> Result<()> {
         loop {
             let now = Some(self.term_and_layout()?);
@@ -207,13 +209,12 @@ impl Sdfs {
         if self.chunks().replicas().has_write_quorum(id).await {
             return Ok(());
         }
-        let gone = |error| {
-            FsError::corrupt("a write that was under way", format!("{error}; write it again"))
-        };
+        let gone =
+            |error| FsError::corrupt("the write in progress", format!("{error}; write it again"));
         self.put_chunk(id, self.chunks().get(id).await.map_err(gone)?).await
     }
 
-    /// Stores a chunk, and keeps it until somebody refers to it.
+    /// Stores and pins a chunk.
     pub(crate) async fn store_chunk(&self, pieces: Vec<Bytes>) -> Result<StoredChunk> {
         let (chunk, content) = self.chunks().replicas().make_chunk(pieces).await?;
         let pins = self.references().pin(vec![chunk.id]);
@@ -221,8 +222,8 @@ impl Sdfs {
         Ok(StoredChunk { chunk, pins })
     }
 
-    /// Stores a chunk that is pinned. Where a majority of its owners is not to be had, a master that decides alone
-    /// keeps it beside its log: the record will be no safer than that.
+    /// Stores a pinned chunk. If no majority of its owners is available, a sole voter stores it on
+    /// its own disk, since the record will be no more durable than that.
     pub(crate) async fn put_chunk(&self, id: ChunkId, content: Bytes) -> Result<()> {
         let put = self.chunks().replicas().put(id, &content).await;
         if put.is_err() && self.lead().borrow().voters.iter().eq([&self.node()]) {

@@ -1,5 +1,5 @@
-//! A write in progress: bytes come in pieces and are cut into chunks, which are stored while more
-//! comes; the record at the end makes them a file.
+//! Streaming writes. Incoming bytes are split into chunks, which are stored while more arrive.
+//! Committing the record makes the file visible.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,18 +14,18 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::{Condition, Operation, Request, RequestId};
 use crate::metadata::record::{INLINE_BYTES, Record};
 
-/// What is to be written.
+/// The destination and precondition of a write.
 #[derive(Debug, Clone)]
 pub(crate) struct PutTarget {
     pub(crate) path: Arc<str>,
-    /// Becomes the etag; the same one twice is the same write.
+    /// Becomes the etag. A repeated id is a retry of the same write.
     pub(crate) request_id: RequestId,
     pub(crate) condition: Condition,
     pub(crate) attributes: Vec<(String, String)>,
 }
 
 impl PutTarget {
-    /// Returns the request that writes it with the content of a record.
+    /// Returns the request that writes `content` to this target.
     pub(crate) fn request(self, content: Record) -> Request {
         let Self { path, request_id: id, condition, attributes } = self;
         let record = Record { etag: id.uuid, attributes, ..content };
@@ -33,10 +33,10 @@ impl PutTarget {
     }
 }
 
-/// The pieces of a chunk, and the place for what comes of storing it.
+/// The pieces of a chunk, and a slot for the result of storing it.
 pub(crate) type Cut<T> = (Vec<Bytes>, Arc<OnceLock<T>>);
 
-/// Cuts bytes into chunks, and keeps their order while they are stored in any.
+/// Splits bytes into chunks, and keeps their order while they are stored concurrently.
 #[derive(Debug)]
 pub(crate) struct Chunker<T> {
     /// Bytes that do not fill a chunk yet.
@@ -50,7 +50,7 @@ impl<T> Chunker<T> {
         Self { buffer: Vec::new(), buffered_bytes: 0, slots: Vec::new() }
     }
 
-    /// Takes the next bytes and returns the chunks that they fill.
+    /// Adds bytes and returns the chunks that they complete.
     pub(crate) fn push(&mut self, mut bytes: Bytes) -> Vec<Cut<T>> {
         let mut full = Vec::new();
         while !bytes.is_empty() {
@@ -64,7 +64,7 @@ impl<T> Chunker<T> {
         full
     }
 
-    /// Makes a chunk of what has come since the last one.
+    /// Returns the buffered bytes as a chunk.
     pub(crate) fn cut(&mut self) -> Option<Cut<T>> {
         if std::mem::take(&mut self.buffered_bytes) == 0 {
             return None;
@@ -74,16 +74,16 @@ impl<T> Chunker<T> {
         Some((std::mem::take(&mut self.buffer), slot))
     }
 
-    /// Returns all that has come, if a record can hold it.
+    /// Returns the whole content, if it is small enough to be inline.
     pub(crate) fn small(&self) -> Option<Bytes> {
         (self.slots.is_empty() && self.buffered_bytes <= INLINE_BYTES)
             .then(|| self.buffer.concat().into())
     }
 
-    /// Returns what has come of each chunk.
+    /// Returns the result of each chunk, in order.
     ///
     /// # Errors
-    /// `Invalid` where one has failed or was not waited for.
+    /// `Invalid` if a chunk has failed or was not awaited.
     pub(crate) fn finish(&mut self) -> Result<Vec<T>> {
         let stored = self.slots.drain(..).map(|slot| Arc::into_inner(slot)?.into_inner());
         stored
@@ -92,11 +92,11 @@ impl<T> Chunker<T> {
     }
 }
 
-/// A chunk on its way to disk.
+/// A chunk that is being stored.
 pub(crate) type PendingChunk = BoxFuture<'static, Result<()>>;
 
-/// A write in progress. Dropped without [`complete`](Self::complete) it leaves nothing but chunks
-/// that are swept.
+/// A write in progress. If it is dropped before [`complete`](Self::complete), its chunks are
+/// garbage collected.
 #[derive(Debug)]
 pub(crate) struct Upload {
     fs: Sdfs,
@@ -110,8 +110,8 @@ impl Upload {
         Self { draft: fs.draft(), fs, target, chunker: Chunker::new() }
     }
 
-    /// Takes the next bytes and returns the chunks that they fill. All must have been waited for
-    /// before the upload is completed.
+    /// Adds bytes and returns the chunks that they complete. Await all of them before completing
+    /// the upload.
     pub(crate) fn push(&mut self, bytes: Bytes) -> Vec<PendingChunk> {
         self.chunker.push(bytes).into_iter().map(|cut| self.store(cut)).collect()
     }
@@ -119,8 +119,8 @@ impl Upload {
     /// Stores the last chunk and makes the file visible. Returns its etag.
     ///
     /// # Errors
-    /// `Invalid` where a chunk was not waited for; `AlreadyExists` or `Precondition` where the
-    /// condition does not hold; `Full`, `Io`, `Failed`.
+    /// `Invalid` if a chunk was not waited for; `AlreadyExists` or `Precondition` if the condition
+    /// does not hold; `Full`, `Io`, `Failed`.
     pub(crate) async fn complete(mut self) -> Result<Uuid> {
         if let Some(tail) = self.chunker.small().filter(|all| self.fs.has_inline_budget(all.len()))
         {

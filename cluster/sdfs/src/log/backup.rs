@@ -1,7 +1,7 @@
-//! Backups of the masters: a snapshot, with the cluster that it is of.
+//! Metadata backups: a snapshot plus the cluster id.
 //!
-//! It has all records, and so the content of small files. It has no chunks: these are on the ring, for as long as
-//! the cluster needs them.
+//! A backup has all records, and therefore the content of small files. It has no chunks. Those stay
+//! on the ring only while the live cluster references them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,25 +18,26 @@ use super::snapshot;
 use super::transport::fetch_snapshot;
 use crate::error::{FsError, Result};
 
-/// The records of a cluster at one index of its log.
+/// The metadata of a cluster at one log index.
 pub struct Backup {
+    /// The cluster's id.
     pub cluster_id: Uuid,
     pub(super) image: Image,
 }
 
 impl Backup {
-    /// Asks a master for all that was written until now.
+    /// Fetches a snapshot with all completed writes from a master.
     ///
     /// # Errors
     /// `Remote`.
     pub async fn take(master: MastersClient<Connection>, cluster_id: Uuid) -> Result<Self> {
         let mut image = fetch_snapshot(master).await?;
-        // They may never be committed.
+        // These entries may never be committed.
         image.saved.entries.clear();
         Ok(Self { cluster_id, image })
     }
 
-    /// Writes it into a file of this machine, whole or not at all.
+    /// Writes the backup atomically to a local file.
     ///
     /// # Errors
     /// `Io`.
@@ -46,18 +47,18 @@ impl Backup {
         snapshot::write(&disk(), path, 0, std::iter::once(first).chain(self.image.into_frames()))
     }
 
-    /// Reads it from a file of this machine.
+    /// Reads a backup from a local file.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
     pub fn read(path: &Path) -> Result<Self> {
         let mut replay = Replay::new(Group::default());
         snapshot::read(&disk(), path, &mut replay)?;
-        let none = || FsError::corrupt(path.display().to_string(), "it is no backup");
+        let none = || FsError::corrupt(path.display().to_string(), "it is not a backup");
         Ok(Self { cluster_id: replay.cluster_id.ok_or_else(none)?, image: replay.finish() })
     }
 
-    /// Says how much it has, for people.
+    /// Returns a one-line summary for display.
     pub fn describe(&self) -> String {
         let Image { state, saved } = &self.image;
         let in_chunks =

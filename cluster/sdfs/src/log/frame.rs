@@ -1,26 +1,26 @@
-//! How the log and snapshots are written: a file header, then frames.
+//! The format of log and snapshot files: a header, then frames.
 //!
 //! ```text
-//! header  magic 8 | version 2 | features 2 | zero 4 | salt 8 | sequence 8 | crc32c 4    36 bytes
-//! frame   marker 4 | length 4 | sequence 8 | crc32c 4 | payload                  20 bytes + length
+//! header  magic 8 | version 2 | features 2 | zero 4 | salt 8 | sequence 8 | crc32c 4 (36 bytes)
+//! frame   marker 4 | length 4 | sequence 8 | crc32c 4 | payload            (20 bytes + length)
 //! ```
 //!
-//! Integers are little-endian. A frame's checksum covers the file's salt, length, sequence and
-//! payload. A frame is written only after the one before it was synced, so a crash leaves at most
-//! one frame in pieces, and it is the last: whatever else is broken was damaged later.
+//! Integers are little-endian. A frame's checksum covers the file's salt and the frame's length,
+//! sequence and payload. A frame is written only after the previous one is synced, so a crash can
+//! tear only the last frame. Any other bad frame is corruption.
 
 use std::ops::Range;
 
 use crate::error::{FsError, Result};
 
-/// The bytes of a file's header.
+/// The size of the file header.
 pub(crate) const HEADER_BYTES: usize = 36;
 const FRAME_BYTES: usize = 20;
 const MARKER: [u8; 4] = *b"RSfr";
-/// The second has appends and index chunks.
+/// Version 2 added appends and index chunks.
 const VERSION: u16 = 2;
 
-/// What kind of file it is.
+/// The kind of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileKind {
     Log,
@@ -40,9 +40,9 @@ impl FileKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: FileKind,
-    /// Random per file: a frame copied from elsewhere is none.
+    /// A random value per file, so that a frame from another file fails its checksum.
     pub(crate) salt: u64,
-    /// The log's first frame; the last frame that a snapshot contains.
+    /// For a log, its first frame. For a snapshot, the last log frame that it covers.
     pub(crate) sequence: u64,
 }
 
@@ -61,7 +61,7 @@ impl Header {
     /// Reads a header.
     ///
     /// # Errors
-    /// `Corrupt`, or `Version` where a newer program wrote it.
+    /// `Corrupt`, or `Version` if a newer program wrote it.
     pub(crate) fn decode(kind: FileKind, bytes: &[u8], file: &str) -> Result<Self> {
         let damaged = |reason| FsError::corrupt(file, reason);
         let newer = |found| FsError::Version { what: file.to_owned(), found };
@@ -98,16 +98,16 @@ pub(crate) fn encode_frame(salt: u64, sequence: u64, payload: &[u8], out: &mut V
 /// Frames found in a file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Frames {
-    /// Where the payloads are, in order.
+    /// The ranges of the payloads, in order.
     pub(crate) payloads: Vec<Range<usize>>,
-    /// Where the last whole frame ends; what follows is a torn write.
+    /// The end of the last complete frame. Anything after it is a torn write.
     pub(crate) end: usize,
 }
 
-/// Finds the frames behind the header, the first of which has number `sequence`.
+/// Finds the frames after the header. The first must have the number `sequence`.
 ///
 /// # Errors
-/// `Corrupt` where a bad frame is followed by a good one.
+/// `Corrupt` if a bad frame is followed by a good one.
 pub(crate) fn scan(bytes: &[u8], salt: u64, sequence: u64, file: &str) -> Result<Frames> {
     let mut frames = Frames { payloads: Vec::new(), end: HEADER_BYTES };
     let mut expected = sequence;

@@ -1,4 +1,4 @@
-//! All that a node knows of the log, and the frames that say it on its disk and on the wire.
+//! A master's complete state, and its encoding as frames on disk and on the wire.
 
 use std::collections::VecDeque;
 
@@ -13,20 +13,20 @@ use crate::error::{FsError, Result};
 use crate::metadata::deduplication::CompletedRequest;
 use crate::metadata::table::State;
 
-/// The bytes of records with which a frame of a snapshot is full.
+/// The target size of a snapshot frame.
 const FRAME_BYTES: usize = 256 << 10;
 const FORMAT: Format = Format::new("Raft frame", 1);
 
-/// What is known at a place of the log.
+/// The complete state of a master: the state machine at one index, and Raft's persistent state.
 #[derive(Debug, Clone)]
-pub struct Image {
-    /// What the records are at `saved.base`.
+pub(crate) struct Image {
+    /// The state machine at `saved.base`.
     pub(crate) state: State,
     pub(crate) saved: PersistentState,
 }
 
 impl Image {
-    /// Returns the frames of a snapshot: the records, and last all else.
+    /// Returns the frames of a snapshot: the records, and then one frame with everything else.
     pub(crate) fn into_frames(self) -> impl Iterator<Item = proto::Frame> {
         let end = self.end();
         let mut records = self.state.records.files();
@@ -45,7 +45,7 @@ impl Image {
         std::iter::from_fn(next).chain([end])
     }
 
-    /// Returns all but the records.
+    /// Returns the last frame, which has everything except the records.
     fn end(&self) -> proto::Frame {
         let Self { state, saved } = self;
         let request = |CompletedRequest { id, index, at_ms, outcome }| proto::Request {
@@ -74,20 +74,20 @@ impl Image {
     }
 }
 
-/// Puts together what frames say: those of a snapshot, then those of the log behind it.
+/// Rebuilds an [`Image`] from the frames of a snapshot and of the log after it.
 pub(crate) struct Replay {
-    /// Whose backup it is, if it is one.
+    /// The cluster id, if the frames are a backup.
     pub(super) cluster_id: Option<Uuid>,
     image: Image,
     entries: VecDeque<Entry>,
-    /// How many records the snapshot has, as its last frame says.
+    /// The number of records that the snapshot's last frame declares.
     total: Option<u64>,
-    /// Whether any frame is of the replicated log. The version before had no entries, but changes of records.
+    /// Whether any frame has Raft state. The earlier format had only record mutations.
     is_replicated: bool,
 }
 
 impl Replay {
-    /// Begins with nothing, and a group that holds unless a frame names another.
+    /// Starts with an empty state. `group` applies unless a frame has a configuration.
     pub(crate) fn new(group: Group) -> Self {
         let (hard_state, base) = (HardState::default(), Position::default());
         let saved = PersistentState { hard_state, base, group, entries: Vec::new() };
@@ -101,7 +101,7 @@ impl Replay {
         }
     }
 
-    /// Takes the next frame.
+    /// Applies the next frame.
     ///
     /// # Errors
     /// `Corrupt`, or `Invalid` if a newer release wrote it.
@@ -134,7 +134,7 @@ impl Replay {
         }
         if let Some(base) = base {
             let group = base.group.as_ref().and_then(wire::group);
-            saved.group = group.ok_or_else(|| damaged("it does not tell who decides"))?;
+            saved.group = group.ok_or_else(|| damaged("it has no Raft configuration"))?;
             saved.base = base.at.unwrap_or_default().into();
             (state.now_ms, state.passed_ms) = (base.now_ms, base.passed_ms);
             if let Some(layout) = base.epoch {
@@ -146,7 +146,7 @@ impl Replay {
             for request in base.requests {
                 let id =
                     Uuid::from_slice(&request.id).map_err(|_| damaged("a request has no id"))?;
-                // Versions before wrote the time of day.
+                // Earlier releases wrote the wall-clock time here.
                 let at_ms = request.at_ms.min(state.passed_ms);
                 let (index, outcome) = (request.index, request.outcome());
                 state.recent.note(CompletedRequest { id, index, at_ms, outcome });
@@ -154,7 +154,7 @@ impl Replay {
         }
         saved.hard_state = hard_state.map_or(saved.hard_state, Into::into);
         for entry in entries {
-            let entry = wire::entry(entry).ok_or_else(|| damaged("an entry is none"))?;
+            let entry = wire::entry(entry).ok_or_else(|| damaged("an entry is malformed"))?;
             let next = saved.base.index + 1;
             let place = entry.at.index.checked_sub(next).map(|place| place as usize);
             if place.is_none_or(|place| place > self.entries.len()) {
@@ -166,7 +166,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Checks that the frames so far are a whole snapshot.
+    /// Checks that the frames so far are a complete snapshot.
     ///
     /// # Errors
     /// `Corrupt`.
@@ -184,7 +184,7 @@ impl Replay {
     pub(crate) fn finish(self) -> Image {
         let Self { mut image, entries, is_replicated, .. } = self;
         if !is_replicated && !image.state.records.is_empty() {
-            // As if one entry had said all of it.
+            // Treat a log in the earlier format as if one entry had written all its records.
             image.saved.base = Position { term: 1, index: 1 };
             image.saved.hard_state.term = 1;
         }

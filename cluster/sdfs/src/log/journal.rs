@@ -1,4 +1,4 @@
-//! What a node's disk knows of the log: snapshots of the records, and files of what came after them.
+//! The durable Raft state of a master: a snapshot, and the write-ahead log files after it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,27 +15,27 @@ use super::wal::{AppendError, Wal};
 use crate::error::{FsError, Result};
 use crate::space;
 
-/// Where log and snapshots are, in the directory of a node's files.
+/// The subdirectory that holds the log and the snapshots.
 pub(super) const DIRECTORY: &str = "records";
-/// Less is not worth a snapshot, however full the disk is.
+/// The least space that a snapshot must free to be worth writing on a full disk.
 const WASTED_BYTES_MIN: u64 = 256 << 10;
-/// A file that says that the log is no longer that of its cluster.
+/// A marker file: the cluster has moved to a later timeline, so this log must not be used.
 const SUPERSEDED_FILE: &str = "superseded";
 const SUPERSEDED: &str = "the masters were recovered or restored without this one";
 
-/// The log of a node's disk, which is written to, and the snapshot that is made meanwhile.
+/// The open write-ahead log, and the snapshot being written in the background.
 #[derive(Debug)]
 pub(crate) struct Journal {
     disk: DiskRef,
     directory: PathBuf,
     log: Wal,
-    /// The log's size after which a snapshot is to replace it.
+    /// The log size that triggers the next snapshot.
     snapshot_after_bytes: u64,
     snapshot: Option<JoinHandle<Result<()>>>,
 }
 
 impl Journal {
-    /// Reads what the disk knows. A directory that knows nothing begins with `group`.
+    /// Recovers the state from disk. An empty directory starts with the configuration `group`.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
@@ -55,7 +55,7 @@ impl Journal {
         Ok((Self { disk, directory, log, snapshot_after_bytes, snapshot: None }, image))
     }
 
-    /// Saves what a node promises and the entries that it takes, durably and with one write.
+    /// Persists hard state and entries with one synced write.
     ///
     /// # Errors
     /// See [`AppendError`].
@@ -72,21 +72,24 @@ impl Journal {
         self.log.append(&frame.encode_to_vec())
     }
 
-    /// Notes that the log is never to be opened again, and returns why the node cannot go on.
+    /// Marks the log so that it is never opened again, and returns the error that stops the node.
     pub(super) fn mark_superseded(&self) -> FsError {
         let path = self.directory.join(SUPERSEDED_FILE);
         match self.disk.write_atomically(&path, [SUPERSEDED]) {
-            Ok(()) => FsError::Invalid(format!("{SUPERSEDED}: started again, it joins them anew")),
+            Ok(()) => {
+                FsError::Invalid(format!("{SUPERSEDED}; restart it to rejoin them as a new master"))
+            }
             Err(error) => FsError::io(format!("write {}", path.display()))(error),
         }
     }
 
-    /// Tells whether it is time for a snapshot.
+    /// Returns whether it is time for a snapshot.
     pub(crate) fn is_long(&self) -> bool {
         self.snapshot.is_none() && self.log.length() > self.snapshot_after_bytes
     }
 
-    /// Tells whether the disk is full, and a snapshot of at most so many bytes would both fit and free half of what is here.
+    /// Returns whether the disk is full, and a snapshot of `snapshot_bytes` would fit and would
+    /// free half of the journal's space.
     pub(super) fn should_reclaim_space(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
         let is_idle = self.snapshot.is_none() && !self.log.is_empty();
         let space = is_idle.then(|| self.disk.space(&self.directory).ok()).flatten();
@@ -98,16 +101,16 @@ impl Journal {
         needed_bytes < space.available_bytes && 2 * needed_bytes + WASTED_BYTES_MIN < stored_bytes
     }
 
-    /// Returns where its files are.
+    /// Returns the directory of the log and snapshots.
     pub(super) fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Begins a new file, and in the background a snapshot of all that the ones before say. Where that is not
-    /// possible the old file goes on, unless the new one may be there.
+    /// Rotates the log, and writes a snapshot of the earlier files in the background. If the new
+    /// file cannot be created, the old one continues.
     ///
     /// # Errors
-    /// `Unknown`.
+    /// `Unknown` if it is unclear whether the new file exists.
     pub(crate) fn compact(&mut self, image: Image) -> Result<(), AppendError> {
         let next = self.log.next_sequence();
         match Wal::create(&self.disk, &self.directory, next) {
@@ -127,7 +130,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes down what another node knows, in the place of all before.
+    /// Replaces all earlier state with a snapshot of `image`.
     ///
     /// # Errors
     /// `Io`.
@@ -136,7 +139,7 @@ impl Journal {
         write(&self.disk, &self.directory, self.log.next_sequence() - 1, image)
     }
 
-    /// Takes note of a snapshot that is finished.
+    /// Collects the result of a finished background snapshot.
     pub(crate) fn poll_snapshot(&mut self) {
         if self.snapshot.as_ref().is_some_and(JoinHandle::is_finished) {
             self.finish_snapshot();
@@ -152,28 +155,28 @@ impl Journal {
         }
     }
 
-    /// Tries a snapshot again only after as much was written once more.
+    /// Delays the next snapshot until the log has grown by its current size.
     fn postpone(&mut self, error: &FsError) {
-        tracing::warn!(error = %error, "snapshot of the file store's records failed");
+        tracing::warn!(error = %error, "cannot write a snapshot of the SDFS metadata");
         self.snapshot_after_bytes += self.log.length();
     }
 }
 
 impl Drop for Journal {
-    /// Waits for the snapshot, so that the directory is quiet afterwards.
+    /// Waits for the snapshot, so that nothing writes to the directory afterwards.
     fn drop(&mut self) {
         self.finish_snapshot();
     }
 }
 
-/// Writes a snapshot of all up to a frame, and removes what it covers.
+/// Writes a snapshot that covers the log up to frame `sequence`, and removes the covered files.
 fn write(disk: &DiskRef, directory: &Path, sequence: u64, image: Image) -> Result<()> {
     let path = directory.join(format!("snapshot-{sequence:016x}"));
     snapshot::write(disk, &path, sequence, image.into_frames())?;
     remove_covered(disk, directory)
 }
 
-/// Makes the directory, removes what an earlier process did not finish, and syncs what it did.
+/// Creates the directory, removes the unfinished files of an earlier process, and syncs it.
 fn prepare(disk: &DiskRef, directory: &Path) -> std::io::Result<()> {
     disk.create_directories(directory)?;
     for path in disk.list(directory)?.iter().map(|name| directory.join(name)) {
@@ -184,7 +187,7 @@ fn prepare(disk: &DiskRef, directory: &Path) -> std::io::Result<()> {
     disk.sync_directory(directory)
 }
 
-/// Reads the newest snapshot and the logs behind it.
+/// Reads the newest snapshot and the logs after it.
 fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Wal, Image)> {
     let mut replay = Replay::new(group);
     let mut covered = 0;
@@ -216,7 +219,7 @@ fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Wal, Image
     let image = replay.finish();
     let goes_on = last.as_ref().is_some_and(|log| log.next_sequence() == covered + 1);
     if !is_replicated || (last.is_some() && !goes_on) {
-        // Nothing says yet who decides; or frames of the log before the last one are covered by no snapshot.
+        // No configuration is stored yet, or the last log file cannot be continued.
         write(disk, directory, covered, image.clone())?;
     }
     let log = match last.filter(|_| goes_on) {
@@ -227,8 +230,8 @@ fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Wal, Image
     Ok((log, image))
 }
 
-/// Removes what an interrupted rotation left: snapshots but the newest, and logs that the newest
-/// snapshot covers. The last log is the one in use and stays.
+/// Removes all but the newest snapshot, and the logs that it covers. The last log is in use and
+/// stays.
 fn remove_covered(disk: &DiskRef, directory: &Path) -> Result<()> {
     let remove =
         |path: &Path| disk.remove(path).map_err(FsError::io(format!("remove {}", path.display())));

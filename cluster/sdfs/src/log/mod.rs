@@ -1,9 +1,10 @@
-//! The log of what is asked of the records, on this node's disk and, where there are several masters, on
-//! theirs.
+//! The replicated metadata log: Raft, its storage and its transport.
 //!
-//! `replica` hands requests to its `driver`, a thread that runs the protocol. The `journal` writes down what is
-//! `image`: `snapshot`s, and `file`s of what came after them, both of `frame`s. `stored` is a log while nothing runs
-//! it, and `backup` a copy of what it says.
+//! - `frame`, `wal`, `snapshot`: the file formats
+//! - `image`: a master's complete state; `journal`: its snapshots and log files
+//! - `stored`: a log that is not running; `backup`: a copy of its state
+//! - `driver`: the Raft thread, with its `proposals`; `replica`: the handle to that thread
+//! - `transport`: Raft messages over gRPC
 
 pub(crate) mod backup;
 mod driver;

@@ -1,4 +1,4 @@
-//! What was asked for and is not decided yet.
+//! Proposals that are not committed yet.
 
 use std::collections::VecDeque;
 
@@ -10,17 +10,17 @@ use crate::chunks::references::Pins;
 use crate::error::{FsError, Result};
 use crate::metadata::command::{Command, Operation, Request};
 
-/// Requests that wait for their entry to be decided.
+/// Requests that wait for their entry to be committed.
 pub(super) struct Proposed {
     pub(super) at: Position,
     pub(super) since: Instant,
     pub(super) command: Command,
     pub(super) replies: Vec<Reply>,
-    /// Keep chunks until their records refer to them.
+    /// Protect the chunks until the records reference them.
     pub(super) _pins: Vec<Pins>,
 }
 
-/// All that this node has proposed, in the order of the entries.
+/// This node's pending proposals, in log order.
 #[derive(Default)]
 pub(super) struct Proposals(VecDeque<Proposed>);
 
@@ -29,15 +29,14 @@ impl Proposals {
         self.0.push_back(proposed);
     }
 
-    /// Returns what was proposed at a place of the log, where that was decided. What others did not take is
-    /// answered.
+    /// Returns the proposal that was committed at `at`, if any, and fails those that it supersedes.
     pub(super) fn take(&mut self, at: Position) -> Option<Proposed> {
         while self.0.front().is_some_and(|first| first.at.index <= at.index) {
             let first = self.0.pop_front()?;
             if first.at == at {
                 return Some(first);
             }
-            // What a snapshot brought here may be among it.
+            // An earlier proposal may have been committed as part of a snapshot.
             let is_replaced = first.at.index == at.index;
             let error = if is_replaced { FsError::NotLeading } else { FsError::Unsettled };
             answer(first.replies, &Err(error));
@@ -45,7 +44,7 @@ impl Proposals {
         None
     }
 
-    /// Answers what will not be decided.
+    /// Fails the proposals from `index` on, which will never be committed.
     pub(super) fn refuse_from(&mut self, index: Index, error: &FsError) {
         let first = self.0.partition_point(|proposed| proposed.at.index < index);
         for refused in self.0.split_off(first) {
@@ -53,7 +52,7 @@ impl Proposals {
         }
     }
 
-    /// Answers what was asked too long ago. It may still be decided.
+    /// Fails old proposals with `Unsettled`. They may still be committed.
     pub(super) fn expire(&mut self, is_old: impl Fn(Instant) -> bool) {
         while let Some(first) = self.0.pop_front_if(|first| is_old(first.since)) {
             answer(first.replies, &Err(FsError::Unsettled));
@@ -63,12 +62,12 @@ impl Proposals {
 
 pub(super) fn answer(replies: Vec<Reply>, outcome: &Result<()>) {
     for reply in replies {
-        // A caller that went away does not need its answer.
+        // The caller may have gone away.
         let _ = reply.send(outcome.clone());
     }
 }
 
-/// Returns how much of an entry a request takes, roughly.
+/// Returns the approximate size of a request in an entry.
 pub(super) fn size_of_request(request: &Request) -> usize {
     match &request.operation {
         Operation::Put { record, .. } => record.tail.len(),

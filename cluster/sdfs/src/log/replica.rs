@@ -1,4 +1,4 @@
-//! A node of the log, as the rest of the file store uses it.
+//! The handle through which the rest of SDFS uses the Raft thread.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -20,19 +20,19 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::Request;
 use crate::metadata::table::Table;
 
-/// What may wait for the thread.
+/// The capacity of the thread's input queue.
 const QUEUE: usize = 1024;
 
-/// The way to the other nodes of the log. Nothing of it blocks.
+/// The transport to the other Raft nodes. Its methods never block.
 pub(crate) trait Peers: Debug + Send + Sync {
     /// Sends a message, which may get lost.
     fn send(&self, to: Uuid, message: Message);
 
-    /// Asks a node for all that it knows.
+    /// Fetches a snapshot from a node.
     fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Image>>;
 }
 
-/// There are no others.
+/// The transport of a standalone master.
 #[derive(Debug)]
 pub(crate) struct Alone;
 
@@ -44,52 +44,52 @@ impl Peers for Alone {
     }
 }
 
-/// Who leads and who decides, as far as a node knows.
+/// The Raft leader and configuration, as one master sees them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lead {
-    /// The node that leads.
+    /// The leader, if one is known.
     pub leader: Option<Uuid>,
-    /// The term in which this node leads.
+    /// The current term, if this node is the leader.
     pub own_term: Option<u64>,
-    /// The nodes that decide,
+    /// The masters that vote.
     pub voters: BTreeSet<Uuid>,
-    /// and those that only hear of it.
+    /// The masters that receive the log but do not vote.
     pub learners: BTreeSet<Uuid>,
 }
 
 impl Lead {
-    /// Tells whether nobody else has to agree, or to hear, of anything.
+    /// Returns whether this node is the leader and the only master.
     pub fn is_alone(&self) -> bool {
         self.own_term.is_some() && self.voters.len() == 1 && self.learners.is_empty()
     }
 }
 
-/// Up to where the nodes have the log.
+/// The replication progress of the Raft log.
 #[derive(Debug, Clone, Default)]
 pub struct Progress {
     pub term: Term,
     pub last: Index,
-    /// Only a leader knows of others.
+    /// The match index of each follower. Only a leader knows them.
     pub(crate) reached: Vec<(Uuid, Index)>,
 }
 
-/// What is asked of the thread.
+/// An input to the Raft thread.
 pub(super) enum Input {
     Change {
         request: Request,
         pins: Vec<Pins>,
         reply: Reply,
     },
-    /// Answered when the table says all that was decided when it was asked.
+    /// Answered once all entries that were committed at the time of the request are applied.
     Read {
         reply: Reply,
     },
     Message(Uuid, Message),
-    /// What [`Peers::fetch`] brought.
+    /// The result of [`Peers::fetch`].
     Fetched(Result<Box<Image>>),
     Image(oneshot::Sender<Image>),
     Progress(oneshot::Sender<Progress>),
-    /// All masters that are there.
+    /// Carries the masters that are present.
     ReconcileVoters(BTreeSet<Uuid>),
     Add {
         node: Uuid,
@@ -107,7 +107,7 @@ pub(super) enum Input {
 
 pub(super) type Reply = oneshot::Sender<Result<()>>;
 
-/// Where a replica lives and who it is.
+/// The arguments for starting a replica.
 pub(crate) struct Config {
     pub(crate) stored: StoredLog,
     pub(crate) node: Uuid,
@@ -116,7 +116,7 @@ pub(crate) struct Config {
     pub(crate) lead: watch::Sender<Lead>,
 }
 
-/// Hands requests to the thread.
+/// A handle to the Raft thread of a master.
 #[derive(Debug)]
 pub struct Replica {
     input: Option<mpsc::Sender<Input>>,
@@ -126,10 +126,10 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Goes on with what the disk knows. The runtime does what [`Peers`] take time for.
+    /// Starts the Raft thread from a stored log. `runtime` runs the futures of [`Peers`].
     ///
     /// # Errors
-    /// `Failed` where the log cannot be written, `Io`.
+    /// `Failed` if the log cannot be written, `Io`.
     pub(crate) fn open(
         config: Config,
         references: Arc<References>,
@@ -146,19 +146,20 @@ impl Replica {
         Ok((Self { input: Some(input), thread: Some(thread), lead, failure }, table))
     }
 
-    /// Has a request done and returns once that is durable. `pins` keep its chunks until then.
+    /// Submits a request, and returns once it is committed and applied. `pins` protect its chunks
+    /// until then.
     ///
     /// # Errors
-    /// `NotFound`, `AlreadyExists`, `Precondition`; `NotLeading` and `Unsettled` where another node decides;
-    /// `Io` and `Failed` where the log cannot be written.
+    /// `NotFound`, `AlreadyExists` or `Precondition` from the request; `NotLeading` or `Unsettled`
+    /// if this node is not or no longer the leader; `Io` or `Failed` if the log cannot be written.
     pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
         self.ask(|reply| Input::Change { request, pins, reply }).await?
     }
 
-    /// Returns once the table says all that has been decided until now.
+    /// Waits until all entries committed so far are applied here, which makes a read linearizable.
     ///
     /// # Errors
-    /// `NotLeading` where nobody knows, `Failed`.
+    /// `NotLeading` if there is no leader, `Failed`.
     pub(crate) async fn catch_up(&self) -> Result<()> {
         if self.lead.borrow().is_alone() {
             return Ok(());
@@ -166,17 +167,17 @@ impl Replica {
         self.ask(|reply| Input::Read { reply }).await?
     }
 
-    /// Returns who leads, now and after each change.
+    /// Returns a watch of the Raft leader and configuration.
     pub(crate) fn lead(&self) -> watch::Receiver<Lead> {
         self.lead.clone()
     }
 
-    /// Returns why the log takes no more writes until the node restarts, if that is so.
+    /// Returns the error, if any, after which the log rejects writes until the node restarts.
     pub fn failure(&self) -> Option<&FsError> {
         self.failure.get()
     }
 
-    /// Takes what another node says.
+    /// Handles a message from another node.
     pub(crate) async fn handle_message(&self, from: Uuid, message: Message) {
         if let Some(input) = &self.input {
             // Messages may get lost.
@@ -187,12 +188,12 @@ impl Replica {
     /// Stops taking part in the log, because this release cannot read what the leader sends.
     pub(crate) async fn fail(&self, error: FsError) {
         if let Some(input) = &self.input {
-            // The thread has ended otherwise.
+            // This fails only if the thread has ended.
             let _ = input.send(Input::Fail(error)).await;
         }
     }
 
-    /// Returns all that this node knows.
+    /// Returns this node's complete state, for a snapshot.
     pub(crate) async fn image(&self) -> Result<Image> {
         self.ask(Input::Image).await
     }
@@ -201,39 +202,41 @@ impl Replica {
         self.ask(Input::Progress).await
     }
 
-    /// Lets those decide that are there, if this node leads.
+    /// On the leader, takes one step towards making the `present` masters the voters.
     pub async fn reconcile_voters(&self, present: BTreeSet<Uuid>) {
         if let Some(input) = &self.input {
-            // There will be another time.
+            // A later call retries.
             let _ = input.send(Input::ReconcileVoters(present)).await;
         }
     }
 
-    /// Has a learner vote, in the place of a voter that is not `present` where they would be too many.
+    /// Promotes a learner. If there would be too many voters, it replaces one that is not
+    /// `present`.
     ///
     /// # Errors
-    /// `Invalid` where there is no such voter; others may pass.
+    /// `Invalid` if no voter can be replaced. Other errors may be transient.
     pub(crate) async fn add(&self, node: Uuid, present: BTreeSet<Uuid>) -> Result<()> {
         self.ask(|reply| Input::Add { node, present, reply }).await?
     }
 
-    /// Takes a node out of the log, which does not forget it.
+    /// Removes a master from the Raft configuration. If it is still present, it returns as a
+    /// learner.
     ///
     /// # Errors
-    /// `NotLeading`; `Invalid` where that is not possible now.
+    /// `NotLeading`, or `Invalid` if it cannot be removed now.
     pub(crate) async fn remove(&self, node: Uuid) -> Result<()> {
         self.ask(|reply| Input::Remove { node, reply }).await?
     }
 
-    /// Has another node lead, if there is one that can.
+    /// Transfers leadership to another voter, if there is one.
     pub async fn hand_over(&self) {
         if let Some(input) = &self.input {
-            // Who leads is told by `lead`.
+            // Callers observe the result through `lead`.
             let _ = input.send(Input::HandOver).await;
         }
     }
 
-    /// Ends the node's part in the log, and waits for a snapshot that is being written.
+    /// Stops the Raft thread, and waits for a snapshot that is being written.
     pub async fn stop(&self) {
         if let Some(input) = &self.input
             && input.send(Input::Stop).await.is_ok()
@@ -243,7 +246,7 @@ impl Replica {
     }
 
     async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> Input) -> Result<T> {
-        // The node is stopping, and another one may answer.
+        // The node is stopping, and another master may answer a retry.
         let gone = || FsError::Unsettled;
         let queue = self.input.as_ref().ok_or_else(gone)?;
         let (reply, replied) = oneshot::channel();
@@ -253,7 +256,7 @@ impl Replica {
 }
 
 impl Drop for Replica {
-    /// Waits for what was handed over, so that the directory is quiet afterwards.
+    /// Waits for queued requests, so that nothing writes to the directory afterwards.
     fn drop(&mut self) {
         self.input = None;
         if let Some(thread) = self.thread.take() {

@@ -1,4 +1,4 @@
-//! Files of snapshots: all that a node knows, which lets older logs be removed.
+//! Snapshot files, which allow older log files to be removed.
 
 use std::path::{Path, PathBuf};
 
@@ -32,7 +32,7 @@ pub(crate) fn write(
 /// Replays a snapshot, and returns the last frame of the log that it covers.
 ///
 /// # Errors
-/// `Corrupt` where any part is missing or damaged, `Version`, `Io`.
+/// `Corrupt` if any part is missing or damaged, `Version`, `Io`.
 pub(crate) fn read(disk: &DiskRef, path: &Path, replay: &mut Replay) -> Result<u64> {
     let name = path.display().to_string();
     let bytes = disk.read(path).map_err(FsError::io(format!("read {name}")))?;

@@ -1,8 +1,9 @@
-//! A master's log while nothing runs it: it is read, set aside, or forced to go on without the other masters.
+//! A master's log while Raft is not running. It can be read, set aside, or forced to continue
+//! without the other masters.
 //!
-//! Forcing breaks what Raft promises, for masters that were given up may come back with other entries and may even be
-//! a majority. So it begins a new *timeline*, a range of terms beyond all before. A master that hears of a later
-//! timeline than its own stops for good.
+//! Forcing breaks Raft's guarantees: the abandoned masters may return with other entries, and may
+//! even form a quorum. It therefore starts a new *timeline*, a range of terms above all earlier
+//! ones. A master that sees a later timeline than its own stops permanently.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,30 +19,30 @@ use super::snapshot::numbered;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 
-/// What the directory of a log that was set aside is called, before the id of the node whose it was.
+/// The name prefix of a log directory that was set aside. The former node id follows it.
 const SET_ASIDE: &str = "records-of-";
 
-/// Tells whether a term is of a later timeline than a node's own. One that has never heard of a term is of none.
+/// Returns whether `term` is in a later timeline than `own`. A node at term 0 is in no timeline.
 pub(super) fn supersedes(term: Term, own: Term) -> bool {
     own > 0 && timeline_start(term) > own
 }
 
-/// A log that has been read from a node's disk. All calls block on that.
+/// A log that has been read from disk and is not running. All methods block on the disk.
 #[derive(Debug)]
 pub struct StoredLog {
     pub(super) journal: Journal,
-    pub image: Image,
+    pub(crate) image: Image,
 }
 
 impl StoredLog {
-    /// Tells whether a node's directory has any part of a log.
+    /// Returns whether a node's directory has any part of a log.
     pub fn exists(Config { disk, directory, .. }: &Config) -> bool {
         let directory = directory.join(DIRECTORY);
         let lacks = |prefix| numbered(disk, &directory, prefix).is_ok_and(|files| files.is_empty());
         disk.exists(&directory) && !(lacks("snapshot-") && lacks("log-"))
     }
 
-    /// Reads a node's log. Where there is none it begins one in which it decides alone.
+    /// Reads a node's log, or creates one with this node as the sole voter.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
@@ -49,12 +50,12 @@ impl StoredLog {
         Self::open(config, Group::of(config.node))
     }
 
-    /// Reads a node's log. Where there is none it begins a blank one, which a leader has to fill.
+    /// Reads a node's log, or creates a blank one for a leader to fill.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
     pub fn open_or_join(config: &Config) -> Result<Self> {
-        // One that does not say who decides is from before there were several masters.
+        // An existing log without a configuration predates replication, so this node is its voter.
         if Self::exists(config) {
             Self::open_or_found(config)
         } else {
@@ -69,22 +70,22 @@ impl StoredLog {
         Ok(Self { journal, image })
     }
 
-    /// Returns where its files are.
+    /// Returns the directory of the log and snapshots.
     pub fn directory(&self) -> &Path {
         self.journal.directory()
     }
 
-    /// Returns where it ends.
+    /// Returns the position of the last entry.
     pub fn last(&self) -> Position {
         self.image.saved.entries.last().map_or(self.image.saved.base, |entry| entry.at)
     }
 
-    /// Tells whether it has never had an entry.
+    /// Returns whether the log has never had an entry.
     pub fn is_blank(&self) -> bool {
         self.last().index == 0
     }
 
-    /// Tells whether a node is its only master.
+    /// Returns whether `node` is the only master in the log's latest configuration.
     pub fn is_only_of(&self, node: Uuid) -> bool {
         let saved = &self.image.saved;
         let changed = saved.entries.iter().rev().find_map(|entry| match &entry.content {
@@ -94,12 +95,12 @@ impl StoredLog {
         *changed.unwrap_or(&saved.group) == Group::of(node)
     }
 
-    /// Makes a node the only master, on a new timeline. All entries count from then on, committed or not.
+    /// Makes `node` the only master, on a new timeline. All entries become committed.
     ///
     /// # Errors
     /// `Io`.
     pub fn force(&mut self, node: Uuid, now_ms: i64) -> Result<()> {
-        // A backup knows nothing of the timelines that were begun after it, and the time of day does.
+        // A backup does not know the timelines that began after it, so the clock is used too.
         let timeline = (now_ms / 1000)
             .unsigned_abs()
             .max(self.image.saved.hard_state.term / TIMELINE_TERMS + 1);
@@ -110,13 +111,13 @@ impl StoredLog {
         self.journal.replace(self.image.clone())
     }
 
-    /// Tells whether it has not run since it was forced.
+    /// Returns whether the log has not run since it was forced.
     pub(super) fn is_newly_forced(&self) -> bool {
         let term = self.image.saved.hard_state.term;
         term > 0 && term.is_multiple_of(TIMELINE_TERMS)
     }
 
-    /// Takes a backup in the place of all that it has, and is [forced](Self::force).
+    /// Replaces the log's state with a backup, and [forces](Self::force) it.
     ///
     /// # Errors
     /// `Io`.
@@ -125,8 +126,8 @@ impl StoredLog {
         self.force(node, now_ms)
     }
 
-    /// Moves what is left of a node's log out of the way. The node has forgotten its votes then, and must get
-    /// another id before it has a log again.
+    /// Moves the remains of a node's log aside. The node thereby forgets its votes, so it must get
+    /// a new id before it has a log again.
     ///
     /// # Errors
     /// `Io`.
@@ -134,13 +135,14 @@ impl StoredLog {
         let (log, aside) =
             (directory.join(DIRECTORY), directory.join(format!("{SET_ASIDE}{node}")));
         let moved = if disk.exists(&log) { disk.rename(&log, &aside) } else { Ok(()) };
-        // Also where nothing was left, its name tells who the node was.
+        // The directory is created even if nothing was left, because its name records the former
+        // id.
         moved
             .and_then(|()| disk.create_directories(&aside))
             .map_err(FsError::io(format!("set {} aside", log.display())))
     }
 
-    /// Returns the ids that a node had whose logs were set aside.
+    /// Returns the former ids of this node, from the logs that were set aside.
     pub fn former_nodes(Config { disk, directory, .. }: &Config) -> Vec<Uuid> {
         let names = disk.list(directory).unwrap_or_default();
         names.iter().filter_map(|name| name.strip_prefix(SET_ASIDE)?.parse().ok()).collect()

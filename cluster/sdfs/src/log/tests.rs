@@ -1,4 +1,4 @@
-//! Logs that are cut, damaged, old, and replaced.
+//! Tests of torn, damaged, old and replaced logs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,7 @@ async fn submit(replica: &Replica, request: Request) {
     replica.submit(request, Vec::new()).await.unwrap();
 }
 
-/// Has requests done one by one. Returns the log, its length after each, and the contents.
+/// Applies requests one by one. Returns the log, its length after each, and the contents.
 async fn written(directory: &Path) -> (PathBuf, Vec<(u64, Vec<String>)>) {
     let requests = [
         put("a", "1"),
@@ -137,7 +137,7 @@ async fn a_file_that_is_missing_or_has_lost_its_header_is_damage() {
 }
 
 #[tokio::test]
-async fn a_log_that_went_on_behind_the_next_one_is_read_and_kept() {
+async fn a_log_that_continued_after_a_failed_rotation_is_read_and_kept() {
     let directory = tempfile::tempdir().unwrap();
     let (_, states) = written(directory.path()).await;
     Wal::create(&disk(), &directory.path().join("records"), 4).unwrap();
@@ -160,7 +160,7 @@ async fn the_log_is_replaced_by_snapshots() {
 }
 
 #[tokio::test]
-async fn a_request_that_comes_again_is_done_once_also_after_a_restart() {
+async fn a_retried_request_is_applied_once_even_after_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let first = put("a", "first");
     for (snapshot_after_bytes, request) in
@@ -177,7 +177,7 @@ async fn a_request_that_comes_again_is_done_once_also_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_directory_of_the_version_before_is_taken_over() {
+async fn a_directory_in_the_previous_format_is_migrated() {
     let directory = tempfile::tempdir().unwrap();
     let records = directory.path().join("records");
     fs::create_dir(&records).unwrap();
@@ -208,8 +208,11 @@ fn frames_entries_and_ring_layouts_of_a_newer_release_are_not_damage() {
     use rainstorm_proto::{chunks, log};
     let node = chunks::Node { node: vec![1; 16].into(), state: 9, ..Default::default() };
     let layout = Some(chunks::Epoch { nodes: vec![node], ..Default::default() });
-    let base =
-        Some(proto::Base { group: Some(log::Group::default()), epoch: layout, ..Default::default() });
+    let base = Some(proto::Base {
+        group: Some(log::Group::default()),
+        epoch: layout,
+        ..Default::default()
+    });
     let entries = vec![log::Entry { version: 2, ..Default::default() }];
     for (frame, told) in [
         (proto::Frame { version: 2, ..Default::default() }, "version 2 of the format 'Raft frame'"),

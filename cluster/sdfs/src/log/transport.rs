@@ -1,4 +1,4 @@
-//! The way to the other masters.
+//! The Raft transport over gRPC.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -25,21 +25,21 @@ use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::peers::{Peers, remote};
 
-/// Messages that wait for a connection; more are lost.
+/// The most messages queued per peer. Further ones are dropped.
 const QUEUE: usize = 256;
-/// Time between two tries to reach a node.
+/// The pause before reconnecting to a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Tells the other masters what the log has to say.
+/// The streams of Raft messages to the other masters.
 #[derive(Debug)]
 pub(crate) struct Network {
     own: Uuid,
     peers: Arc<Peers>,
     runtime: Handle,
     streams: Mutex<BTreeMap<Uuid, mpsc::Sender<proto::LogMessage>>>,
-    /// Where this master's log is.
+    /// The disk and directory of this master's log.
     disk: (DiskRef, PathBuf),
-    /// The masters that are down to what is held back of their disks, as they said last.
+    /// The masters that last reported a full disk.
     full: Mutex<BTreeMap<Uuid, FsError>>,
 }
 
@@ -57,7 +57,7 @@ impl Network {
         }
     }
 
-    /// Notes how much room a master has.
+    /// Records the disk space that a master has reported.
     pub(crate) fn note_space(&self, node: Uuid, space: proto::Space) {
         let proto::Space { available_bytes, total_bytes } = space;
         let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
@@ -67,7 +67,7 @@ impl Network {
         };
     }
 
-    /// Refuses a write that most voters could take only out of what is held back of their disks.
+    /// Rejects a write if full disks leave no quorum of voters with space for it.
     ///
     /// # Errors
     /// `Full`.
@@ -88,30 +88,30 @@ impl Network {
         }
     }
 
-    /// Returns the way to all nodes.
+    /// Returns the connections to all nodes.
     pub(crate) fn peers(&self) -> &Peers {
         &self.peers
     }
 
-    /// Says nothing more to anybody.
+    /// Closes all streams.
     pub(crate) fn close(&self) {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// Returns a client of a node where that is now.
+    /// Returns a client for a node's current address.
     fn client(&self, node: Uuid) -> Result<MastersClient<Connection>> {
         Ok(MastersClient::new(self.peers.channel(node)?)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES))
     }
 
-    /// Begins to tell a node something, until the connection breaks off.
+    /// Opens a message stream to a node, which lasts until the connection breaks.
     fn open_stream(self: &Arc<Self>, node: Uuid) -> mpsc::Sender<proto::LogMessage> {
         let (sender, receiver) = mpsc::channel(QUEUE);
         let network = Arc::clone(self);
         self.runtime.spawn(async move {
             if let Ok(mut client) = network.client(node) {
-                // Who leads finds out what has not come.
+                // Raft retransmits lost messages.
                 let _ = client.follow(ReceiverStream::new(receiver)).await;
             }
             SystemClock.sleep(RETRY_INTERVAL).await;
@@ -121,7 +121,7 @@ impl Network {
     }
 }
 
-/// The network as the log sees it.
+/// Adapts [`Network`] to the transport trait of the Raft thread.
 #[derive(Debug)]
 pub(crate) struct RaftTransport(pub(crate) Arc<Network>);
 
@@ -137,7 +137,7 @@ impl WalPeers for RaftTransport {
         let message = proto::LogMessage { space, ..wire::message_to_wire(self.0.own, &message) };
         let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
         let line = streams.entry(to).or_insert_with(|| self.0.open_stream(to));
-        // A node that is slow or gone misses some.
+        // Messages to a slow or dead node are dropped.
         let _ = line.try_send(message);
     }
 
@@ -147,7 +147,7 @@ impl WalPeers for RaftTransport {
     }
 }
 
-/// Asks a master for all that it knows.
+/// Fetches a snapshot from a master.
 pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Image> {
     const NAME: &str = "the snapshot of a master";
     let failed = |status| remote(&status);

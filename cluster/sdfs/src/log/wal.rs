@@ -1,4 +1,4 @@
-//! The write-ahead log of records.
+//! One file of the write-ahead log.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -10,18 +10,18 @@ use rainstorm_base::disk::{DiskFile, DiskRef};
 use super::frame::{FileKind, HEADER_BYTES, Header, encode_frame, scan};
 use crate::error::{FsError, Result};
 
-/// Frames are gathered to no more than this, so the log is rotated long before offsets overflow.
+/// The write buffer shrinks back to this capacity after a large frame.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
 
-/// So much of a log stays in the kernel's cache at most. It is read at the next start only.
+/// The most bytes of the log that stay in the page cache. The log is read only at startup.
 const CACHED_BYTES: u64 = 512 << 10;
 
-/// A file beside the log that takes room on the disk, so that a full one can be freed: removing
-/// files has to be logged as well.
+/// A file that reserves space next to the log. Freeing a full disk needs it, because deletes must
+/// be logged too.
 const RESERVE_FILE: &str = "reserve";
 const RESERVE_BYTES: usize = 64 << 10;
 
-/// The log file that is written to.
+/// The write-ahead log file that is being appended to.
 #[derive(Debug)]
 pub(crate) struct Wal {
     disk: DiskRef,
@@ -33,17 +33,17 @@ pub(crate) struct Wal {
     buffer: Vec<u8>,
 }
 
-/// Why an append failed, or beginning a log.
+/// Why appending to a log, or creating one, failed.
 #[derive(Debug)]
 pub(crate) enum AppendError {
-    /// Nothing was appended; the log is as before.
+    /// Nothing was written, and the log is unchanged.
     Refused(FsError),
-    /// What the log holds is unknown until it is read again.
+    /// The log's content is unknown until it is read again.
     Unknown(FsError),
 }
 
 impl AppendError {
-    /// Returns what went wrong.
+    /// Returns the underlying error.
     pub(crate) fn into_error(self) -> FsError {
         let (Self::Refused(error) | Self::Unknown(error)) = self;
         error
@@ -51,11 +51,12 @@ impl AppendError {
 }
 
 impl Wal {
-    /// Makes an empty log whose first frame will have number `sequence`.
+    /// Creates an empty log whose first frame will have the number `sequence`.
     ///
     /// # Errors
-    /// `Refused` where there is no such log, and the one before may go on; `Unknown` where it may
-    /// be there: what went into the one before would be taken for covered and removed.
+    /// `Refused` if the file was not created, so that the previous log can continue. `Unknown` if
+    /// it may exist: recovery would then treat later frames of the previous log as covered and
+    /// remove them.
     pub(crate) fn create(
         disk: &DiskRef,
         directory: &Path,
@@ -77,8 +78,8 @@ impl Wal {
             .map_err(AppendError::Unknown)
     }
 
-    /// Opens a log, cuts a torn tail off, and returns the frames from `first_needed` on. They are synced
-    /// first: a process that was killed may have left one that is not.
+    /// Opens a log, truncates a torn tail, and returns the frames from `first_needed` on. The file
+    /// is synced first, because a killed process may have left an unsynced frame.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
@@ -95,7 +96,7 @@ impl Wal {
             tracing::warn!(
                 log = name,
                 bytes = cut,
-                "the log's last write is torn or damaged, and is cut off"
+                "truncated a torn or damaged last write of the log"
             );
         }
         let next = header.sequence + frames.payloads.len() as u64;
@@ -127,13 +128,13 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes the buffer whole, on a full disk into the room that is held in reserve for it.
+    /// Writes the buffer, releasing the reserve if the disk is full.
     fn write_buffer(&mut self) -> Result<(), AppendError> {
         let mut written = self.write();
         let is_full = matches!(&written, Err(AppendError::Refused(FsError::Io { source, .. }))
             if source.kind() == io::ErrorKind::StorageFull);
         if is_full && self.disk.remove(&self.reserve()).is_ok() {
-            tracing::warn!(log = %self.path.display(), "disk is full: the log goes into its reserve");
+            tracing::warn!(log = %self.path.display(), "disk is full: using the log reserve");
             written = self.write();
         }
         written
@@ -154,7 +155,7 @@ impl Wal {
         self.path.with_file_name(RESERVE_FILE)
     }
 
-    /// Takes the reserve's room. Where there is none it is tried again the next time.
+    /// Creates the reserve file. If there is no space, the next log file tries again.
     fn keep_reserve(&self) {
         let path = self.reserve();
         let kept = self.disk.length(&path).is_ok_and(|length| length == RESERVE_BYTES as u64);

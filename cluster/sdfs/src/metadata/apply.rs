@@ -1,4 +1,4 @@
-//! What each request does. It depends on the log alone, so that all masters have the same records.
+//! Applies requests. The result depends only on the log, so all masters have the same records.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::table::State;
 use crate::chunks::references::References;
 use crate::error::{FsError, Result};
 
-/// Changes records, and moves the references to chunks along.
+/// Changes records and updates the reference counts of their chunks.
 pub(super) struct Writer<'a> {
     pub(super) state: &'a mut State,
     pub(super) history: &'a mut History,
@@ -20,13 +20,13 @@ pub(super) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Does a request, unless it was answered before.
+    /// Applies a request, unless it is a duplicate.
     pub(super) fn apply(&mut self, Request { id, operation }: Request) -> Result<()> {
         if let Some(outcome) = self.state.recent.outcome(id)? {
             return answer_again(outcome, &operation);
         }
         let result = self.perform(id.uuid, operation);
-        // Refusals count too: a copy of the request that comes late must not succeed.
+        // Failures are recorded too: a delayed duplicate must not succeed.
         let outcome = match result {
             Ok(()) => Outcome::Done,
             Err(FsError::NotFound { .. }) => Outcome::NotFound,
@@ -72,7 +72,7 @@ impl Writer<'_> {
             Operation::SetLayout(layout) => {
                 if layout.number != self.state.layout.number + 1 {
                     return Err(FsError::Invalid(format!(
-                        "epoch {} comes too late",
+                        "ring layout {} is out of date",
                         layout.number
                     )));
                 }
@@ -112,7 +112,7 @@ fn answer_again(outcome: Outcome, operation: &Operation) -> Result<()> {
     let (source, target) = match operation {
         Operation::Put { path, .. } => (&**path, &**path),
         Operation::Copy { from, to, .. } => (&**from, &**to),
-        // No other request of a client is ever refused.
+        // Other client requests never fail.
         _ => ("", ""),
     };
     Err(match outcome {
@@ -120,14 +120,14 @@ fn answer_again(outcome: Outcome, operation: &Operation) -> Result<()> {
         Outcome::NotFound => FsError::NotFound { path: source.to_owned() },
         Outcome::AlreadyExists => FsError::AlreadyExists { path: target.to_owned() },
         Outcome::Precondition => {
-            let reason = "it did not have the etag that was asked for".to_owned();
+            let reason = "it did not have the expected etag".to_owned();
             FsError::Precondition { path: target.to_owned(), reason }
         }
     })
 }
 
 impl Condition {
-    /// Checks it against the record that a path has.
+    /// Checks the condition against the current record of a path.
     ///
     /// # Errors
     /// `AlreadyExists`, `Precondition`.

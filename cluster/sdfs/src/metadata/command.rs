@@ -1,4 +1,4 @@
-//! Changes of records that are asked for, as they stand in the log.
+//! The commands in the Raft log, and their encoding.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ struct Versioned {
     version: u32,
 }
 
-/// What must hold of a path before it is written.
+/// The precondition of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Condition {
     Always,
@@ -32,57 +32,56 @@ pub(crate) enum Condition {
     Etag(String),
 }
 
-/// Tells a request from all others, however often it is sent.
+/// Identifies a request across retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RequestId {
     pub(crate) uuid: Uuid,
-    /// An index that the log had reached before the request was first sent, by which it expires; no clock has a
-    /// say in that. `None` for one that is sent only once.
+    /// An index that the log had reached before the first attempt. Expiry depends on it and not on
+    /// a clock. `None` if the request is never retried.
     pub(crate) issued_after: Option<Index>,
 }
 
 impl RequestId {
-    /// Makes the id of a request that is sent only once.
+    /// Creates the id of a request that is sent only once.
     pub(crate) fn unique() -> Self {
         Self { uuid: rainstorm_base::ids::unique_id(), issued_after: None }
     }
 }
 
-/// A change that is asked for.
+/// A request to change the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Request {
-    /// Of one that comes again nothing is done.
+    /// A request with a known id is not applied again.
     pub(crate) id: RequestId,
     pub(crate) operation: Operation,
 }
 
-/// What is to be done.
+/// A change of the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// Writes a record, the chunks of which are stored and pinned. Its time is that of the command.
+    /// Writes a record whose chunks are stored and pinned. It gets the command's time.
     Put { path: Arc<str>, record: Record, condition: Condition },
-    /// Removes a path; one that is not there is removed already.
+    /// Deletes a path. A missing path is not an error.
     Delete { path: Arc<str> },
-    /// Writes the record of another path, with the request's id as its etag, and removes that path where it
-    /// is a move.
+    /// Copies a record, with the request id as the new etag. With `remove` it is a rename.
     Copy { from: Arc<str>, to: Arc<str>, create: bool, remove: bool },
-    /// Adds to the tail of a record, which is made where there is none and gets the request's id as its etag.
+    /// Appends to the tail of a record, creating it if necessary. The request id becomes the etag.
     Append { path: Arc<str>, data: Bytes },
-    /// Has a new list of chunks take the place of the old one and of the first bytes of the tail, if these still have
-    /// their [fingerprint](Record::fingerprint). Nothing of the file changes.
+    /// Replaces the chunk list and the first `length` bytes of the tail with a new chunk list, if
+    /// their [fingerprint](Record::fingerprint) still matches. The file's content does not change.
     Spill { path: Arc<str>, length: u32, fingerprint: blake3::Hash, chunks: ChunkList },
-    /// Says who has chunks from here on, unless that is not what came next after the epoch before.
+    /// Sets the ring layout. Fails unless its number follows that of the current one.
     SetLayout(RingLayout),
 }
 
 impl Request {
-    /// Makes a request that is sent only once.
+    /// Creates a request that is sent only once.
     pub(crate) fn new(operation: Operation) -> Self {
         Self { id: RequestId::unique(), operation }
     }
 }
 
-/// Requests that are done in their order, at one time.
+/// The content of one log entry: requests that are applied in order, with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Command {
     pub(crate) now_ms: i64,
@@ -90,14 +89,14 @@ pub(crate) struct Command {
 }
 
 impl Command {
-    /// Returns it as it stands in the log.
+    /// Encodes the command for the log.
     pub(crate) fn encode(&self) -> Bytes {
         let operations = self.requests.iter().map(to_proto).collect();
         let command = proto::Command { now_ms: self.now_ms, operations, ..Default::default() };
         command.encode_to_vec().into()
     }
 
-    /// Reads it from the log.
+    /// Decodes a command from the log.
     ///
     /// # Errors
     /// `Corrupt`, or `Invalid` if a newer release wrote it.
@@ -113,7 +112,8 @@ impl Command {
         FORMAT.check(version).map_err(|newer| FsError::unsupported(WHAT, newer))?;
         let length = bytes.len();
         let command = proto::Command::decode(bytes).map_err(damaged)?;
-        // Decoding drops unknown fields. Without them this master would apply another command than the leader.
+        // Decoding drops unknown fields. Without them this master would apply another command than
+        // the leader.
         if command.encoded_len() != length {
             return Err(unknown());
         }
@@ -207,7 +207,7 @@ mod tests {
     use crate::ring::layout::{Disk, Node, State};
 
     #[test]
-    fn commands_are_read_as_they_were_written() {
+    fn commands_round_trip() {
         let record = Record::inline("abc");
         let (fingerprint, chunks) = (blake3::hash(b"abc"), ChunkList::default());
         let node = |state| Node { state, disk: Disk { zone: "z".into(), weight: 1 } };

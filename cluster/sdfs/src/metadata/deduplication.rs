@@ -1,5 +1,5 @@
-//! Requests of the last while: one that comes again, because its answer was lost, gets the same answer and is not
-//! done twice.
+//! Deduplication of requests. A retry after a lost reply gets the original outcome and is not
+//! applied again.
 
 use std::collections::VecDeque;
 
@@ -12,35 +12,35 @@ use crate::error::{FsError, Result};
 
 pub(crate) use rainstorm_proto::files::Outcome;
 
-/// How long requests are kept in mind, by the time that passes in the log.
+/// How long a request is remembered, in log time.
 const KEPT_MS: i64 = 10 * 60 * 1000;
-/// How many there are at most.
+/// The most requests that are remembered.
 const KEPT: usize = 1 << 17;
 
-/// A request that was answered.
+/// A request that has been applied, with its outcome.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CompletedRequest {
     pub(crate) id: Uuid,
     pub(crate) index: Index,
-    /// The time that had passed in the log.
+    /// The log time at which it was applied.
     pub(crate) at_ms: i64,
     pub(crate) outcome: Outcome,
 }
 
-/// The last requests that were answered.
+/// The recently applied requests.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RecentRequests {
     in_order: VecDeque<CompletedRequest>,
     outcomes: HashMap<Uuid, Outcome>,
-    /// The index of the last one that is no longer here.
+    /// The index of the last request that was evicted.
     pub(crate) forgotten: Index,
 }
 
 impl RecentRequests {
-    /// Returns what a request was answered; `None` where it is new.
+    /// Returns the outcome of a request, or `None` if it is new.
     ///
     /// # Errors
-    /// `Expired` where it may be one that was forgotten.
+    /// `Expired` if it may have been applied and evicted.
     pub(crate) fn outcome(&self, id: RequestId) -> Result<Option<Outcome>> {
         match (self.outcomes.get(&id.uuid), id.issued_after) {
             (None, Some(index)) if index < self.forgotten => Err(FsError::Expired { index }),
@@ -48,7 +48,7 @@ impl RecentRequests {
         }
     }
 
-    /// Notes a new request, which is not earlier than any other.
+    /// Records a request, in log order, and evicts old ones.
     pub(crate) fn note(&mut self, answered: CompletedRequest) {
         while let Some(oldest) = self.in_order.front()
             && (self.in_order.len() >= KEPT || answered.at_ms - oldest.at_ms > KEPT_MS)

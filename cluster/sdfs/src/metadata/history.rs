@@ -1,4 +1,4 @@
-//! The last changes of files, for those who watch them.
+//! The recent changes of files, for watches.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,21 +10,22 @@ use crate::error::{FsError, Result};
 
 /// How many changes are kept. A watch that falls further behind expires.
 const KEPT: usize = 1 << 16;
-/// With how many changes a page ends, once their entry does.
+/// A page ends with the log entry in which it reaches this many changes.
 const PAGE_CHANGES: usize = 1024;
 
-/// What has happened to a file.
+/// A change of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The index of its entry in the masters' log, which may have several changes.
+    /// The index of its entry in the Raft log. One entry may have several changes.
     pub index: u64,
     /// The file.
     pub path: Arc<str>,
-    /// The bytes that are new: from 0 where the file was made or replaced. `None` where it was removed.
+    /// The range of new bytes, starting at 0 if the file was created or replaced. `None` if it was
+    /// deleted.
     pub written: Option<Range<u64>>,
 }
 
-/// All changes behind an index, in order. Snapshots do not have them.
+/// All changes after an index, in order. They are not part of snapshots.
 #[derive(Debug)]
 pub(crate) struct History {
     complete_after: Index,
@@ -45,7 +46,7 @@ impl History {
         self.changes.push_back(change);
     }
 
-    /// Returns the next changes at or below a path, and the index up to which there are no others.
+    /// Returns the next changes at or below `path`, and the index up to which they are complete.
     ///
     /// # Errors
     /// `Expired`.

@@ -1,5 +1,5 @@
-//! Records by path, in a map that is copied on write: listings and snapshots take their time with one state of the
-//! log while writers go on.
+//! A copy-on-write map from paths to records, so that listings and snapshots see a consistent state
+//! without blocking writers.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -8,22 +8,21 @@ use super::record::Record;
 
 /// A page with more records is split. It bounds what a write moves or copies.
 const PAGE_RECORDS: usize = 512;
-/// By how many records the room of a page grows and shrinks, so that little of it is unused.
+/// The step by which a page's capacity grows and shrinks, to waste little memory.
 const PAGE_STEP: usize = 16;
 
 /// A path and its record.
 pub(crate) type File = (Arc<str>, Arc<Record>);
 
-/// Records in the order of their paths. A clone costs nothing; a write after it copies the list of pages and one
-/// page.
+/// Records sorted by path. Cloning is O(1), and the next write copies the page list and one page.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Records {
-    /// None is empty.
+    /// No page is empty.
     pages: Arc<Vec<Arc<Vec<File>>>>,
     inline_bytes: u64,
 }
 
-/// What lies directly in a directory.
+/// The files and subdirectories directly in a directory.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryListing {
     pub(crate) files: Vec<File>,
@@ -39,7 +38,7 @@ impl Records {
         self.pages.is_empty()
     }
 
-    /// Returns how much content the records themselves hold.
+    /// Returns the total size of the inline content.
     pub(crate) fn inline_bytes(&self) -> u64 {
         self.inline_bytes
     }
@@ -49,7 +48,7 @@ impl Records {
         slot.ok().map(|slot| &self.pages[number][slot].1)
     }
 
-    /// Sets the record of a path and returns the one before.
+    /// Sets the record of a path and returns the previous one.
     pub(crate) fn insert(&mut self, path: Arc<str>, record: Arc<Record>) -> Option<Arc<Record>> {
         let (number, slot) = self.search(&path);
         let pages = Arc::make_mut(&mut self.pages);
@@ -91,19 +90,19 @@ impl Records {
         Some(record)
     }
 
-    /// Returns all files as they are now, in order.
+    /// Returns a snapshot of all files, in order.
     pub(crate) fn files(&self) -> impl Iterator<Item = File> + use<> {
         self.files_from(Bound::Unbounded)
     }
 
-    /// Returns the files below a directory whose paths come after `after`, as they are now, in order.
+    /// Returns a snapshot of the files below `directory` whose paths sort after `after`, in order.
     pub(crate) fn below(&self, directory: &str, after: &str) -> impl Iterator<Item = File> + use<> {
         let prefix = directory_prefix(directory);
         self.files_from(Bound::Excluded(after.max(prefix.as_str())))
             .take_while(move |(path, _)| path.starts_with(&prefix))
     }
 
-    /// Lists what lies directly in a directory, stepping over what lies deeper.
+    /// Lists the direct children of a directory, skipping deeper paths.
     pub(crate) fn directory(&self, directory: &str) -> DirectoryListing {
         let prefix = directory_prefix(directory);
         let mut listing = DirectoryListing::default();

@@ -1,4 +1,4 @@
-//! Records: what is known of each path. What the log says is done here.
+//! The metadata state machine: a record per path, changed by the commands in the Raft log.
 
 mod apply;
 pub(crate) mod command;

@@ -1,4 +1,4 @@
-//! Records: what is known of one path.
+//! The metadata record of a file.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use crate::error::{FsError, Result};
 /// Content up to this size is kept in the record.
 pub(crate) const INLINE_BYTES: usize = 32 << 10;
 
-/// The metadata of one path, with small content.
+/// The metadata of a file, with its inline content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     /// Unique per write.
@@ -20,13 +20,13 @@ pub(crate) struct Record {
     pub(crate) size: u64,
     pub(crate) last_modified_ms: i64,
     pub(crate) chunks: ChunkList,
-    /// The content behind that of the chunks: all of a small file, or what was appended last.
+    /// The inline content, which follows the chunks: all of a small file, or the latest appends.
     pub(crate) tail: Bytes,
     pub(crate) attributes: Vec<(String, String)>,
 }
 
 impl Record {
-    /// Returns the etag as text.
+    /// Returns the etag as a string.
     pub(crate) fn etag_text(&self) -> String {
         etag_text(self.etag)
     }
@@ -39,7 +39,8 @@ impl Record {
         )
     }
 
-    /// Returns a hash of the chunk list and the first bytes of the tail, if it has as many.
+    /// Hashes the chunk list and the first `tail_bytes` of the tail. Returns `None` if the tail is
+    /// shorter.
     pub(crate) fn fingerprint(&self, tail_bytes: usize) -> Option<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&[u8::from(self.chunks.is_indexed)]);
@@ -49,7 +50,7 @@ impl Record {
         Some(hasher.update(self.tail.get(..tail_bytes)?).finalize())
     }
 
-    /// Makes a record with a new etag that holds its content itself.
+    /// Creates a record with inline content and a new etag.
     #[cfg(test)]
     pub(crate) fn inline(content: impl Into<Bytes>) -> Self {
         let (etag, tail) = (rainstorm_base::ids::unique_id(), content.into());
@@ -57,7 +58,7 @@ impl Record {
     }
 }
 
-/// Returns an etag as text.
+/// Returns the etag as a string.
 pub(crate) fn etag_text(etag: Uuid) -> String {
     etag.simple().to_string()
 }
@@ -82,13 +83,13 @@ impl TryFrom<proto::Record> for Record {
     fn try_from(record: proto::Record) -> Result<Self> {
         let damaged = |reason: &str| FsError::corrupt("record", reason);
         let etag =
-            Uuid::from_slice(&record.etag).map_err(|_| damaged("its etag has no 16 bytes"))?;
+            Uuid::from_slice(&record.etag).map_err(|_| damaged("its etag is not 16 bytes long"))?;
         let chunks = ChunkList::from_proto(&record.chunks, record.indexed)?;
         // Copied, so that it does not keep the whole log's bytes in memory.
         let (size, tail) = (record.size, Bytes::copy_from_slice(&record.inline));
         let in_chunks = size.checked_sub(tail.len() as u64);
         if !in_chunks.is_some_and(|bytes| chunks.is_indexed || bytes == length_of(&chunks.chunks)) {
-            return Err(damaged("its size is not that of its content"));
+            return Err(damaged("its size does not match its content"));
         }
         let last_modified_ms = record.last_modified_ms;
         let attributes = attributes_from_proto(record.attributes);

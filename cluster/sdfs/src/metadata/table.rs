@@ -1,4 +1,4 @@
-//! The state machine of the log: all records of a node, in memory.
+//! The replicated state machine: all records, in memory.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
@@ -15,22 +15,21 @@ use crate::chunks::references::{Pins, References};
 use crate::error::{FsError, Result};
 use crate::ring::layout::RingLayout;
 
-/// How much time may pass between two commands, as far as it matters. More is taken for a leader's clock that was
-/// set.
+/// The most log time that passes between two commands. A larger step counts as a clock jump.
 const STEP_MAX_MS: i64 = 60_000;
 
-/// All that the log says so far. What a clone costs does not grow with the records.
+/// The state after the applied commands. The cost of a clone does not grow with the records.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct State {
-    /// That of the last command.
+    /// The index of the last applied command.
     pub(crate) index: Index,
     pub(crate) records: Records,
-    /// The newest time of a command.
+    /// The latest timestamp of any command.
     pub(crate) now_ms: i64,
-    /// The time that has passed from command to command, which no clock that is set makes longer.
+    /// The log time: the sum of the steps between commands, each capped against clock jumps.
     pub(crate) passed_ms: i64,
     pub(crate) recent: RecentRequests,
-    /// Who has chunks.
+    /// The current ring layout.
     pub(crate) layout: Arc<RingLayout>,
 }
 
@@ -49,7 +48,7 @@ impl Table {
         Self { state: RwLock::new(state), history, references }
     }
 
-    /// Returns a path's record, and pins that keep its chunks whatever becomes of it.
+    /// Returns a path's record, with pins that protect its chunks even if it is replaced.
     ///
     /// # Errors
     /// `NotFound`.
@@ -60,7 +59,7 @@ impl Table {
         Ok((Arc::clone(record), self.references.pin(record.chunks.ids())))
     }
 
-    /// Refuses a new write that would be refused if it came next in the log.
+    /// Rejects a new write early if it would fail as the next command.
     ///
     /// # Errors
     /// `AlreadyExists`, `Precondition`, `Expired`.
@@ -72,7 +71,7 @@ impl Table {
         }
     }
 
-    /// Tells whether a request has come before, so that nothing of it would be done.
+    /// Returns whether a request has already been applied.
     ///
     /// # Errors
     /// `Expired`.
@@ -80,7 +79,7 @@ impl Table {
         Ok(self.state().recent.outcome(id)?.is_some())
     }
 
-    /// Does what the command at an index says, and tells for each of its requests what came of it.
+    /// Applies the command at `index`, and returns the result of each of its requests.
     pub(crate) fn apply(&self, index: Index, command: Command) -> Vec<Result<()>> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let Command { now_ms, requests } = command;
@@ -95,9 +94,9 @@ impl Table {
         results
     }
 
-    /// Takes what another node knows in the place of all that is known here.
+    /// Replaces the state with a snapshot.
     pub(crate) fn replace(&self, state: State) {
-        // First what comes: chunks that stay are never without a reference.
+        // Add the new references first, so that a surviving chunk is never unreferenced.
         state.records.files().for_each(|(_, record)| self.references.add(&record.chunks));
         self.history.send_replace(History::after(state.index));
         let before = std::mem::replace(
@@ -107,28 +106,28 @@ impl Table {
         before.records.files().for_each(|(_, record)| self.references.remove(&record.chunks));
     }
 
-    /// Returns a copy of all that the log says so far.
+    /// Returns a copy of the state.
     pub(crate) fn copy(&self) -> State {
         self.state().clone()
     }
 
-    /// Returns the records as they are now, and the index at which they are so.
+    /// Returns a snapshot of the records, and its index.
     pub(crate) fn records(&self) -> (Records, Index) {
         let state = self.state();
         (state.records.clone(), state.index)
     }
 
-    /// Returns the last changes, now and after each command.
+    /// Returns a watch of the recent changes.
     pub(crate) fn history(&self) -> watch::Receiver<History> {
         self.history.subscribe()
     }
 
-    /// Returns how much content the records themselves hold.
+    /// Returns the total size of the inline content.
     pub(crate) fn inline_bytes(&self) -> u64 {
         self.state().records.inline_bytes()
     }
 
-    /// Returns about how long a snapshot would be, rather more than less.
+    /// Returns a generous estimate of a snapshot's size.
     pub(crate) fn snapshot_bytes(&self) -> u64 {
         const RECORD_BYTES: u64 = 300;
         const REQUEST_BYTES: u64 = 40;
@@ -138,12 +137,12 @@ impl Table {
             + REQUEST_BYTES * recent.iter().len() as u64
     }
 
-    /// Returns who has chunks.
+    /// Returns the current ring layout.
     pub(crate) fn layout(&self) -> Arc<RingLayout> {
         Arc::clone(&self.state().layout)
     }
 
-    /// Returns the newest time of a command.
+    /// Returns the latest timestamp of any command.
     pub(crate) fn now_ms(&self) -> i64 {
         self.state().now_ms
     }
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_clock_is_set_makes_nobody_forget_a_request_and_no_time_go_back() {
+    fn a_clock_jump_on_the_leader_neither_evicts_requests_nor_reverses_time() {
         const HOURS: i64 = 6 * 60 * 60 * 1000;
         let (table, delete) = (table(), delete());
         apply(&table, HOURS, &delete).unwrap();

@@ -1,5 +1,6 @@
-//! Clients of the records on the simulated log, with all that goes wrong there. What they are answered has to be
-//! linearizable (Herlihy and Wing 1990): as if each call took effect at one moment between its beginning and its end.
+//! Tests the metadata on a simulated Raft group with faults. The responses must be linearizable
+//! (Herlihy and Wing, 1990): each call appears to take effect at one instant between its start and
+//! end.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -44,7 +45,7 @@ struct Call {
 /// The calls of each client, one after the other.
 type History = [Vec<Call>; CLIENTS];
 
-/// What a call does where there is one copy of the files and one call at a time.
+/// The sequential specification of a call.
 fn specification(files: &mut Files, request: Option<&Request>) -> Answer {
     let Some(Request { id, operation }) = request else { return Answer::Listed(files.clone()) };
     let (path, content) = match operation {
@@ -74,8 +75,8 @@ fn specification(files: &mut Files, request: Option<&Request>) -> Answer {
     Answer::Done
 }
 
-/// Searches for an order of all calls that explains their answers, after Wing and Gong (1993) with Lowe's memory of
-/// what was tried.
+/// Searches for an order of all calls that explains their responses, after Wing and Gong (1993)
+/// with Lowe's memoization.
 fn is_linearizable(history: &History) -> bool {
     let (mut open, mut tried) = (vec![([0; CLIENTS], Files::new())], HashSet::new());
     while let Some((done, files)) = open.pop() {
@@ -99,7 +100,7 @@ fn is_linearizable(history: &History) -> bool {
     false
 }
 
-/// The records of one node, and what it has answered last to each request.
+/// The records of one node, and its last response to each request.
 struct Replica {
     table: Table,
     applied: usize,
@@ -202,7 +203,7 @@ impl Run {
     }
 }
 
-/// Has clients call and call again until all are answered.
+/// Runs clients, with retries, until all calls are answered.
 fn history(seed: u64, reads_stale: bool) -> History {
     let (nodes, voters) = [(3, 3), (4, 3), (5, 5)][seed as usize % 3];
     let (world, replicas) =
@@ -247,7 +248,7 @@ fn histories_are_linearizable() {
 }
 
 #[test]
-fn reads_without_a_read_index_are_found_out() {
+fn reads_without_a_read_index_are_detected() {
     let found = (0..20).filter(|seed| !is_linearizable(&history(*seed, true))).count();
     assert!(found >= 10, "in {found} of 20 histories");
 }

@@ -1,29 +1,29 @@
-//! Places on the ring.
+//! Keys and key ranges of the ring.
 
-/// A place on the ring. Behind the greatest comes 0.
+/// A position on the ring, which wraps around to 0.
 pub(crate) type Key = u64;
 
-/// Returns where a chunk lies, by the hash that names it.
+/// Returns the key of a chunk: the first eight bytes of its hash.
 pub(crate) fn key_of(hash: &[u8; 32]) -> Key {
     hash[..size_of::<Key>()].iter().fold(0, |key, byte| (key << 8) | Key::from(*byte))
 }
 
-/// The keys from one to another, both included. What goes across the ring's end is two of these.
+/// An inclusive range of keys. A range that wraps around is represented as two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KeyRange {
-    /// The least of them.
+    /// The first key.
     pub(super) first: Key,
-    /// The greatest.
+    /// The last key.
     pub(super) last: Key,
 }
 
 impl KeyRange {
     /// The whole ring.
     pub(crate) const ALL: Self = Self { first: 0, last: Key::MAX };
-    /// Into how many parts a range is cut, at most.
+    /// The most parts that a range is split into.
     pub(crate) const PARTS: usize = 16;
 
-    /// Makes a range, unless its last key comes before its first.
+    /// Creates a range, unless its last key comes before its first.
     pub(crate) fn new(first: Key, last: Key) -> Option<Self> {
         (first <= last).then_some(Self { first, last })
     }
@@ -36,13 +36,13 @@ impl KeyRange {
         self.last
     }
 
-    /// Tells whether a key is among them.
+    /// Returns whether a key is among them.
     #[cfg(test)]
     pub(crate) fn contains(self, key: Key) -> bool {
         (self.first..=self.last).contains(&key)
     }
 
-    /// Cuts it into [`PARTS`](Self::PARTS) of equal length, or fewer where it has few keys.
+    /// Splits the range into [`PARTS`](Self::PARTS) equal parts, or fewer if it has few keys.
     pub(crate) fn parts(self) -> impl Iterator<Item = Self> {
         let length = (self.last - self.first) / Self::PARTS as Key + 1;
         let firsts =
@@ -52,7 +52,7 @@ impl KeyRange {
         })
     }
 
-    /// Returns what lies between ranges that are in order.
+    /// Returns the complement of sorted ranges.
     pub(crate) fn gaps(ranges: &[Self]) -> Vec<Self> {
         let mut gaps = Vec::new();
         let mut next = Some(0);
@@ -64,7 +64,7 @@ impl KeyRange {
         gaps
     }
 
-    /// Returns which part of the ring it is, from 0 to 1.
+    /// Returns the range's fraction of the ring.
     pub(crate) fn share(self) -> f64 {
         ((self.last - self.first) as f64 + 1.0) / 2_f64.powi(64)
     }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chunk_lies_where_its_hash_begins() {
+    fn the_key_of_a_chunk_is_the_start_of_its_hash() {
         let mut hash = [0xff; 32];
         hash[..8].copy_from_slice(&[0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef]);
         assert_eq!(key_of(&hash), 0x0123_4567_89ab_cdef);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_together_the_whole() {
+    fn the_parts_of_a_range_cover_it() {
         let top = Key::MAX;
         for (first, last) in [(0, top), (7, 7), (3, 5), (0, 15), (0, 16), (top - 20, top), (9, top)]
         {

@@ -1,4 +1,4 @@
-//! Which nodes have chunks, by agreement.
+//! The ring layout: the agreed set of nodes that store chunks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,64 +6,68 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-/// How long a node may be silent before others take its place.
+/// How long a node may be absent before it is marked as down and its chunks are re-replicated.
 pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(30);
-/// How long a node that is down, or leaving, may be silent before it is forgotten.
+/// How long a down or leaving node may be absent before it is removed from the layout.
 pub(crate) const GONE_AFTER: Duration = Duration::from_mins(10);
 
-/// The nodes whose disks have the chunks. An entry of the masters' log, which all ownership follows from;
-/// whoever has seen a newer one refuses what is said of an older one.
+/// The nodes that store chunks. It is an entry in the Raft log, and determines all chunk ownership.
+/// The protobuf messages and metrics call it an epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RingLayout {
-    /// Each epoch's is greater by one than that of the epoch before. The first is 1, and 0 stands for none.
+    /// The version of the layout, which each change increments. The first is 1, and 0 means no
+    /// layout.
     pub number: u64,
-    /// How many nodes are to have each chunk.
+    /// The replication factor.
     pub replicas: usize,
-    /// By their data directories: one that was wiped is another node.
+    /// The nodes by id. A node whose data directory was wiped has a new id.
     pub nodes: BTreeMap<Uuid, Node>,
 }
 
-/// A node of an epoch.
+/// A node in a ring layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
-    /// What it has to do with chunks.
+    /// Whether it owns chunks.
     pub state: State,
-    /// What it has told of its disk.
+    /// Its zone and weight.
     pub disk: Disk,
 }
 
 impl Node {
-    /// Tells whether it owns any keys.
+    /// Returns whether it owns any keys.
     pub fn owns(&self) -> bool {
         self.state == State::Active && self.disk.weight > 0
     }
 }
 
-/// What a node has to do with chunks.
+/// The state of a node in a ring layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// It owns some.
+    /// It owns chunks.
     Active,
-    /// It has been silent for too long and owns none. Once it is back it owns the same as before.
+    /// It has been absent for too long and owns nothing. If it returns, it owns the same keys as
+    /// before.
     Down,
-    /// It is to go, owns none and takes none, and is read from until others have what it has.
+    /// It is being decommissioned. It owns and accepts nothing, but serves reads until its chunks
+    /// have moved.
     Leaving,
 }
 
-/// What a node tells of its disk.
+/// The placement properties that a node advertises.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Disk {
-    /// What may fail together, such as a rack. A chunk's owners are of different zones where there are enough.
+    /// Its failure domain, such as a rack. A chunk's owners are in different zones if there are
+    /// enough.
     pub zone: Arc<str>,
-    /// How much it has in comparison with others, 1 for most. Without weight it owns nothing.
+    /// Its relative share of the chunks, usually 1. With weight 0 it owns nothing.
     pub weight: u8,
 }
 
-/// Why a node cannot be taken out.
+/// Why a node cannot be decommissioned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It is not of the epoch.
-    #[error("no chunks are kept by node {0}")]
+    /// It is not in the layout.
+    #[error("node {0} is not on the ring")]
     Unknown(Uuid),
     /// Its chunks would have nowhere to go.
     #[error("no other node could take its chunks")]
@@ -71,16 +75,18 @@ pub enum Refusal {
 }
 
 impl RingLayout {
-    /// Makes what comes before the first epoch, which has no nodes.
+    /// Creates the empty layout that precedes the first one.
     pub(crate) fn none(replicas: usize) -> Self {
         Self { number: 0, replicas, nodes: BTreeMap::new() }
     }
 
-    /// Returns the epoch that follows from who is there and how long others have been silent, if anything
-    /// changes. Silence counts from when a node got the state that it has; see [`Watch`](super::liveness::LivenessTracker).
+    /// Returns the next layout, if the present nodes and the absence of others call for a change.
+    /// `silence` counts from when a node entered its state; see
+    /// [`LivenessTracker`](super::liveness::LivenessTracker).
     ///
-    /// Where more than a third of those that have not `left` on purpose are missing at once, the network is to
-    /// blame rather than they, and the others could hardly bear their load: none of them is marked as down then.
+    /// If more than a third of the nodes, not counting those that have `left` gracefully, are
+    /// absent at once, none is marked as down. The network is then the likely cause, and the others
+    /// could hardly take the load.
     pub(crate) fn next(
         &self,
         present: &BTreeMap<Uuid, Disk>,
@@ -99,8 +105,8 @@ impl RingLayout {
         (next != *self).then(|| next.numbered())
     }
 
-    /// Returns the epoch in which a node owns nothing any more, so that its chunks move to others. It is this
-    /// one if the node is leaving already.
+    /// Returns the layout in which `node` is leaving, so that its chunks move to other nodes. It is
+    /// unchanged if the node is already leaving.
     ///
     /// # Errors
     /// See [`Refusal`].
@@ -117,6 +123,7 @@ impl RingLayout {
         Ok(next.numbered())
     }
 
+    /// Returns whether a node is being decommissioned.
     pub fn is_leaving(&self, node: Uuid) -> bool {
         self.nodes.get(&node).is_some_and(|it| it.state == State::Leaving)
     }
@@ -126,7 +133,7 @@ impl RingLayout {
         self
     }
 
-    /// Has a node that is there own chunks, unless it is leaving.
+    /// Makes a present node active, unless it is leaving.
     fn take_in(&mut self, node: Uuid, disk: &Disk) {
         let new = || Node { state: State::Active, disk: disk.clone() };
         let node = self.nodes.entry(node).or_insert_with(new);
@@ -179,7 +186,7 @@ mod tests {
         layout.nodes.values().map(letter).collect()
     }
 
-    /// Lets the first nodes be silent for a time, and returns what becomes of the epoch.
+    /// Makes the first nodes absent for a time, and returns the resulting layout.
     fn after(layout: &RingLayout, silent: u128, time: Duration) -> Option<String> {
         let others = present(silent + 1..=layout.nodes.len() as u128);
         let is_silent = |node: Uuid| node.as_u128() <= silent;
@@ -202,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_have_left_on_purpose_do_not_keep_others_from_being_replaced() {
+    fn graceful_leaves_do_not_prevent_replacing_other_nodes() {
         let silent = |node: Uuid| if node.as_u128() <= 4 { DOWN_AFTER } else { Duration::ZERO };
         let (layout, others) = (layout(6), present(5..=6));
         assert_eq!(layout.next(&others, &BTreeSet::new(), silent), None);
@@ -222,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_to_go_stays_in_the_epoch_until_it_has_gone() {
+    fn a_decommissioned_node_stays_in_the_layout_until_it_is_gone() {
         let leaving = layout(4).decommission(Uuid::from_u128(1)).unwrap();
         assert_eq!(states(&leaving), "LAAA");
         assert_eq!(leaving.decommission(Uuid::from_u128(1)).as_ref(), Ok(&leaving));
@@ -235,5 +242,4 @@ mod tests {
 }
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use RingLayout as Epoch;

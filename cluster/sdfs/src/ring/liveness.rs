@@ -1,4 +1,4 @@
-//! How the leader of the log finds out which epoch is due.
+//! Tracks absent nodes, so that the leader knows when to change the ring layout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,21 +8,22 @@ use uuid::Uuid;
 
 use super::layout::{Disk, RingLayout, State};
 
-/// Time between two looks beyond which the leader stood still, which says nothing of others.
+/// A longer gap between two checks means that the leader was paused, and does not count as absence.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Since when nodes are silent, as a leader sees it. A new one begins anew, so that a change of leaders
-/// gives nodes more time and never less.
+/// How long each node has been absent, as the leader sees it. A new leader starts from zero, so a
+/// leader change only ever gives nodes more time.
 #[derive(Debug, Default)]
 pub struct LivenessTracker {
-    /// With the state that a node had then: silence before it was marked as down does not count after that.
+    /// Each absent node's state, and when it became absent in that state.
     silent: BTreeMap<Uuid, (State, Instant)>,
     last_check: Option<Instant>,
 }
 
 impl LivenessTracker {
-    /// Looks at who is there, about once a second, and returns the epoch that is due, if any. Those that have `left` said so. The silence of
-    /// `excused` nodes does not count: those in maintenance.
+    /// Records which nodes are present, and returns the next layout if one is due. Call it at least
+    /// once a second. `left` are the nodes that left gracefully. `excused` nodes are in
+    /// maintenance, and their absence does not count.
     pub(crate) fn next(
         &mut self,
         now: Instant,
@@ -110,5 +111,4 @@ mod tests {
 }
 
 // TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
 pub use LivenessTracker as Watch;

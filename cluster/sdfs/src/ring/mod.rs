@@ -1,8 +1,8 @@
-//! The ring on which chunks lie: who has which, and how that is found. Nothing here does I/O.
+//! The consistent-hash ring that assigns chunks to nodes. Nothing here does I/O.
 //!
-//! A ring has 2^64 keys. A chunk's key is the beginning of its hash, and its owners are the nodes whose
-//! points come next. All follows from the [`RingLayout`](layout::RingLayout), an entry of the masters' log: whoever has
-//! the same epoch has the same [`Placement`](placement::Placement).
+//! The ring has 2^64 keys. A chunk's key is the start of its hash, and its owners are the nodes
+//! whose points follow the key. The [`RingLayout`](layout::RingLayout), an entry in the Raft log,
+//! determines the [`Placement`](placement::Placement), so all nodes with the same layout agree.
 
 pub(crate) mod chord;
 pub(crate) mod inventory;

@@ -1,4 +1,4 @@
-//! Which nodes have which chunks.
+//! Computes the owners of each key from a ring layout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,15 +8,16 @@ use uuid::Uuid;
 use super::keys::{Key, KeyRange};
 use super::layout::{Node, RingLayout};
 
-/// Points of a node of weight 1. More spread chunks more evenly, and each costs memory and time.
+/// The points (virtual nodes) per unit of weight. More balance better, but cost memory and time.
 const POINTS: u16 = 128;
 
-/// Returns how many points a node has. Another weight adds some or takes some away.
+/// Returns the number of points of a node with this weight.
 pub(crate) fn points_by(weight: u8) -> u16 {
     POINTS * u16::from(weight)
 }
 
-/// Returns the first points of a node, which are the same for ever: where chunks lie depends on them.
+/// Returns the first `count` points of a node. They must never change, because chunk placement
+/// depends on them.
 pub(super) fn points_of(node: Uuid, count: u16) -> Vec<Key> {
     let mut hasher = blake3::Hasher::new_derive_key("rainstorm: the points of a node on the ring");
     hasher.update(node.as_bytes());
@@ -26,12 +27,12 @@ pub(super) fn points_of(node: Uuid, count: u16) -> Vec<Key> {
     points.iter().map(|point| Key::from_be_bytes(*point)).collect()
 }
 
-/// Who owns what in an epoch. Made once for each.
+/// The ownership of keys in one ring layout.
 #[derive(Debug, Clone)]
 pub struct Placement {
     /// How many owners a chunk has.
     owners: usize,
-    /// How many zones those that own chunks are in.
+    /// The number of zones with nodes that own chunks.
     zones: usize,
     /// In the order of their UUIDs.
     nodes: Vec<Placed>,
@@ -46,7 +47,7 @@ struct Placed {
     owns: bool,
 }
 
-/// Where two nodes have the same point, the one with the lesser UUID comes first.
+/// A point on the ring. Of two equal points, the node with the smaller UUID comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Point {
     key: Key,
@@ -54,7 +55,7 @@ struct Point {
 }
 
 impl Placement {
-    /// Places the nodes of an epoch.
+    /// Computes the placement of a layout.
     pub fn new(layout: &RingLayout) -> Self {
         let placed = |(uuid, node): (&Uuid, &Node)| Placed {
             uuid: *uuid,
@@ -73,8 +74,8 @@ impl Placement {
         Self { owners: layout.replicas.min(owning().count()), zones, nodes, points }
     }
 
-    /// Returns who owns a key, in this order: the next active nodes after it, of as many zones as possible. There
-    /// are none only where no node is active.
+    /// Returns the owners of a key in preference order: the next active nodes on the ring, in as
+    /// many zones as possible. It is empty only if no node is active.
     pub fn owners(&self, key: Key) -> Vec<Uuid> {
         let mut owners: Vec<&Placed> = Vec::with_capacity(self.owners);
         let mut zones_left = self.zones;
@@ -87,7 +88,7 @@ impl Placement {
                 continue;
             }
             let is_new_zone = owners.iter().all(|owner| owner.zone != node.zone);
-            // Another of the same zone will do while there is room for all zones that are left.
+            // A zone may repeat as long as enough places remain for all unused zones.
             if is_new_zone || wanted > zones_left {
                 zones_left -= usize::from(is_new_zone);
                 owners.push(node);
@@ -96,13 +97,13 @@ impl Placement {
         owners.iter().map(|owner| owner.uuid).collect()
     }
 
-    /// Tells whether a node is one of a key's owners.
+    /// Returns whether a node is one of a key's owners.
     pub fn owns(&self, node: Uuid, key: Key) -> bool {
         self.owners(key).contains(&node)
     }
 
-    /// Returns where to look for a chunk: at its owners, then at others after its key, up to so many. These
-    /// may have it because they are leaving, were down, or owned it before there were as many nodes.
+    /// Returns up to `most` nodes to read a chunk from: its owners, then the following nodes. Those
+    /// may have it because they are leaving, were down, or owned it in a smaller cluster.
     pub(crate) fn sources(&self, key: Key, most: usize) -> Vec<Uuid> {
         let mut sources = self.owners(key);
         let most = most.min(self.nodes.len());
@@ -117,8 +118,8 @@ impl Placement {
         sources
     }
 
-    /// Returns which part of all keys each node owns, from 0 to 1. Together they are as many as a chunk has
-    /// owners.
+    /// Returns the fraction of keys that each node owns. The fractions add up to the number of
+    /// owners per chunk.
     pub fn shares(&self) -> BTreeMap<Uuid, f64> {
         let mut shares: BTreeMap<Uuid, f64> =
             self.nodes.iter().map(|node| (node.uuid, 0.0)).collect();
@@ -149,7 +150,7 @@ impl Placement {
         behind.iter().chain(before).map(|point| &self.nodes[point.node as usize])
     }
 
-    /// Returns the ring cut at all points: within a range all keys have the same owners.
+    /// Returns the ranges between points. All keys in a range have the same owners.
     fn ranges(&self) -> impl Iterator<Item = KeyRange> {
         let ends = self.points.iter().map(|point| point.key);
         let ends = ends.chain((!self.points.is_empty()).then_some(Key::MAX));
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn points_are_the_same_for_ever() {
+    fn points_never_change() {
         let points = points_of(Uuid::from_u128(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef), 256);
         assert_eq!(points[0], 0x6ed0_6dbc_e369_8485);
         assert_eq!(points[1], 0xc934_90d8_408c_c54d);
@@ -242,7 +243,7 @@ mod tests {
         }
 
         #[test]
-        fn a_node_that_comes_takes_the_place_of_one_owner_at_most(
+        fn a_new_node_replaces_at_most_one_owner(
             layout in some_epoch(),
             node in any::<u128>(),
             key in any::<Key>(),
@@ -260,7 +261,7 @@ mod tests {
         }
 
         #[test]
-        fn what_a_node_owns_are_the_ranges_of_its_keys(
+        fn the_owned_ranges_of_a_node_match_its_keys(
             layout in some_epoch(),
             keys in prop::collection::vec(any::<Key>(), 20),
         ) {
@@ -278,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn of_64_nodes_none_has_much_more_than_the_mean() {
+    fn none_of_64_nodes_has_much_more_than_the_mean() {
         let mut random = StdRng::seed_from_u64(1);
         let mut draw = || {
             let nodes = (0..64).map(|_| (random.random(), State::Active, 0, 1));

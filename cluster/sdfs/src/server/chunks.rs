@@ -1,4 +1,4 @@
-//! The chunks of a node, for the others.
+//! The gRPC service for a node's chunks.
 
 use rainstorm_proto::chunks as proto;
 use rainstorm_proto::chunks::chunks_server;
@@ -10,7 +10,7 @@ use crate::chunks::id::ChunkId;
 use crate::chunks::node::Chunks;
 use crate::chunks::wire::{host_to_wire, message_from_wire};
 
-/// Serves what is on a node's disk.
+/// Serves a node's chunks and Chord messages to other nodes and to clients.
 #[derive(Debug, Clone)]
 pub struct ChunksServer(pub Chunks);
 
@@ -53,7 +53,7 @@ impl chunks_server::Chunks for ChunksServer {
         request: Request<proto::RingMessage>,
     ) -> Result<Response<proto::TellReply>, Status> {
         let (from, message) = message_from_wire(request.into_inner())
-            .ok_or_else(|| Status::invalid_argument("a message that is none"))?;
+            .ok_or_else(|| Status::invalid_argument("malformed message"))?;
         self.0.router().map_err(fs_status)?.handle_message(&from, message);
         Ok(Response::new(proto::TellReply {}))
     }

@@ -1,4 +1,4 @@
-//! The gRPC service of a node's files.
+//! The gRPC service for file operations.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -30,14 +30,14 @@ use crate::metadata::record::{attributes_from_proto, attributes_to_proto, etag_t
 
 /// Files per message of a listing.
 const PAGE_FILES: usize = 256;
-/// How long a put may send nothing that has all its bytes at hand. Until it expires it keeps chunks.
+/// How long a put of known size may stall. It pins its chunks until then.
 const PUT_STALL_MAX: Duration = Duration::from_mins(1);
-/// How long one may whose bytes are still being made, as by a sink that gets few rows.
+/// How long a streaming put may stall, for example that of a sink that gets few rows.
 const UPLOAD_STALL_MAX: Duration = Duration::from_hours(24);
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Serves a node's files to other processes.
+/// Serves a master's file operations to other processes.
 #[derive(Debug, Clone)]
 pub struct FilesServer {
     fs: Sdfs,
@@ -45,7 +45,7 @@ pub struct FilesServer {
 }
 
 impl FilesServer {
-    /// Makes the service; [`proto::files_server::FilesServer`] puts it on the wire.
+    /// Creates the service. Wrap it in [`proto::files_server::FilesServer`] to serve it.
     #[must_use]
     pub fn new(fs: Sdfs) -> Self {
         Self { store: SdfsStore::new(fs.clone()), fs }
@@ -63,7 +63,7 @@ impl Files for FilesServer {
         let mut parts = request.into_inner();
         let first = self.next_part(&mut parts, PUT_STALL_MAX).await?;
         let next = |(server, mut parts, first): (Self, _, Option<_>)| async move {
-            // A write that is on its way just then finds the call ended, and is sent again.
+            // A write that races with this timeout finds the stream closed, and is sent again.
             let header = match first {
                 None => server.next_part(&mut parts, PUTS_PAUSE_MAX).await.unwrap_or_default(),
                 first => first,
@@ -161,7 +161,7 @@ impl Files for FilesServer {
         request: Request<chunks::GetRequest>,
     ) -> Result<Response<chunks::Chunk>, Status> {
         let hash = request.into_inner().hash;
-        // It shares no read that is under way here: that may be the very one that asks.
+        // Bypass the shared reads: the caller may be this node's own read of the chunk.
         let content = self.fs.chunks().fetch(chunk_id(&hash)?).await.map_err(fs_status)?;
         Ok(Response::new(chunks::Chunk { hash, content }))
     }
@@ -191,7 +191,7 @@ impl Files for FilesServer {
             stream::iter(list_pages(&files, directories)).boxed()
         } else {
             let files = stream::iter(records.below(&prefix, &request.offset)).map(FileInfo::from);
-            // A listing of nothing has its index too.
+            // An empty listing needs a page too, to carry its index.
             let files = files.chunks(PAGE_FILES).chain(stream::iter([Vec::new()]));
             files.flat_map(|files| stream::iter(list_pages(&files, Vec::new()))).boxed()
         };
@@ -267,7 +267,7 @@ impl FilesServer {
         parts: &mut Streaming<proto::PutRequest>,
     ) -> Result<proto::PutReply, Status> {
         let proto::put_request::Part::Header(header) = first else {
-            return Err(Status::invalid_argument("a write starts with its header"));
+            return Err(Status::invalid_argument("a write must start with a header"));
         };
         if let Some(size) = header.size {
             self.fs.check_space(size).map_err(fs_status)?;
@@ -280,7 +280,7 @@ impl FilesServer {
                 Some(proto::put_request::Part::Data(bytes)) => store(&mut upload, bytes).await?,
                 Some(proto::put_request::Part::Commit(commit)) => break commit.chunks,
                 Some(proto::put_request::Part::Header(_)) => {
-                    return Err(Status::invalid_argument("a write has one header"));
+                    return Err(Status::invalid_argument("a write must have only one header"));
                 }
                 None => return Err(Status::cancelled("the write ended before its commit")),
             }
@@ -318,7 +318,7 @@ impl FilesServer {
             biased;
             request = parts.message() => Ok(request?.and_then(|request| request.part)),
             () = self.fs.clock().sleep(stall_max) => {
-                let text = format!("the write has expired: nothing came for {stall_max:?}");
+                let text = format!("the write has expired: no data arrived for {stall_max:?}");
                 Err(Status::deadline_exceeded(text))
             }
         }
@@ -334,7 +334,7 @@ async fn store(upload: &mut Upload, bytes: bytes::Bytes) -> Result<(), Status> {
 
 fn request_id(bytes: &[u8], issued_after: Option<u64>) -> Result<RequestId, Status> {
     let uuid = Uuid::from_slice(bytes)
-        .map_err(|_| Status::invalid_argument("a request id has 16 bytes"))?;
+        .map_err(|_| Status::invalid_argument("a request id must have 16 bytes"))?;
     Ok(RequestId { uuid, issued_after })
 }
 

@@ -1,4 +1,4 @@
-//! What masters ask of each other, and people of them.
+//! The gRPC service of the masters: Raft, the chunk catalog and administration.
 
 use std::pin::Pin;
 
@@ -16,7 +16,7 @@ use crate::chunks::wire::{answer_to_wire, held_chunk, layout_to_wire, summary};
 use crate::error::FsError;
 use crate::fs::Sdfs;
 
-/// Serves the log of a master to the others, and what it knows of chunks to all nodes.
+/// Serves Raft to the other masters, the chunk catalog to all nodes, and administrative calls.
 #[derive(Debug, Clone)]
 pub struct MastersServer(pub Sdfs);
 
@@ -37,7 +37,7 @@ impl Masters for MastersServer {
             }
             let space = message.space;
             let (from, message) = wire::message_from_wire(message)
-                .ok_or_else(|| Status::invalid_argument("a message that is none"))?;
+                .ok_or_else(|| Status::invalid_argument("malformed message"))?;
             if let Some((network, space)) = self.0.network().zip(space) {
                 network.note_space(from, space);
             }
@@ -171,7 +171,7 @@ impl Masters for MastersServer {
             return Err(fs_status(FsError::NotLeading));
         }
         if voters < 2 {
-            return Err(Status::failed_precondition("there is no other master that votes"));
+            return Err(Status::failed_precondition("there is no other voting master"));
         }
         replica.hand_over().await;
         Ok(Response::new(proto::HandOverReply {}))
@@ -179,9 +179,9 @@ impl Masters for MastersServer {
 }
 
 fn node(uuid: &[u8]) -> Result<Uuid, Status> {
-    Uuid::from_slice(uuid).map_err(|_| Status::invalid_argument("a node has 16 bytes"))
+    Uuid::from_slice(uuid).map_err(|_| Status::invalid_argument("a node id must have 16 bytes"))
 }
 
 fn nonsense() -> Status {
-    Status::invalid_argument("a question that makes no sense")
+    Status::invalid_argument("malformed inventory comparison")
 }

@@ -16,5 +16,6 @@ fn fs_status(error: FsError) -> Status {
 }
 
 fn chunk_id(hash: &Bytes) -> Result<ChunkId, Status> {
-    ChunkId::from_slice(hash).ok_or_else(|| Status::invalid_argument("a hash has 32 bytes"))
+    ChunkId::from_slice(hash)
+        .ok_or_else(|| Status::invalid_argument("a chunk hash must have 32 bytes"))
 }

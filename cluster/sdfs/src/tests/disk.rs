@@ -1,4 +1,4 @@
-//! The file store on a disk that fails, loses power, stalls and fills up.
+//! Tests on a disk that fails, loses power, stalls and fills up.
 
 use std::collections::BTreeMap;
 
@@ -38,8 +38,8 @@ fn process<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
 }
 
-/// Writes and deletes files, small ones and such in chunks, and goes on where that fails. Returns all that may be
-/// found afterwards: what has failed may have been done.
+/// Writes and deletes inline and chunked files, continuing after failures. Returns all possible
+/// outcomes, since a failed call may have been applied.
 async fn workload(disk: &SimulatedDisk) -> Vec<Files> {
     let mut possible = vec![Files::new()];
     let Ok(fs) = Sdfs::open(config(disk)).await else { return possible };
@@ -70,7 +70,7 @@ fn recover(disk: &SimulatedDisk) -> Files {
     process(async { files(&Sdfs::open(config(disk)).await.unwrap()).await })
 }
 
-/// Has each call to the disk fail in turn, and then the power.
+/// Fails each disk call in turn, and then cuts the power.
 fn check_every_step(fault: Fault) {
     for step in 0.. {
         let disk = SimulatedDisk::default();
@@ -81,7 +81,7 @@ fn check_every_step(fault: Fault) {
             let found = recover(&disk.after_crash(seed as u64));
             assert!(possible.contains(&found), "step {step}, seed {seed}: {:?}", found.keys());
         }
-        // Only the process has died. What the next one shows has to survive the power.
+        // Only the process has died. Whatever the next one reads must survive a power loss.
         let shown = recover(&disk);
         assert!(possible.contains(&shown), "step {step}: {:?}", shown.keys());
         assert!(recover(&disk.after_crash(0)) == shown, "step {step}");
@@ -102,7 +102,7 @@ fn an_error_at_any_step_of_log_snapshot_or_chunks_loses_nothing_acknowledged() {
 }
 
 #[tokio::test]
-async fn writers_go_on_while_a_snapshot_is_written_and_what_it_covers_is_removed() {
+async fn writes_continue_during_a_snapshot_and_covered_logs_are_removed() {
     for call in [Call::Write, Call::Remove] {
         let disk = SimulatedDisk::default();
         let fs = Sdfs::open(config(&disk)).await.unwrap();
@@ -131,7 +131,7 @@ async fn readers_of_one_cold_chunk_read_it_once() {
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_writes_before_the_first_byte_and_goes_on_otherwise() {
+async fn a_full_disk_rejects_writes_up_front_and_allows_other_operations() {
     let disk = SimulatedDisk::default();
     let leave = |available_bytes| disk.set_space(Space { available_bytes, total_bytes: 1_000_000 });
     let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();

@@ -1,4 +1,4 @@
-//! Several masters in one process, each with its disk and its server.
+//! Tests of several masters in one process, each with its own disk and server.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -30,7 +30,7 @@ use crate::server::masters::MastersServer;
 use crate::testing::{Call, SimulatedDisk};
 use crate::{ChunksServer, SdfsStore, StoredLog};
 
-/// Says where the masters are.
+/// Provides the addresses of the masters.
 #[derive(Debug, Default)]
 struct Addresses(Mutex<Vec<Member>>);
 
@@ -85,7 +85,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a master with what is on its disk.
+    /// Starts a master from its disk.
     async fn run(&mut self, number: usize) {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -181,7 +181,7 @@ impl Cluster {
         self.running.iter().position(leads)
     }
 
-    /// Returns the files as the one sees them that leads.
+    /// Returns the leader's store.
     async fn files(&self) -> SdfsStore {
         loop {
             if let Some(Some(leader)) = self.leader().map(|leader| &self.running[leader]) {
@@ -191,7 +191,7 @@ impl Cluster {
         }
     }
 
-    /// Tells whether those nodes have the chunks of a file that own them, and no others.
+    /// Returns whether those nodes have the chunks of a file that own them, and no others.
     fn is_in_order(&self, path: &str) -> bool {
         let is_right = |Running { fs, .. }: &Running, chunk: &ChunkRef| {
             let owns = fs.chunks().topology().placement.owns(fs.node(), chunk.id.key());
@@ -203,7 +203,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until all masters have all of the log. Returns the term, and how often each has synced its disk.
+    /// Waits until all masters have all of the log. Returns the term, and how often each has synced
+    /// its disk.
     async fn syncs(&self) -> (u64, [usize; 3]) {
         let mut term = 0;
         for Running { fs, .. } in self.all() {
@@ -213,7 +214,8 @@ impl Cluster {
         (term, [0, 1, 2].map(|number| self.disks[number].count(Call::Sync)))
     }
 
-    /// Returns how often each master syncs its disk for some work, which is repeated if there was an election.
+    /// Returns how often each master syncs its disk for some work, which is repeated if there was
+    /// an election.
     async fn count_syncs(&self, work: impl AsyncFn()) -> [usize; 3] {
         loop {
             let (term, before) = self.syncs().await;
@@ -248,7 +250,7 @@ fn large(seed: u8) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_one_master_writes_all_have_and_the_loss_of_one_loses_nothing() {
+async fn writes_reach_all_masters_and_survive_the_loss_of_one() {
     let mut cluster = Cluster::start(3).await;
     cluster.write("small", "one".into()).await;
     cluster.write("large", large(1)).await;
@@ -266,7 +268,7 @@ async fn what_one_master_writes_all_have_and_the_loss_of_one_loses_nothing() {
     let follower = (0..3).find(|number| Some(*number) != cluster.leader()).unwrap();
     let follower = cluster.running[follower].as_ref().unwrap();
     let refused = SdfsStore::new(follower.fs.clone()).put(&Path::from("x"), "x".into()).await;
-    assert!(refused.unwrap_err().to_string().contains("does not lead"));
+    assert!(refused.unwrap_err().to_string().contains("is not the leader"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -293,7 +295,7 @@ async fn a_master_that_comes_late_gets_a_snapshot_and_its_share_of_chunks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_racing_writers_at_a_changing_lead_each_step_is_taken_once() {
+async fn racing_writers_apply_each_step_once_across_leader_changes() {
     let cluster = Cluster::start(3).await;
     cluster.write("count", "0".into()).await;
     let mut done = 0;
@@ -362,7 +364,7 @@ fn leave(disk: &SimulatedDisk, available_bytes: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_are_refused_while_most_masters_are_full_and_all_else_goes_on() {
+async fn only_writes_are_rejected_while_most_masters_are_full() {
     let cluster = Cluster::start(3).await;
     let (files, path) = (cluster.files().await, Path::from("file"));
     let put = || files.put(&path, "rain".into());

@@ -1,4 +1,5 @@
-//! Appends, watches, index chunks, budgets and expiry at one node, and what `object_store` asks of a store.
+//! Single-node tests: appends, watches, index chunks, budgets, expiry and `object_store`
+//! conformance.
 
 pub(crate) mod disk;
 mod masters;
@@ -135,7 +136,7 @@ async fn beyond_the_inline_budget_small_files_go_to_chunks() {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_from_the_index_of_a_listing() {
+async fn a_watch_resumes_from_the_index_of_a_listing() {
     let (_, store) = start(&SimulatedDisk::default()).await;
     let [directory, a, b, outside] = ["in", "in/a", "in/b", "inside"].map(Path::from);
     store.put(&a, "rain".into()).await.unwrap();
@@ -190,7 +191,7 @@ async fn a_repeated_append_is_answered_until_it_expires_and_never_done_again() {
     let id = RequestId { issued_after: Some(0), ..RequestId::unique() };
     for minutes in 0..14 {
         clock.advance_to(minutes * 60_000);
-        // What is remembered and what was forgotten has to come through snapshots.
+        // Both remembered and evicted requests must survive a snapshot.
         let config = Config { clock: clock.clone(), snapshot_after_bytes: 0, ..config(&disk) };
         let fs = Sdfs::open(config).await.unwrap();
         fs.delete("other", RequestId::unique()).await.unwrap();
@@ -230,7 +231,7 @@ async fn a_stalled_put_expires_and_its_chunks_are_collected() {
 }
 
 #[tokio::test]
-async fn a_write_is_sent_again_whose_call_has_ended_and_a_refused_one_ends_no_other() {
+async fn a_write_is_resent_if_its_stream_closed_and_a_rejected_write_affects_no_other() {
     let clock = Arc::new(SimulatedClock::new(0));
     let config = Config { clock: clock.clone(), ..config(&SimulatedDisk::default()) };
     let fs = Sdfs::open(config).await.unwrap();

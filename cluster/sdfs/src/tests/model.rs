@@ -1,4 +1,4 @@
-//! The file store against a model, here and over gRPC, with races, sweeps and a full disk.
+//! Tests against a model, locally and over gRPC, with races, garbage collection and a full disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -104,7 +104,7 @@ fn op() -> impl Strategy<Value = Op> {
 
 type Model = BTreeMap<&'static str, Bytes>;
 
-/// What a store answered, in the words of the model.
+/// A store's response, in the model's terms.
 fn outcome<T>(result: Result<T, Error>) -> &'static str {
     match result {
         Ok(_) => "ok",
@@ -319,7 +319,7 @@ async fn metadata_and_attributes_are_kept_and_conditions_hold_on_reads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_racing_conditional_writes_one_wins() {
+async fn exactly_one_racing_conditional_write_wins() {
     let directory = tempfile::tempdir().unwrap();
     let store = SdfsStore::new(open(&directory).await);
     let path = Path::from("head");

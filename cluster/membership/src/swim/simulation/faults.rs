@@ -1,4 +1,4 @@
-//! A few nodes to which everything happens.
+//! Small clusters under all kinds of faults.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -13,9 +13,9 @@ const SETTLED: Duration = Duration::from_secs(30);
 struct Run {
     world: World,
     boots: Vec<u64>,
-    /// Who takes part, as each node was told.
+    /// The active members, according to each node's events.
     members: Vec<BTreeMap<NodeId, bool>>,
-    /// Those that nobody has taken in since they started.
+    /// The nodes that have not joined since they started.
     alone: BTreeSet<usize>,
     checked: usize,
     trace: String,
@@ -40,7 +40,7 @@ impl Run {
         Self { world, boots, members, alone, checked: 0, trace: String::new() }
     }
 
-    /// Has something happen to a node.
+    /// Injects a fault into a node.
     fn strike(&mut self) {
         let node = self.world.random.random_range(0..self.boots.len());
         let now = self.world.now;
@@ -72,7 +72,7 @@ impl Run {
         self.alone.insert(node);
     }
 
-    /// Has those join that nobody has taken in yet, each by one that is there.
+    /// Joins the remaining nodes, each through a live member.
     fn join(&mut self) {
         for node in self.alone.clone() {
             let is_member = |other: &usize| {
@@ -132,7 +132,7 @@ impl Run {
         }
         self.world.run(SETTLED);
         let patience = self.world.now + SETTLED;
-        // Where packets get lost somebody may be suspected at any moment.
+        // With packet loss, a node may be suspected at any moment.
         while !self.world.is_whole() && self.world.now < patience {
             self.world.run(Duration::from_millis(500));
         }
@@ -151,7 +151,7 @@ fn run(seed: u64) -> String {
 }
 
 #[test]
-fn whatever_happens_everybody_is_known_again() {
+fn membership_converges_after_any_faults() {
     for seed in 0..SEEDS {
         run(seed);
     }

@@ -1,4 +1,5 @@
-//! The crate foca, an implementation of SWIM after memberlist's settings, on the same network.
+//! The `foca` crate, a SWIM implementation with memberlist's settings, as a baseline on the same
+//! simulated network.
 
 use std::num::NonZeroU32;
 
@@ -46,7 +47,7 @@ struct Cluster {
     dead: Option<u16>,
     network: Network,
     random: StdRng,
-    /// Who was called dead by whom, and when.
+    /// Which node declared which dead, and when.
     buried: Vec<(Instant, u16, u16)>,
     packets: u64,
 }
@@ -90,7 +91,7 @@ impl Cluster {
         ) -> Result<(), foca::Error>,
     ) {
         let mut runtime = AccumulatingRuntime::new();
-        // Packets of those who do not know of each other's new lives are refused, which is no fault.
+        // Packets to an earlier incarnation are rejected, which is expected.
         let _ = change(&mut self.nodes[usize::from(place)], &mut runtime);
         while let Some((to, packet)) = runtime.to_send() {
             self.packets += 1;
@@ -134,8 +135,8 @@ impl Cluster {
     }
 }
 
-/// Returns packets for each node and second, the times until others call a dead node so, and how many
-/// running ones are called dead in an hour of each.
+/// Returns packets for each node and second, the times until others call a dead node so, and how
+/// many running ones are called dead in an hour of each.
 fn measure(nodes: u16, loss: f64, deaths: u64, hours: f64) -> (f64, Vec<Duration>, f64) {
     let mut calm = Cluster::settled(1, nodes, network(loss));
     let time = Duration::from_secs_f64(hours * 3600.0 / f64::from(nodes));
@@ -160,7 +161,7 @@ fn measure(nodes: u16, loss: f64, deaths: u64, hours: f64) -> (f64, Vec<Duration
 }
 
 #[test]
-fn the_dead_are_found_sooner_than_by_foca() {
+fn dead_nodes_are_detected_sooner_than_by_foca() {
     let (sizes, deaths, hours) = super::measurements::asked();
     for nodes in sizes {
         for loss in [0.0, 0.3] {

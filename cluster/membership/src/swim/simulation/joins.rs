@@ -1,9 +1,9 @@
-//! Nodes that come: many at once, and of other versions.
+//! Joins of many nodes at once, and of nodes with other versions.
 
 use super::measurements::network;
 use super::*;
 
-/// Tells whether somebody was said to be gone, or to be about to.
+/// Returns whether somebody was said to be gone, or to be about to.
 fn has_doubted(world: &World) -> bool {
     world.told.iter().any(|it| matches!(it.event, Event::Unreachable(_) | Event::Dead(_)))
 }

@@ -1,12 +1,13 @@
-//! How fast and how well failures are found, for clusters of many sizes.
+//! Measures detection time and accuracy for several cluster sizes.
 //!
-//! `RAINSTORM_SWIM_NODES=8,64,256,1000` measures more than the test does, and prints the table.
+//! `RAINSTORM_SWIM_NODES=8,64,256,1000` selects larger sizes than the test uses, and prints the
+//! table.
 
 use std::collections::BTreeSet;
 
 use super::*;
 
-/// What is measured at one size and loss.
+/// The measurements for one cluster size and loss rate.
 #[derive(Debug, Default)]
 pub(super) struct Figures {
     /// Packets that a node sends in a second while nothing happens.
@@ -62,7 +63,7 @@ impl Figures {
         self.suspicions = suspicions.count() / nodes;
     }
 
-    /// Has a node of a cluster die.
+    /// Kills a node of a cluster.
     pub(super) fn dies(&mut self, nodes: usize, loss: f64, seed: u64) {
         let mut world = World::settled(100 + seed, nodes, network(loss));
         world.run(Duration::from_millis(3000 + seed * 37 % 500));
@@ -141,7 +142,8 @@ impl Figures {
     }
 }
 
-/// Returns the sizes that are measured, with how many deaths and in how many hours of all nodes together.
+/// Returns the sizes that are measured, with how many deaths and in how many hours of all nodes
+/// together.
 pub(super) fn asked() -> (Vec<usize>, u64, f64) {
     match std::env::var("RAINSTORM_SWIM_NODES") {
         Ok(sizes) => {
@@ -165,7 +167,7 @@ fn failures_are_found_within_seconds_at_any_size() {
 }
 
 #[test]
-fn nodes_that_stood_still_accuse_nobody() {
+fn paused_nodes_suspect_no_one() {
     let mut world = World::settled(5, 128, network(0.0));
     world.run(Duration::from_secs(3));
     let until = world.now + Duration::from_secs(32);

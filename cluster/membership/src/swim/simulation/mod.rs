@@ -1,4 +1,5 @@
-//! Many nodes on a network that loses, delays, repeats and cuts: one seed, one run.
+//! A deterministic simulation of many nodes, on a network that drops, delays, duplicates and
+//! partitions.
 
 mod faults;
 mod foca_baseline;
@@ -36,7 +37,7 @@ struct Network {
     loss: f64,
     /// Share that comes twice.
     repeats: f64,
-    /// Longest time on the way. Exchanges take as long and are not lost.
+    /// The longest delay. Exchanges take as long, and are never lost.
     delay_ms: i64,
 }
 
@@ -48,12 +49,12 @@ struct Process {
     paused_until: Instant,
     backlog: Vec<(Arc<str>, Packet)>,
     timer: Instant,
-    /// Only those on the same side of a cut reach each other.
+    /// Only nodes on the same side of a partition reach each other.
     side: u32,
     stopped: Option<String>,
 }
 
-/// What a node has told of another.
+/// An event that a node has reported about another.
 struct Told {
     at: Instant,
     by: usize,
@@ -95,7 +96,7 @@ impl World {
         }
     }
 
-    /// Makes a cluster in which all know each other.
+    /// Creates a cluster in which all know each other.
     fn settled(seed: u64, nodes: usize, network: Network) -> Self {
         let mut world = Self::new(seed, network);
         let mut everybody = Vec::new();
@@ -110,7 +111,7 @@ impl World {
         world
     }
 
-    /// Starts a node for the first time or once more. It knows nobody.
+    /// Starts or restarts a node, without known members.
     fn start(&mut self, node: usize, boot: u64) {
         let address: Arc<str> = format!("10.0.{}.{}:4600", node / 256, node % 256).into();
         let own = Member {
@@ -152,7 +153,7 @@ impl World {
         Duration::from_millis(self.random.random_range(1..=self.network.delay_ms) as u64)
     }
 
-    /// Changes a node and lets happen what follows.
+    /// Calls a node and performs the resulting effects.
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Swim, Instant, &mut Vec<Effect>)) {
         let mut effects = Vec::new();
         change(&mut self.processes[node].swim, self.now, &mut effects);
@@ -243,7 +244,7 @@ impl World {
         }
     }
 
-    /// Exchanges what two nodes know, and tells whether that was possible.
+    /// Exchanges the state of two nodes, and returns whether that was possible.
     fn exchange(&mut self, node: usize, other: usize) -> Result<(), Option<Refusal>> {
         let [one, two] = [node, other].map(|node| &self.processes[node]);
         if !two.is_up || one.side != two.side || two.paused_until > self.now {
@@ -261,7 +262,7 @@ impl World {
         Ok(())
     }
 
-    /// Tells whether all that run know each other and nobody else.
+    /// Returns whether all that run know each other and nobody else.
     fn is_whole(&self) -> bool {
         let up = |node: &usize| self.processes[*node].is_up;
         let running: Vec<usize> = (0..self.processes.len()).filter(up).collect();

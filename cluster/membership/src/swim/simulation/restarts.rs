@@ -9,7 +9,8 @@ use crate::Seeds;
 const MASTERS: usize = 3;
 const NODES: usize = 6;
 
-/// Restarts three masters, which remember each other, and three workers. Each worker is given one master.
+/// Restarts three masters, which remember each other, and three workers. Each worker is given one
+/// master.
 fn restart(seed: u64) -> (World, Vec<Seeds>) {
     let mut world = World::settled(seed, NODES, network(0.0));
     (0..NODES).for_each(|node| world.start(node, 2));
@@ -22,7 +23,7 @@ fn restart(seed: u64) -> (World, Vec<Seeds>) {
     (world, seeds)
 }
 
-/// Has a node contact its seeds that are not members.
+/// Makes a node contact its seeds that are not members.
 fn meet(world: &mut World, node: usize, seeds: &Seeds) {
     let swim = &world.processes[node].swim;
     let others = swim.others().filter(|known| known.claim <= Claim::Suspect);

@@ -1,5 +1,5 @@
-//! The thread of a node of the log: it takes requests and what other nodes say, writes it down, and has done
-//! what is decided.
+//! The thread that drives Raft. It batches requests and messages, persists entries, and applies the
+//! committed ones.
 
 mod snapshots;
 mod voters;
@@ -26,34 +26,34 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::{Command, Request};
 use crate::metadata::table::Table;
 
-/// The most requests that share a write.
+/// The most queued inputs that share one disk write.
 const BATCH_MAX: usize = 256;
-/// Content of records that one entry has, unless a single request has more.
+/// The most inline content per entry, unless a single request is larger.
 const COMMAND_BYTES: usize = 1 << 20;
-/// How long a node that does not lead any more waits for what it was asked before.
+/// How long a request waits while there is no leader, or after this node has lost leadership.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a leader's word may take before it is asked again.
+/// A ReadIndex request is repeated after this time.
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Reads that wait for a leader's word.
+/// Reads that wait for a read index.
 struct PendingRead {
     since: Instant,
-    /// Who was asked, and when.
+    /// The leader that was asked, and when.
     asked: (Option<Uuid>, Instant),
     replies: Vec<Reply>,
 }
 
-/// Why the thread goes on.
+/// Why the thread woke up.
 #[expect(clippy::large_enum_variant, reason = "it is returned, and never kept")]
 enum Next {
     Input(Input),
-    /// It is time to do something.
+    /// A Raft timeout is due.
     Due,
-    /// Nobody can ask any more.
+    /// All senders are gone.
     Closed,
 }
 
-/// What the thread has.
+/// The state of the Raft thread.
 pub(super) struct Driver {
     own: Uuid,
     raft: Raft,
@@ -62,28 +62,28 @@ pub(super) struct Driver {
     peers: Arc<dyn Peers>,
     clock: ClockRef,
     timers: Runtime,
-    /// For what takes time and is not done here.
+    /// Runs slow work, such as fetching a snapshot, off this thread.
     runtime: Handle,
-    /// Where others answer.
+    /// The sender through which background work returns its result.
     answers: mpsc::WeakSender<Input>,
     is_fetching: bool,
-    /// Whether the last entries did not fit onto the disk.
+    /// Whether the last entries could not be written.
     is_refusing: bool,
     proposed: Proposals,
-    /// Reads of which it is not known yet up to where the table has to be, by their numbers.
+    /// The reads that wait for a read index, by number.
     reads: BTreeMap<u64, PendingRead>,
     read: u64,
-    /// Reads of which it is.
+    /// The reads that wait until their index is applied.
     indexed_reads: Vec<(Index, Vec<Reply>)>,
-    /// The last entry that the table says.
+    /// The index of the last applied entry.
     applied: Index,
     lead: watch::Sender<Lead>,
-    /// Why no more is written.
+    /// The error after which no more writes are accepted.
     failed: Arc<OnceLock<FsError>>,
 }
 
 impl Driver {
-    /// Goes on with what the disk knows. A node that decides alone knows by this all that it ever did.
+    /// Starts Raft from the stored log. A sole voter applies all its entries before this returns.
     pub(super) fn open(
         config: Config,
         references: Arc<References>,
@@ -92,7 +92,9 @@ impl Driver {
     ) -> Result<Self> {
         let Config { stored, node, clock, peers, lead } = config;
         if stored.is_newly_forced() {
-            tracing::warn!("the masters were recovered or restored: this one decides alone");
+            tracing::warn!(
+                "the masters were recovered or restored: this one is now the only voter"
+            );
         }
         let StoredLog { journal, image: Image { state, saved } } = stored;
         let (seed, applied) = (rainstorm_base::ids::unique_id().as_u64_pair().0, saved.base.index);
@@ -148,9 +150,9 @@ impl Driver {
                 match input {
                     Input::Change { request, pins, reply } => changes.push((request, pins, reply)),
                     Input::Read { reply } => reads.push(reply),
-                    // Before the queue closes, by which others know that the directory is quiet.
+                    // Drop before the queue closes, which tells `stop` that all writes have ended.
                     Input::Stop => return drop(self),
-                    other => self.take(other),
+                    other => self.handle_input(other),
                 }
             }
             self.raft.handle_timeout(self.clock.instant());
@@ -162,7 +164,7 @@ impl Driver {
         }
     }
 
-    /// Waits until something is asked or due.
+    /// Waits for an input or a timeout.
     fn next(&self, queue: &mut mpsc::Receiver<Input>) -> Next {
         let input = |input: Option<Input>| input.map_or(Next::Closed, Next::Input);
         let due = self.raft.next_timeout();
@@ -177,8 +179,8 @@ impl Driver {
         })
     }
 
-    /// Takes what other nodes say, and what people ask of the log itself.
-    fn take(&mut self, input: Input) {
+    /// Handles Raft messages and administrative requests.
+    fn handle_input(&mut self, input: Input) {
         match input {
             Input::Change { .. } | Input::Read { .. } | Input::Stop => {}
             Input::Message(from, message) => self.handle_message(from, message),
@@ -186,19 +188,21 @@ impl Driver {
                 self.is_fetching = false;
                 match image {
                     Ok(image) => self.restore(*image),
-                    Err(error) => tracing::warn!(error = %error, "no snapshot of the records yet"),
+                    Err(error) => {
+                        tracing::warn!(error = %error, "cannot fetch a Raft snapshot");
+                    }
                 }
             }
             Input::Image(reply) => {
                 if let Some(image) = self.image() {
-                    // Who asked may have gone.
+                    // The caller may have gone away.
                     let _ = reply.send(image);
                 }
             }
             Input::Progress(reply) => {
                 let (last, reached) = (self.raft.last().index, self.raft.match_indexes());
                 let term = self.raft.hard_state().term;
-                // Who asked may have gone.
+                // The caller may have gone away.
                 let _ = reply.send(Progress { term, last, reached });
             }
             Input::ReconcileVoters(present) => self.reconcile_voters(&present),
@@ -221,7 +225,7 @@ impl Driver {
         self.raft.handle_message(self.clock.instant(), from, message);
     }
 
-    /// Makes entries of requests.
+    /// Batches requests into entries and proposes them.
     fn propose(&mut self, changes: Vec<(Request, Vec<Pins>, Reply)>) {
         let mut changes = changes.into_iter().peekable();
         let now_ms = self.clock.now_ms().max(self.table.now_ms());
@@ -250,7 +254,7 @@ impl Driver {
         }
     }
 
-    /// Finds out up to where the table has to be for reads that begin now.
+    /// Requests a read index for reads that start now.
     fn read(&mut self, replies: Vec<Reply>) {
         if let Some(error) = self.failed.get() {
             answer(replies, &Err(error.clone()));
@@ -266,7 +270,7 @@ impl Driver {
         self.raft.read(self.read);
     }
 
-    /// Does all that there is to do.
+    /// Processes Raft's pending work until none is left.
     fn process_ready(&mut self) {
         while self.failed.get().is_none() {
             let ready = self.raft.take_ready();
@@ -274,8 +278,8 @@ impl Driver {
                 break;
             }
             if ready.contradicted {
-                let reason = "its log contradicts what the others have decided: one of them has lost its \
-                              disk and votes all the same";
+                let reason = "the leader's log contradicts committed entries: a master has \
+                              lost its disk and is still voting";
                 self.fail(&FsError::Failed { reason: reason.to_owned() });
                 break;
             }
@@ -291,7 +295,7 @@ impl Driver {
             } = ready;
             self.send(messages);
             if self.raft.is_leader() {
-                // They are saved already, and their clients need not wait for the disk once more.
+                // These are already persisted, so their clients need not wait for the next write.
                 committed.drain(..).for_each(|entry| self.apply(entry));
             }
             match self.save(hard_state, &entries) {
@@ -317,7 +321,8 @@ impl Driver {
         self.publish_lead();
     }
 
-    /// Saves what there is to save, and tells whether it has. Entries for which the disk has no room come again.
+    /// Persists hard state and entries, and returns whether it did. Entries that do not fit on the
+    /// disk are discarded, and the leader sends them again.
     fn save(
         &mut self,
         hard_state: Option<HardState>,
@@ -336,10 +341,13 @@ impl Driver {
             Err(error) => return Err(error),
         };
         if self.raft.is_alone() {
-            // Nobody knows of them.
+            // No other node has them, so they can be rejected for certain.
             self.proposed.refuse_from(entries[0].at.index, &error);
         } else if !std::mem::replace(&mut self.is_refusing, true) {
-            tracing::warn!(%error, "this master falls behind the others until it can write its log");
+            tracing::warn!(
+                %error,
+                "this master falls behind the others until it can write its log"
+            );
         }
         self.raft.discard_unpersisted(self.clock.instant());
         Ok(false)
@@ -351,7 +359,7 @@ impl Driver {
         }
     }
 
-    /// Does what an entry says.
+    /// Applies a committed entry.
     fn apply(&mut self, entry: Entry) {
         // Applying the entries after an unknown command would skip that command.
         if self.failed.get().is_some() {
@@ -369,7 +377,7 @@ impl Driver {
             };
             let outcomes = self.table.apply(at.index, command);
             for (reply, outcome) in replies.into_iter().zip(outcomes) {
-                // A caller that went away does not need its answer.
+                // The caller may have gone away.
                 let _ = reply.send(outcome);
             }
         }
@@ -383,7 +391,7 @@ impl Driver {
         }
     }
 
-    /// Answers what has waited for too long for a leader.
+    /// Retries or fails the requests that have waited too long for a leader.
     fn expire_requests(&mut self) {
         let now = self.clock.instant();
         let is_old = |since: Instant| now.since(since) >= REQUEST_TIMEOUT;
@@ -405,7 +413,7 @@ impl Driver {
         }
     }
 
-    /// Tells who leads where that has changed.
+    /// Publishes the leader and the configuration if they have changed.
     fn publish_lead(&self) {
         let (leads, term) = (self.raft.is_leader(), self.raft.hard_state().term);
         let Group { voters, learners } = self.raft.group();
@@ -422,14 +430,14 @@ impl Driver {
         });
     }
 
-    /// Writes no more and says nothing more to others, as what the disk has is not known.
+    /// Stops writing and taking part in Raft, because the disk's state is unknown.
     fn fail(&mut self, error: &FsError) {
-        tracing::error!(error = %error, "file store takes no more writes");
+        tracing::error!(error = %error, "SDFS no longer accepts writes");
         let error = FsError::Failed { reason: error.with_cause() };
         self.proposed.refuse_from(0, &error);
-        let input = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
-        let image = self.indexed_reads.drain(..).flat_map(|(_, replies)| replies);
-        answer(input.chain(image).collect(), &Err(error.clone()));
+        let waiting = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
+        let indexed = self.indexed_reads.drain(..).flat_map(|(_, replies)| replies);
+        answer(waiting.chain(indexed).collect(), &Err(error.clone()));
         self.failed.get_or_init(|| error);
     }
 }

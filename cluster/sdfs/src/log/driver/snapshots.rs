@@ -1,4 +1,4 @@
-//! Snapshots: those that a node writes, and those that it takes from the leader.
+//! Log compaction, and installing a snapshot from the leader.
 
 use rainstorm_raft::PersistentState;
 use uuid::Uuid;
@@ -7,11 +7,11 @@ use super::Driver;
 use crate::log::image::Image;
 use crate::log::replica::Input;
 
-/// Entries in memory for nodes that lag behind, in bytes. Who lags further gets a snapshot.
+/// The bytes of entries kept in memory for lagging followers. Beyond that they get a snapshot.
 const KEPT_BYTES: usize = 32 << 20;
 
 impl Driver {
-    /// Returns all that this node knows, for a snapshot.
+    /// Returns this node's complete state, for a snapshot.
     pub(super) fn image(&self) -> Option<Image> {
         let base = self.raft.position(self.applied)?;
         let saved = PersistentState {
@@ -23,7 +23,7 @@ impl Driver {
         Some(Image { state: self.table.copy(), saved })
     }
 
-    /// Asks the leader for what its log no longer has.
+    /// Fetches a snapshot from the leader in the background.
     pub(super) fn fetch(&mut self, leader: Uuid) {
         if std::mem::replace(&mut self.is_fetching, true) {
             return;
@@ -32,13 +32,13 @@ impl Driver {
         self.runtime.spawn(async move {
             let image = fetched.await.map(Box::new);
             if let Some(answers) = answers.upgrade() {
-                // The thread has ended, then.
+                // This fails only if the thread has ended.
                 let _ = answers.send(Input::Fetched(image)).await;
             }
         });
     }
 
-    /// Takes what another node knows in the place of all up to there.
+    /// Installs a snapshot from another node.
     pub(super) fn restore(&mut self, image: Image) {
         let Image { state, saved } = image;
         if saved.base.index <= self.applied || self.failed.get().is_some() {
@@ -53,7 +53,7 @@ impl Driver {
         }
     }
 
-    /// Keeps less of the log, in memory and on the disk.
+    /// Compacts the log in memory and on disk.
     pub(super) fn compact(&mut self) {
         self.journal.poll_snapshot();
         let kept_bytes = if self.raft.is_alone() { 0 } else { KEPT_BYTES };

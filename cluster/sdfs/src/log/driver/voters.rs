@@ -1,4 +1,4 @@
-//! Changes of who votes.
+//! Raft configuration changes.
 
 use std::collections::BTreeSet;
 
@@ -8,21 +8,21 @@ use uuid::Uuid;
 use super::Driver;
 use crate::error::{FsError, FsErrorKind, Result};
 
-/// How many entries a node may lack that is to vote.
+/// The most entries that a learner may lag behind to be promoted.
 const LAG_MAX: Index = 1000;
 
 impl Driver {
-    /// Lets those decide that are there and have the log.
+    /// Takes one step towards making the present, caught-up masters the voters.
     pub(super) fn reconcile_voters(&mut self, present: &BTreeSet<Uuid>) {
         if let Some(group) =
             self.raft.group().next(self.own, present, |node| self.has_caught_up(node))
         {
-            // Where another change is under way this one comes later.
+            // If another change is in progress, a later call retries.
             let _ = self.change_group(group);
         }
     }
 
-    /// Has a learner vote.
+    /// Promotes a learner to a voter.
     pub(super) fn add(&mut self, node: Uuid, mut present: BTreeSet<Uuid>) -> Result<()> {
         let group = self.raft.group();
         if !self.raft.is_leader() {
@@ -33,21 +33,21 @@ impl Driver {
             return Err(later("it has not caught up with the log yet"));
         }
         present.retain(|node| group.has(*node));
-        let text = "1, 3 or 5 masters vote, and all that do are there: it stays a learner until one is gone \
-                    or, of fewer than 5, another one joins";
+        let text = "1, 3 or 5 masters vote, and all voters are alive: it stays a learner until \
+                    a voter fails or, with fewer than 5 voters, another master joins";
         let group = group.with_voter(node, &present);
         self.change_group(group.ok_or_else(|| FsError::Invalid(text.to_owned()))?)
     }
 
-    /// Takes a voter or a learner out.
+    /// Removes a voter or a learner.
     pub(super) fn remove(&mut self, node: Uuid) -> Result<()> {
         if !self.raft.group().has(node) {
-            return Err(FsError::Invalid(format!("{node} is none of the masters")));
+            return Err(FsError::Invalid(format!("{node} is not a master")));
         }
         self.change_group(self.raft.group().without(node))
     }
 
-    /// Tells whether a node has taken entries of this leader, and lacks few.
+    /// Returns whether a node has acknowledged entries of this leader and lags only a little.
     fn has_caught_up(&self, node: Uuid) -> bool {
         let least = self.raft.last().index.saturating_sub(LAG_MAX);
         self.raft.match_indexes().iter().any(|(it, index)| *it == node && *index > least)
@@ -60,7 +60,7 @@ impl Driver {
             ChangeError::Busy => later(&error.to_string()),
             ChangeError::TooManyVoters => FsError::Invalid(error.to_string()),
         })?;
-        tracing::info!(voters, learners, "other masters decide from now on");
+        tracing::info!(voters, learners, "changed the voters and learners");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! How the owner of a key is found by asking one host after another.
+//! The iterative lookup of a key's successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,17 +8,16 @@ use super::message::Host;
 use crate::ring::keys::Key;
 use crate::ring::placement::points_of;
 
-/// Hosts of one answer that are looked at.
+/// The most hosts of one reply that are considered.
 const HOSTS_PER_REPLY_MAX: usize = 32;
-/// After so many hosts that did not know it, the owner is not found.
+/// A lookup fails after this many hops.
 const HOPS_MAX: u32 = 64;
 
-/// A search for the host that a key belongs to. Whoever has it takes the [`next`](Self::next) host, asks
-/// that in whatever way, and tells what came of it.
+/// A lookup in progress. The caller asks the [`next`](Self::next) host and reports the result.
 ///
-/// The host that comes last before the key is asked, as its fingers are nearest, until it knows none that
-/// comes later; then the one that comes next after the key. Once that has answered and nobody has named one in
-/// between, it is the owner.
+/// It asks the closest preceding host, whose fingers are nearest to the key, until no closer one is
+/// found, and then the closest following host. That host is the owner once it has answered and no
+/// reply has named a host in between.
 #[derive(Debug, Clone)]
 pub(crate) struct Lookup {
     key: Key,
@@ -26,21 +25,21 @@ pub(crate) struct Lookup {
     answered: BTreeSet<Uuid>,
     left_out: BTreeSet<Uuid>,
     asked: u32,
-    /// So many times the host that seems to be the owner is asked at once.
+    /// The number of hops that go directly to the presumed owner.
     direct: u32,
 }
 
 #[derive(Debug, Clone)]
 struct Near {
     host: Host,
-    /// How far its last point before the key is away.
+    /// The distance from its last point before the key.
     before: Key,
-    /// How far its first point from the key on is away.
+    /// The distance to its first point at or after the key.
     behind: Key,
 }
 
 impl Lookup {
-    /// Begins with hosts that the asker knows. It is not asked itself, and may be the owner.
+    /// Starts with the hosts that `asker` knows. The asker is never asked, but may be the owner.
     pub(crate) fn new(key: Key, asker: Uuid, hosts: Vec<Host>) -> Self {
         let mut lookup = Self {
             key,
@@ -54,14 +53,14 @@ impl Lookup {
         lookup
     }
 
-    /// Has the host that seems to be the owner asked first: for an asker that knows almost all hosts.
+    /// Asks the presumed owner first, which suits an asker that knows almost all hosts.
     #[must_use]
     pub(super) fn directly(mut self) -> Self {
         self.direct = 2;
         self
     }
 
-    /// Looks for the owner that the key has without some host.
+    /// Excludes a host from the lookup.
     #[must_use]
     pub(super) fn without(mut self, host: Uuid) -> Self {
         self.leave_out(host);
@@ -73,7 +72,7 @@ impl Lookup {
         self.key
     }
 
-    /// Returns who is to be asked, and nobody once the owner is known or there is none left to ask.
+    /// Returns the host to ask next, or `None` if the owner is known or the lookup has failed.
     pub(crate) fn next(&self) -> Option<&Host> {
         let owner = self.first()?;
         if self.answered.contains(&owner.uuid) || self.asked >= HOPS_MAX {
@@ -84,14 +83,14 @@ impl Lookup {
         Some(if is_direct { owner } else { last })
     }
 
-    /// Hears which hosts near the key a host knows.
+    /// Records the hosts in a reply.
     pub(crate) fn answered(&mut self, host: Uuid, hosts: Vec<Host>) {
         self.asked += 1;
         self.answered.insert(host);
         self.add(hosts);
     }
 
-    /// Hears that a host does not answer.
+    /// Records that a host did not answer.
     pub(crate) fn failed(&mut self, host: Uuid) {
         self.asked += 1;
         self.leave_out(host);
@@ -102,7 +101,7 @@ impl Lookup {
         self.first().filter(|host| self.answered.contains(&host.uuid))
     }
 
-    /// Returns the hosts that come after the key, as far as they were told of, the owner first.
+    /// Returns the known successors of the key, starting with the owner.
     pub(crate) fn following(&self) -> Vec<&Host> {
         let mut near: Vec<&Near> = self.near.values().collect();
         near.sort_by_key(|near| near.behind);
@@ -115,7 +114,8 @@ impl Lookup {
     }
 
     fn first(&self) -> Option<&Host> {
-        // Of two at the same place the one with the lesser UUID is the owner, and comes first here.
+        // Of two hosts at the same point, the one with the smaller UUID is the owner, and comes
+        // first here.
         self.near.values().min_by_key(|near| near.behind).map(|near| &near.host)
     }
 

@@ -1,4 +1,4 @@
-//! What hosts of a ring tell each other.
+//! Chord's messages.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use uuid::Uuid;
 
 use crate::ring::keys::Key;
 
-/// A node with its points on the ring: whoever knows it knows all of them.
+/// A node on the Chord ring. Its UUID and point count determine all its points (virtual nodes).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Host {
-    /// The name of its data directory. Its points follow from it.
+    /// The node id.
     pub(crate) uuid: Uuid,
     /// Where it listens.
     pub(crate) address: Arc<str>,
@@ -17,33 +17,33 @@ pub(crate) struct Host {
     pub(crate) points: u16,
 }
 
-/// What one host tells another.
+/// A message between two hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// Asks who is near a key.
+    /// Asks for the hosts closest to a key.
     Find {
-        /// Comes back with the answer.
+        /// The search number, which the reply repeats.
         search: u64,
         /// The key.
         key: Key,
     },
     /// Answers with [`Chord::near`](super::Chord::near).
     Near {
-        /// That of the question.
+        /// The search number of the request.
         search: u64,
-        /// Who is near.
+        /// The hosts closest to the key.
         hosts: Vec<Host>,
     },
-    /// The sender is on the ring. Asks who its neighbours are.
+    /// Chord's `stabilize` and `notify` in one: announces the sender and asks for its neighbours.
     Stabilize,
-    /// Answers.
+    /// The reply to `Stabilize`.
     Neighbours {
-        /// Who is next to the sender's and the receiver's points where they are neighbours themselves.
+        /// The neighbours of the points at which sender and receiver are adjacent.
         neighbours: Vec<Host>,
     },
     /// The sender leaves the ring.
     Leave {
-        /// Who is next to the receiver in its place.
+        /// The receiver's neighbours after the sender has left.
         neighbours: Vec<Host>,
     },
 }

@@ -1,22 +1,22 @@
-//! Chord: a ring on which every host finds the owner of any key by knowing few others.
+//! Chord, as a state machine without I/O: any host finds the owner of a key while knowing few
+//! others.
 //!
-//! After "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications" (Stoica et al. 2003) and
-//! "Reasoning about Identifier Spaces: How to Make Chord Correct" (Zave 2017). A state machine without I/O: it
-//! is told the time and what has come, and says what is to be sent.
+//! It follows "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications" (Stoica et
+//! al., 2003) and "Reasoning about Identifier Spaces: How to Make Chord Correct" (Zave, 2017).
 //!
-//! - A host has many points, which follow from its UUID. Whoever knows the host knows them all, so links are
-//!   between hosts: the successors, predecessors and fingers of each point are read off the hosts that are
-//!   known. Points that fail together count as one successor.
-//! - Hosts *greet* each other in turn. Whoever is greeted takes the sender in, and names those that are next to the
-//!   points at which the two are neighbours. As Zave requires, nobody is taken in on hearsay: it has to answer
-//!   first. One that does not answer is left out, and tried again now and then, so that a ring that was cut in
-//!   two heals.
-//! - A new host looks for its points' places through any contact, and gets on the ring once it knows them. One
-//!   that leaves tells its neighbours who is next to them then.
-//! - Members that SWIM knows are links, too, so that usually the owner itself is asked at once. Nothing depends
-//!   on that.
+//! - A host has many points (virtual nodes), derived from its UUID. The routing table therefore
+//!   holds hosts, and the successors, predecessors and fingers of each point are derived from it.
+//!   Points of one host fail together, so they count as one successor.
+//! - Hosts *stabilize* with each other in turn. The receiver adds the sender, and replies with the
+//!   neighbours of the points at which the two are adjacent. As Zave requires, a host is added only
+//!   after it has answered. A failed host is dropped and retried occasionally, so that a partition
+//!   heals.
+//! - A joining host looks up its points through any contact, and enters the ring once it knows
+//!   their successors. A leaving host tells its neighbours who replaces it.
+//! - SWIM's live members are in the routing table too, so a lookup usually takes one hop.
+//!   Correctness does not depend on that.
 //!
-//! What a ring says is where to ask, and never who owns a chunk: the [epoch](super::layout::RingLayout) says that.
+//! Chord only says where to look. The [layout](super::layout::RingLayout) decides who owns a chunk.
 
 mod lookup;
 mod message;
@@ -42,21 +42,21 @@ use self::stabilize::Stabilization;
 use super::keys::Key;
 use super::placement::points_of;
 
-/// Times and counts of the protocol.
+/// Chord's parameters.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
-    /// How many different hosts behind each point are known: one more than a chunk has owners. Default 4.
+    /// The length of each successor list: one more than the replication factor. Default 4.
     pub(crate) successors: usize,
-    /// Time between two greetings, at most. Default 500 ms.
+    /// The longest interval between two stabilize requests. Default 500 ms.
     pub(crate) stabilize_interval: Duration,
-    /// Within this time each neighbour and finger is greeted that SWIM does not watch. Default 20 s; less finds out
-    /// sooner that one is gone, and sends more.
+    /// The time to stabilize with every neighbour and finger that SWIM does not monitor. Default 20
+    /// s. Less detects failures sooner and sends more messages.
     pub(crate) round: Duration,
-    /// How long an answer may take. Default 500 ms.
+    /// The timeout for a reply. Default 500 ms.
     pub(crate) rpc_timeout: Duration,
-    /// Time between two searches for better links. Default 1 s.
+    /// The interval between finger lookups (`fix_fingers` in the paper). Default 1 s.
     pub(crate) search_interval: Duration,
-    /// Time between two tries to reach a host that was lost. Default 2 s.
+    /// The interval between attempts to reconnect to a failed host. Default 2 s.
     pub(crate) reconnect_interval: Duration,
 }
 
@@ -73,10 +73,10 @@ impl Default for Config {
     }
 }
 
-/// Something that is to be done.
+/// An action for the driver to perform.
 #[derive(Debug, Clone)]
 pub(crate) enum Effect {
-    /// Send a message. It may get lost, come twice or out of order.
+    /// Send a message. It may be lost, duplicated or reordered.
     Send(Host, Message),
     /// A [search](Chord::find) has ended.
     Found(u64, Lookup),
@@ -90,9 +90,9 @@ pub(crate) struct Chord {
     own: Host,
     /// Its own points.
     points: Vec<Key>,
-    /// Who is known to be there; the host itself as soon as it is on the ring.
+    /// The known live hosts, including this one once it is on the ring.
     routing_table: RoutingTable,
-    /// Whom SWIM calls alive.
+    /// The hosts that SWIM considers alive.
     members: BTreeSet<Uuid>,
     contacts: Vec<Host>,
     stabilization: Stabilization,
@@ -100,8 +100,9 @@ pub(crate) struct Chord {
 }
 
 impl Chord {
-    /// Joins the ring of any of some contacts, or begins one where there are none; it does not begin one because
-    /// none of them answers. `seed` decides whatever is left to chance.
+    /// Joins the ring through any of `contacts`, or creates a ring if the list is empty. It never
+    /// creates one because the contacts do not answer. `seed` makes its random choices
+    /// reproducible.
     pub(crate) fn new(
         config: Config,
         own: Host,
@@ -137,7 +138,7 @@ impl Chord {
         stabilize.into_iter().chain(self.next_search()).min().unwrap_or(Instant::MAX)
     }
 
-    /// Does what is due.
+    /// Runs the stabilization and the lookups that are due.
     pub(crate) fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.is_on_ring() {
             self.stabilize_due(now, effects);
@@ -145,7 +146,7 @@ impl Chord {
         self.search_due(now, effects);
     }
 
-    /// Takes a message of another host.
+    /// Handles a message from another host.
     pub(crate) fn handle_message(
         &mut self,
         now: Instant,
@@ -178,7 +179,7 @@ impl Chord {
         }
     }
 
-    /// Hears whom SWIM calls alive, of those that have chunks. To be called whenever that changes.
+    /// Sets the hosts that SWIM considers alive. Call it whenever they change.
     pub(crate) fn set_members(&mut self, now: Instant, members: Vec<Host>) {
         let known = members.iter().map(|host| host.uuid).filter(|host| *host != self.own.uuid);
         let known: BTreeSet<Uuid> = known.collect();
@@ -194,19 +195,19 @@ impl Chord {
         self.stabilization.next_turn = now;
     }
 
-    /// Begins to look for the owner of a key. Whoever has the lookup asks the hosts itself, by whatever
-    /// message; their answer has what they know to be [near](Self::near).
+    /// Starts a lookup of `key`. The caller asks the hosts itself, and they reply with
+    /// [`near`](Self::near).
     pub(crate) fn lookup(&self, key: Key) -> Lookup {
         let lookup = Lookup::new(key, self.own.uuid, self.near(key));
         if self.members.is_empty() { lookup } else { lookup.directly() }
     }
 
-    /// Returns the hosts next to a key, of those that this host knows.
+    /// Returns the known hosts closest to a key.
     pub(crate) fn near(&self, key: Key) -> Vec<Host> {
         self.routing_table.near(key, self.config.successors)
     }
 
-    /// Leaves the ring. Whoever does not hear of it finds out.
+    /// Leaves the ring. Neighbours that miss the message notice by timeout.
     pub(crate) fn leave(&self, effects: &mut Vec<Effect>) {
         for host in self.others() {
             let mut neighbours = self.neighbours(host);
@@ -218,7 +219,7 @@ impl Chord {
         }
     }
 
-    /// Tells whether others may find this host.
+    /// Returns whether others may find this host.
     pub(crate) fn is_on_ring(&self) -> bool {
         self.routing_table.get(self.own.uuid).is_some()
     }

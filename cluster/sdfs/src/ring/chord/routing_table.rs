@@ -1,4 +1,4 @@
-//! Which other hosts a host knows, and where they are.
+//! The routing table: successor lists, predecessors and finger tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use super::message::Host;
 use crate::ring::keys::Key;
 use crate::ring::placement::points_of;
 
-/// Hosts before a key that are told to whoever looks for it.
+/// The number of a key's predecessors in a lookup reply.
 const PRECEDING: usize = 2;
 
-/// Hosts of a ring, with all their points in order. The successors, predecessors and fingers of every point are
-/// read off them, so that no list of one point can contradict that of another one.
+/// The known hosts, with all their points sorted. The successors, predecessors and fingers of every
+/// point are derived from this one table, so they cannot contradict each other.
 #[derive(Debug, Default)]
 pub(super) struct RoutingTable {
     hosts: BTreeMap<Uuid, Link>,
@@ -27,7 +27,7 @@ struct Link {
 }
 
 impl RoutingTable {
-    /// Takes hosts in that are there now.
+    /// Adds or refreshes live hosts.
     pub(super) fn add(&mut self, now: Instant, hosts: impl IntoIterator<Item = Host>) {
         let mut is_changed = false;
         for host in hosts {
@@ -57,7 +57,7 @@ impl RoutingTable {
         self.hosts.get(&host).map(|link| &link.host)
     }
 
-    /// Returns when a host was heard last.
+    /// Returns when a host was last heard from.
     pub(super) fn heard(&self, host: Uuid) -> Option<Instant> {
         self.hosts.get(&host).map(|link| link.heard)
     }
@@ -67,7 +67,7 @@ impl RoutingTable {
         self.hosts.values().map(|link| &link.host)
     }
 
-    /// Returns some hosts next to a key, behind it and before it.
+    /// Returns the closest successors and predecessors of a key.
     pub(super) fn near(&self, key: Key, following: usize) -> Vec<Host> {
         let mut near: Vec<Host> = self.following(key, following).cloned().collect();
         for host in self.preceding(key, PRECEDING) {
@@ -78,8 +78,8 @@ impl RoutingTable {
         near
     }
 
-    /// Returns who is next to a host's points where another one, `own`, is next to them, too. That one is
-    /// among them then.
+    /// Returns the neighbours of those points of `of` that `own` is a neighbour of, including
+    /// `own`.
     pub(super) fn neighbours(&self, of: &Host, own: Uuid, following: usize) -> Vec<Host> {
         let mut neighbours = BTreeMap::new();
         for point in points_of(of.uuid, of.points) {
@@ -91,9 +91,9 @@ impl RoutingTable {
         neighbours.into_values().cloned().collect()
     }
 
-    /// Returns whom a host needs to know: the successors, the predecessor and the fingers of each of its points.
+    /// Returns the successors, predecessor and fingers of each point of `host`.
     pub(super) fn needed_by(&self, host: &Host, following: usize) -> BTreeSet<Uuid> {
-        // At a distance that is less than usual between two points, there is a successor.
+        // Fingers closer than the average gap between points would only repeat the successor.
         let fingers = (self.points.len().max(1) as Key).ilog2();
         let mut needed = BTreeSet::new();
         for point in points_of(host.uuid, host.points) {
@@ -107,7 +107,7 @@ impl RoutingTable {
         needed
     }
 
-    /// Returns the first hosts behind a host's point and the last one before it, others than that host.
+    /// Returns the successors and the predecessor of a point, excluding `host`.
     pub(super) fn next_to(
         &self,
         point: Key,
@@ -119,7 +119,7 @@ impl RoutingTable {
         behind.chain(self.preceding(point, 2).filter(is_other).take(1))
     }
 
-    /// Returns the first hosts with points behind a key or there, each once.
+    /// Returns the first `count` distinct hosts with a point at or after `key`.
     fn following(&self, key: Key, count: usize) -> impl Iterator<Item = &Host> {
         let (before, behind) = self.points.split_at(self.place(key));
         self.hosts_of(behind.iter().chain(before), count)
@@ -145,7 +145,7 @@ impl RoutingTable {
             let is_new = !seen.contains(uuid);
             is_new.then(|| seen.push(*uuid)).and_then(|()| self.get(*uuid))
         });
-        // Where there are no more hosts, it does not have to go around the ring to find out.
+        // This avoids a walk around the whole ring when there are fewer hosts.
         hosts.take(count.min(self.hosts.len()))
     }
 }

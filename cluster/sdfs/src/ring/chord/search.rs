@@ -1,4 +1,4 @@
-//! Searches that a host makes for itself: where it belongs, and who is far away.
+//! Runs lookups: to join the ring, to fix fingers, and for callers.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use super::message::{Host, Message};
 use super::{Chord, Effect};
 use crate::ring::keys::Key;
 
-/// Searches at once while a host joins.
+/// The most concurrent lookups while joining.
 const JOINING_MAX: usize = 8;
 
-/// Searches under way.
+/// The lookups in progress.
 #[derive(Debug)]
 pub(super) struct Searches {
     running: BTreeMap<u64, Search>,
@@ -35,11 +35,11 @@ struct Search {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    /// To find the place of an own point.
+    /// Find the successor of one of this host's points.
     Join,
-    /// To know somebody there.
+    /// Fix a finger.
     Link,
-    /// Somebody wants to know.
+    /// Answer a caller of [`Chord::find`].
     Answer,
 }
 
@@ -50,13 +50,14 @@ impl Searches {
 }
 
 impl Chord {
-    /// Looks for the owner of a key, and returns the number under which it is [found](Effect::Found).
+    /// Looks for the owner of a key, and returns the number under which it is
+    /// [found](Effect::Found).
     pub(crate) fn find(&mut self, now: Instant, key: Key, effects: &mut Vec<Effect>) -> u64 {
         let lookup = self.lookup(key);
         self.search(now, lookup, Purpose::Answer, effects)
     }
 
-    /// Returns when a search is to go on or to begin.
+    /// Returns when a lookup times out or the next one starts.
     pub(super) fn next_search(&self) -> Option<Instant> {
         let Searches { running, next, .. } = &self.searches;
         let is_due = !self.is_on_ring() || self.others().next().is_some();
@@ -64,7 +65,7 @@ impl Chord {
         running.values().map(|search| search.deadline).chain(next).min()
     }
 
-    /// Goes on where no answer has come, and begins what is due.
+    /// Advances the lookups that have timed out, and starts those that are due.
     pub(super) fn search_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let late = self.searches.running.iter().filter(|(_, search)| search.deadline <= now);
         let late: Vec<u64> = late.map(|(number, _)| *number).collect();
@@ -82,14 +83,14 @@ impl Chord {
             if self.is_on_ring() {
                 self.fix_finger(now, effects);
             } else {
-                // One of them may have been down, or have left.
+                // A contact may have been down or have left.
                 self.routing_table.add(now, self.contacts.iter().cloned());
                 self.join(now, effects);
             }
         }
     }
 
-    /// Hears who is near a key that is looked for.
+    /// Handles the reply to a lookup request.
     pub(super) fn found_near(
         &mut self,
         now: Instant,
@@ -105,7 +106,7 @@ impl Chord {
         }
     }
 
-    /// Looks for the places of this host's points, some at once, and gets on the ring when all are found.
+    /// Looks up this host's points, several at a time, and enters the ring when all are placed.
     fn join(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let Searches { running, unplaced, .. } = &mut self.searches;
         let room = JOINING_MAX.saturating_sub(running.len());
@@ -119,8 +120,8 @@ impl Chord {
         }
     }
 
-    /// Looks for a host at a distance of some power of two from one of this host's points. At the shortest ones
-    /// there is the next neighbour: so it is found even if this host has lost all that it knew there.
+    /// Looks up the host at a random power-of-two distance from one of this host's points. Short
+    /// distances find the successor, even if this host has lost all its neighbours there.
     fn fix_finger(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let Some(point) = self.points.choose(&mut self.random).copied() else { return };
         let key = point.wrapping_add(1 << self.random.random_range(0..Key::BITS));
@@ -157,7 +158,7 @@ impl Chord {
         match purpose {
             Purpose::Answer => effects.push(Effect::Found(number, lookup)),
             Purpose::Link => self.consider_hosts(now, lookup.owner().cloned(), effects),
-            // It begins again with the next search that is due.
+            // The point is retried when the next lookup is due.
             Purpose::Join if lookup.owner().is_none() => self.searches.unplaced.push(lookup.key()),
             Purpose::Join => {
                 self.routing_table.add(now, lookup.owner().cloned());

@@ -1,4 +1,4 @@
-//! How hosts come to know their neighbours, and find out that one is gone.
+//! Stabilization: how hosts discover their neighbours and detect failed ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,29 +10,29 @@ use uuid::Uuid;
 use super::message::{Host, Message};
 use super::{Chord, Effect};
 
-/// Hosts that are greeted at once because somebody has spoken of them.
+/// The most requests in flight before newly discovered hosts have to wait.
 const IN_FLIGHT_MAX: usize = 16;
-/// Hosts that wait for that; the next ones are heard of again.
+/// The most discovered hosts that wait. Further ones are dropped and discovered again later.
 const WAITING_MAX: usize = 4096;
-/// How often a host is greeted before it counts as gone.
+/// The number of unanswered requests after which a host counts as failed.
 const TRIES: u32 = 3;
-/// Who was lost so lately is not greeted again because others still speak of it.
+/// For this long after a failure, other hosts' mentions of the failed host are ignored.
 const QUARANTINE: Duration = Duration::from_secs(5);
-/// How long a lost host is tried again now and then.
+/// How long a failed host is retried occasionally.
 const RECONNECT_WINDOW: Duration = Duration::from_hours(1);
 
-/// Who is greeted, and when.
+/// The schedule of stabilize requests.
 #[derive(Debug)]
 pub(super) struct Stabilization {
-    /// Who is greeted as soon as fewer answers are awaited.
+    /// Hosts to contact once fewer requests are in flight.
     waiting: BTreeMap<Uuid, Host>,
-    /// Whose answers are awaited.
+    /// The requests in flight.
     sent: BTreeMap<Uuid, Sent>,
-    /// Whose turn it is, from the last on.
+    /// The hosts left in this round, last first.
     turns: Vec<Uuid>,
-    /// Time between two turns.
+    /// The interval between two requests of this round.
     pause: Duration,
-    /// Who was on the ring and did not answer.
+    /// The hosts that were on the ring and stopped answering.
     lost: BTreeMap<Uuid, Lost>,
     pub(super) next_turn: Instant,
     next_reconnect: Instant,
@@ -65,7 +65,7 @@ impl Stabilization {
         }
     }
 
-    /// Neither awaits an answer of a host nor greets it again: it is there.
+    /// Cancels all pending requests to a host that is known to be alive.
     pub(super) fn forget(&mut self, host: Uuid) {
         self.waiting.remove(&host);
         self.sent.remove(&host);
@@ -74,7 +74,7 @@ impl Stabilization {
 }
 
 impl Chord {
-    /// Returns when somebody is to be greeted.
+    /// Returns when the next request or timeout is due.
     pub(super) fn next_stabilize(&self) -> Option<Instant> {
         let Stabilization { sent, next_turn, next_reconnect, .. } = &self.stabilization;
         let turn = self.others().next().is_some().then_some(*next_turn);
@@ -83,7 +83,7 @@ impl Chord {
         answers.chain(turn).chain(recall).min()
     }
 
-    /// Greets whoever is to be greeted now.
+    /// Sends the requests that are due, and handles timeouts.
     pub(super) fn stabilize_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let due = self.stabilization.sent.extract_if(.., |_, sent| sent.deadline <= now);
         for (_, Sent { host, tries, .. }) in due.collect::<Vec<_>>() {
@@ -110,14 +110,14 @@ impl Chord {
         self.drain_waiting(now, effects);
     }
 
-    /// Takes in a host that has spoken, and so is there.
+    /// Adds a host that has sent a message, and is therefore alive.
     pub(super) fn add_live_host(&mut self, now: Instant, host: &Host) {
         self.stabilization.forget(host.uuid);
         self.routing_table.add(now, [host.clone()]);
     }
 
-    /// Hears of hosts from others. Nobody is taken in before it answers a greeting: else hosts would tell
-    /// each other of those that are gone.
+    /// Queues hosts that another host has mentioned. A host is added only after it answers, or
+    /// hosts would keep telling each other about failed ones.
     pub(super) fn consider_hosts(
         &mut self,
         now: Instant,
@@ -142,14 +142,14 @@ impl Chord {
         }
     }
 
-    /// Leaves out a host that does not answer. One that SWIM calls alive is kept: it knows better.
+    /// Drops a host that does not answer, unless SWIM, the better detector, considers it alive.
     fn lose(&mut self, now: Instant, host: Host) {
         if !self.members.contains(&host.uuid) {
             self.drop_link(now, host);
         }
     }
 
-    /// Leaves out a host that is gone.
+    /// Drops a host that has failed or left.
     pub(super) fn drop_link(&mut self, now: Instant, host: Host) {
         self.routing_table.remove(host.uuid);
         let lost = self.stabilization.lost.entry(host.uuid);
@@ -171,7 +171,7 @@ impl Chord {
         }
     }
 
-    /// Returns whose turn it is.
+    /// Returns the next host of the round.
     fn next_in_turn(&mut self) -> Option<Host> {
         if self.stabilization.turns.is_empty() {
             self.begin_round();
@@ -181,8 +181,8 @@ impl Chord {
         self.routing_table.get(node).filter(|_| !is_asked).cloned()
     }
 
-    /// Gives a turn to all neighbours and fingers, and to as many others that were not heard for long: nobody is
-    /// forgotten while it answers, as any of them may be the only one that knows another part of the ring.
+    /// Schedules all neighbours and fingers, and as many of the least recently heard other hosts. A
+    /// live host is never forgotten, because it may be the only link to another part of the ring.
     fn begin_round(&mut self) {
         let needed = self.routing_table.needed_by(&self.own, self.config.successors);
         let others = self.others().map(|host| host.uuid).filter(|host| !needed.contains(host));
@@ -191,14 +191,14 @@ impl Chord {
         others.truncate(needed.len());
         let mut turns: Vec<Uuid> = needed.into_iter().chain(others).collect();
         turns.shuffle(&mut self.random);
-        // Those that SWIM watches need no haste.
+        // Hosts that SWIM monitors do not count towards the pace.
         let unwatched = turns.iter().filter(|host| !self.members.contains(host)).count();
         let pause = self.config.round / unwatched.max(1) as u32;
         self.stabilization.pause = pause.min(self.config.stabilize_interval);
         self.stabilization.turns = turns;
     }
 
-    /// Returns who might be back: those that were lost, and the hosts that this one was told to begin with.
+    /// Returns the hosts to reconnect to: failed ones, and the initial contacts.
     fn reconnect_targets(&self) -> impl Iterator<Item = &Host> {
         let lost = &self.stabilization.lost;
         let is_missing = |host: &&Host| {

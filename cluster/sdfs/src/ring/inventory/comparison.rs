@@ -1,72 +1,72 @@
-//! How two nodes find out which chunks only one of them has.
+//! Set reconciliation: finds the chunks that only one of two inventories has.
 //!
-//! One asks and compares, the other one only answers. The one that asks says what its chunks of a range add
-//! up to. Where the other one's add up to something else, it answers with the sums of the range's parts, or
-//! with its chunks if they are few. So what is sent depends on how much is different, and hardly on how much
-//! there is. After "Range-Based Set Reconciliation" (Meyer 2023).
+//! The asker sends the digests of key ranges. If a digest differs, the other side replies with the
+//! digests of the subranges, or with the chunks if they are few. Traffic therefore depends on the
+//! size of the difference, and hardly on that of the inventories. It follows "Range-Based Set
+//! Reconciliation" (Meyer, 2023).
 
 use std::collections::BTreeMap;
 
 use super::{ChunkHash, Digest, Inventory};
 use crate::ring::keys::KeyRange;
 
-/// Ranges in one question. An answer has at most some 600 KB.
+/// The most ranges per request, which limits a reply to about 600 KB.
 const ASKED_MAX: usize = 512;
-/// So many chunks are told one by one: they take as much as a few rounds of sums.
+/// Up to this many chunks are listed directly, which costs as much as a few rounds of digests.
 const TOLD_MAX: u32 = 32;
 
-/// Asks what a node has in a range if it is not the same as this.
+/// The asker's digest of one key range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Summary {
     /// The range.
     pub(crate) range: KeyRange,
-    /// What the asker has there.
+    /// The digest of the asker's chunks in it.
     pub(crate) digest: Digest,
 }
 
-/// What a node has in a range that it was asked about.
+/// The reply for one key range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// The same as the asker.
+    /// The digests are equal.
     Same,
-    /// Too much to tell: what each of the range's [parts](KeyRange::parts) adds up to.
+    /// The range has too many chunks to list, so these are the digests of its
+    /// [parts](KeyRange::parts).
     Parts(Vec<Digest>),
-    /// These chunks, with their lengths, and no others.
+    /// All chunks in the range, with their lengths.
     Chunks(Vec<(ChunkHash, u32)>),
 }
 
-/// What two nodes do not both have. A chunk of which they have different lengths is on both sides.
+/// The difference of two inventories. A chunk with different lengths is on both sides.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Difference {
-    /// What only the node has that asked.
+    /// The chunks that only the asker has.
     pub(crate) only_here: Vec<(ChunkHash, u32)>,
-    /// What only the other one has.
+    /// The chunks that only the other side has.
     pub(crate) only_there: Vec<(ChunkHash, u32)>,
 }
 
-/// A comparison of this node's chunks with those of another one. Chunks may come and go meanwhile; those are
-/// found or not.
+/// The asker's side of a reconciliation. It may or may not notice concurrent changes.
 #[derive(Debug)]
 pub(crate) struct Comparison {
-    /// Where the two may differ. The last of them are asked about next.
+    /// The ranges that may differ. The last ones are requested next.
     open: Vec<KeyRange>,
 }
 
 impl Comparison {
-    /// Begins to compare ranges.
+    /// Starts to compare ranges.
     pub(crate) fn new(ranges: Vec<KeyRange>) -> Self {
         Self { open: ranges }
     }
 
-    /// Returns what is to be asked of the other node, and nothing once all is known. The question is the same
-    /// until its answer is taken, so that it can be repeated.
+    /// Returns the next request, which is empty when the comparison is complete. It covers the same
+    /// ranges until it is answered, so it can be retried.
     pub(crate) fn question(&self, inventory: &Inventory) -> Vec<Summary> {
         let summary =
             |range: &KeyRange| Summary { range: *range, digest: inventory.digest(*range) };
         self.open[self.answered()..].iter().map(summary).collect()
     }
 
-    /// Takes the answer to the question, and returns what of the difference it tells.
+    /// Applies the reply to the current request, and returns the differences that it reveals.
     pub(crate) fn take(&mut self, inventory: &Inventory, answers: Vec<Answer>) -> Difference {
         let mut difference = Difference::default();
         let asked = self.open.split_off(self.answered());
@@ -88,7 +88,7 @@ impl Comparison {
         difference
     }
 
-    /// Returns how many ranges wait until the present question is answered.
+    /// Returns the number of open ranges that are not part of the current request.
     fn answered(&self) -> usize {
         self.open.len().saturating_sub(ASKED_MAX)
     }
@@ -108,7 +108,7 @@ impl Difference {
 }
 
 impl Inventory {
-    /// Answers another node's question, range by range.
+    /// Answers another node's request, range by range.
     pub(crate) fn answer(&self, question: &[Summary]) -> Vec<Answer> {
         let answer = |asked: &Summary| {
             let (range, digest) = (asked.range, self.digest(asked.range));
@@ -191,7 +191,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn what_is_found_is_what_two_sorted_sets_differ_in(
+        fn reconciliation_finds_the_difference_of_two_sorted_sets(
             both in some_chunks(),
             some in some_chunks(),
             others in some_chunks(),
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_lacks_something_leaves_it_open() {
+    fn ranges_missing_from_an_answer_stay_open() {
         let chunks =
             (0..100).map(|number: u32| (*blake3::hash(&number.to_le_bytes()).as_bytes(), 1));
         let (one, two) = (Inventory::default(), inventory(chunks));

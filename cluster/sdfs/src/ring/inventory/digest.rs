@@ -1,17 +1,16 @@
-//! What chunks add up to.
+//! Additive digests of sets of chunks.
 
 use std::ops::{AddAssign, Range, SubAssign};
 
 use super::ChunkHash;
 use crate::ring::keys::{Key, KeyRange};
 
-/// What the chunks of a range add up to. Where two nodes have the same digest, they have the same chunks of
-/// the same lengths.
+/// The digest of the chunks in a range. Equal digests mean the same chunks with the same lengths.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Digest {
-    /// How many there are.
+    /// The number of chunks.
     pub(crate) chunks: u32,
-    /// The sum of a number for each, which depends on its hash and length.
+    /// The sum of a value per chunk, derived from its hash and length.
     pub(crate) sum: u128,
 }
 
@@ -21,7 +20,7 @@ impl Digest {
         let [first, second] = [0, 16].map(|from| {
             hash[from..from + 16].iter().fold(0, |all, byte| (all << 8) | u128::from(*byte))
         });
-        // Lengths are weighed by the hash, lest one that is too great make up for one that is too small.
+        // Lengths are weighted by the hash, so that errors in two lengths do not cancel out.
         let sum = first.wrapping_add((second | 1).wrapping_mul(u128::from(length)));
         Self { chunks: 1, sum }
     }
@@ -44,8 +43,8 @@ impl SubAssign for Digest {
 /// Digests of all prefixes of keys up to 12 bits.
 #[derive(Debug)]
 pub(super) struct Digests {
-    /// The first is unused, the second that of the whole ring; the halves of each are at twice its place and
-    /// behind that.
+    /// A binary tree in heap order: index 1 is the whole ring, and the children of `i` are `2i` and
+    /// `2i + 1`.
     prefixes: Vec<Digest>,
 }
 
@@ -57,12 +56,12 @@ impl Digests {
         Self { prefixes: vec![Digest::default(); 2 * Self::LEAVES] }
     }
 
-    /// Returns which of the longest prefixes a key has.
+    /// Returns the leaf that contains a key.
     pub(super) fn leaf(key: Key) -> usize {
         (key >> (Key::BITS - Self::BITS)) as usize
     }
 
-    /// Returns the keys of one of the longest prefixes.
+    /// Returns the keys of a leaf.
     pub(super) fn keys(leaf: usize) -> KeyRange {
         let first = (leaf as Key) << (Key::BITS - Self::BITS);
         KeyRange { first, last: first | (Key::MAX >> Self::BITS) }
@@ -77,7 +76,7 @@ impl Digests {
         }
     }
 
-    /// Adds up some of the longest prefixes, by way of shorter ones.
+    /// Sums a range of leaves, using inner nodes.
     pub(super) fn sum(&self, leaves: Range<usize>) -> Digest {
         let mut sum = Digest::default();
         let (mut first, mut end) = (leaves.start + Self::LEAVES, leaves.end + Self::LEAVES);

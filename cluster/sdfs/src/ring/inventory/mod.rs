@@ -1,5 +1,5 @@
-//! Which chunks a node has, in memory, so that two nodes find out what each of them lacks without opening a
-//! file.
+//! The in-memory inventory of a node's chunks, which lets two nodes be compared without disk
+//! access.
 
 pub(crate) mod comparison;
 mod digest;
@@ -11,19 +11,19 @@ pub(crate) use self::digest::Digest;
 use self::digest::Digests;
 use super::keys::{KeyRange, key_of};
 
-/// Names a chunk: the BLAKE3 hash of its bytes.
+/// The id of a chunk: the BLAKE3 hash of its content.
 pub(crate) type ChunkHash = [u8; 32];
 
-/// What is known of a chunk without reading it.
+/// The inventory's entry for a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Held {
-    /// How many bytes it has.
+    /// Its length in bytes.
     pub(crate) length: u32,
-    /// Which write of this node, by number, wanted it to be there last.
+    /// The number of the last local write or confirmation of it.
     pub(crate) touched: u64,
 }
 
-/// The chunks of a node. It takes some 80 bytes for each, and 256 KiB.
+/// A set of chunks with range digests. It takes 256 KiB plus about 80 bytes per chunk.
 #[derive(Debug)]
 pub(crate) struct Inventory {
     chunks: BTreeMap<ChunkHash, Held>,
@@ -43,7 +43,7 @@ impl Inventory {
         self.chunks.iter()
     }
 
-    /// Takes in a chunk that is on the disk. One that is there already gets this length, and the later touch.
+    /// Inserts a chunk. An existing entry gets the new length and the later `touched`.
     pub(crate) fn insert(&mut self, hash: ChunkHash, mut held: Held) {
         if let Some(before) = self.remove(&hash) {
             held.touched = held.touched.max(before.touched);
@@ -54,13 +54,13 @@ impl Inventory {
         self.chunks.insert(hash, held);
     }
 
-    /// Notes that somebody wants a chunk to be there, and tells whether it is.
+    /// Marks a chunk as in use, and returns whether it exists.
     pub(crate) fn touch(&mut self, hash: &ChunkHash, write: u64) -> bool {
         let held = self.chunks.get_mut(hash);
         held.map(|held| held.touched = held.touched.max(write)).is_some()
     }
 
-    /// Takes out a chunk that is no longer on the disk, or not whole.
+    /// Removes a chunk.
     pub(crate) fn remove(&mut self, hash: &ChunkHash) -> Option<Held> {
         let held = self.chunks.remove(hash)?;
         let digest = Digest::of(hash, held.length);
@@ -69,7 +69,7 @@ impl Inventory {
         Some(held)
     }
 
-    /// Returns what is known of a chunk, if it is there.
+    /// Returns the entry of a chunk.
     pub(crate) fn get(&self, hash: &ChunkHash) -> Option<Held> {
         self.chunks.get(hash).copied()
     }
@@ -99,7 +99,7 @@ impl Inventory {
         self.chunks.range(first..=last).map(|(hash, held)| (hash, *held))
     }
 
-    /// Returns what the chunks of a range add up to. Its cost hardly depends on how many there are.
+    /// Returns the digest of a range. The cost hardly depends on the number of chunks.
     pub(crate) fn digest(&self, range: KeyRange) -> Digest {
         let (first, last) = (Digests::leaf(range.first), Digests::leaf(range.last));
         if last - first < 2 {

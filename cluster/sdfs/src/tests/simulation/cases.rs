@@ -1,4 +1,4 @@
-//! Single faults, and what exactly comes of them.
+//! Single faults and their exact consequences.
 
 use super::*;
 use crate::chunks::endpoint::ChunkEndpoint as _;
@@ -43,7 +43,7 @@ fn rot(world: &World, node: Uuid, id: ChunkId) {
 }
 
 #[test]
-fn a_read_goes_around_a_slow_node_and_a_lying_one_and_asks_the_slow_one_last_then() {
+fn a_read_avoids_slow_and_corrupt_replicas_and_then_tries_the_slow_one_last() {
     check(async |world, content, id, [slow, lying, _]| {
         put(world, content).await.unwrap();
         stall(world, slow);
@@ -104,7 +104,7 @@ fn a_chunk_is_called_damaged_only_where_all_nodes_have_answered() {
 }
 
 #[test]
-fn rot_on_two_owners_is_mended_although_nobody_reads() {
+fn scrubbing_repairs_two_damaged_replicas_without_a_read() {
     check(async |world, content, id, owners| {
         put(world, content).await.unwrap();
         owners[..2].iter().for_each(|owner| rot(world, *owner, id));
@@ -117,7 +117,7 @@ fn rot_on_two_owners_is_mended_although_nobody_reads() {
 }
 
 #[test]
-fn a_put_that_stands_still_for_a_minute_is_made_sure_of_at_the_owners_of_today() {
+fn a_put_that_stalls_for_a_minute_is_verified_at_the_current_owners() {
     check(async |world, content, id, owners| {
         let write = Write::begin(world, [content]).await.unwrap();
         owners[..2].iter().for_each(|owner| world.destroy(*owner));
@@ -129,7 +129,7 @@ fn a_put_that_stands_still_for_a_minute_is_made_sure_of_at_the_owners_of_today()
 }
 
 #[test]
-fn a_record_is_refused_whose_chunks_a_later_leader_has_had_collected() {
+fn a_record_is_rejected_if_a_later_leader_collected_its_chunks() {
     check(async |world, content, _, _| {
         let write = Write::begin(world, [content]).await.unwrap();
         restart(world, MASTER, 0).await;
@@ -140,7 +140,7 @@ fn a_record_is_refused_whose_chunks_a_later_leader_has_had_collected() {
 }
 
 #[test]
-fn what_has_one_copy_left_is_repaired_first() {
+fn chunks_with_one_replica_left_are_repaired_first() {
     World::run(
         1,
         3,

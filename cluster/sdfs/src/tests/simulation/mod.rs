@@ -1,7 +1,7 @@
-//! Placement, repair, collection and epochs together. The code is that of the nodes, with a master's log and records;
-//! disks, network and time are simulated.
+//! A simulation of placement, repair, garbage collection and layout changes. It runs the real nodes
+//! and one master, with simulated disks, network and time.
 //!
-//! `RAINSTORM_CHUNKS_SEEDS` says how many histories there are.
+//! `RAINSTORM_CHUNKS_SEEDS` sets the number of runs.
 
 mod cases;
 mod time;
@@ -65,7 +65,7 @@ impl Write {
 
 #[derive(Default)]
 struct History {
-    /// What was acknowledged, and nobody has asked to change since.
+    /// The acknowledged files that no later request has tried to change.
     files: RefCell<BTreeMap<String, Vec<ChunkRef>>>,
     /// On how many disks each of their chunks was at the last step.
     copies: RefCell<BTreeMap<ChunkId, usize>>,
@@ -161,7 +161,7 @@ impl History {
         }
     }
 
-    /// All files are there, and each node has of their chunks those that it owns, and nothing else.
+    /// Checks that all files exist, and that each node has exactly the chunks that it owns.
     async fn check_end(&self, world: &World) {
         let (fs, mut needed, mut files) = (world.master(), BTreeSet::new(), self.files.take());
         for (path, _) in fs.table().records().0.files() {

@@ -1,4 +1,4 @@
-//! Tasks that take turns on one thread, and a clock that goes on whenever all of them wait.
+//! A single-threaded executor whose clock advances whenever all tasks wait.
 
 use std::collections::BTreeMap;
 use std::fmt;

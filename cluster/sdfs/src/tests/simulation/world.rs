@@ -41,7 +41,7 @@ pub(super) struct Node {
     files: Option<Sdfs>,
     /// Cancelled when it loses power.
     pub(super) power: CancellationToken,
-    /// Until when all waits that it says or is told.
+    /// The time until which its messages are delayed, in both directions.
     pub(super) stalled: Instant,
     /// Whether the membership notices that.
     pub(super) is_suspected: bool,
@@ -57,7 +57,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Runs a script with so many nodes, of which the first is the master. `check` is called at each step.
+    /// Runs a script with so many nodes, of which the first is the master. `check` is called at
+    /// each step.
     pub(super) fn run<T>(
         seed: u64,
         nodes: u128,
@@ -112,7 +113,7 @@ impl World {
         self.nodes().iter().filter(|(_, it)| it.chunks.holds(&id)).map(|(node, _)| *node).collect()
     }
 
-    /// Starts a node, with what its disk had synced if it ran before.
+    /// Starts a node, from the synced state of its disk if it ran before.
     pub(super) fn start(&self, id: Uuid) {
         let disk = self.nodes().get(&id).map(|it| it.disk.after_crash(0)).unwrap_or_default();
         let config = Config {
@@ -151,7 +152,7 @@ impl World {
         self.nodes().remove(&node).unwrap().power.cancel();
     }
 
-    /// Has the master do something for a client.
+    /// Runs a client's operation on the master.
     pub(super) async fn ask<T, F: Future<Output = Result<T>>>(
         &self,
         work: impl FnOnce(Sdfs) -> F,
@@ -184,7 +185,7 @@ async fn powered<T>(power: CancellationToken, work: impl Future<Output = T>) -> 
     }
 }
 
-/// Does what may write to the log. That has a thread of its own, for which all else stands still.
+/// Runs work that may write to the log. The simulation pauses while the log's thread runs.
 async fn logged<T>(files: Sdfs, work: impl Future<Output = T>) -> T {
     let mut work = Box::pin(work);
     std::future::poll_fn(|context| {
@@ -192,7 +193,7 @@ async fn logged<T>(files: Sdfs, work: impl Future<Output = T>) -> T {
         if first.is_ready() {
             return first;
         }
-        // The second answer comes after all that was asked before the first.
+        // The second reply follows all requests that preceded the first.
         for _ in 0..2 {
             Handle::current().block_on(files.replica().progress()).unwrap();
         }
@@ -201,7 +202,7 @@ async fn logged<T>(files: Sdfs, work: impl Future<Output = T>) -> T {
     .await
 }
 
-/// The way from one node to another.
+/// The connection from one node to another.
 #[derive(Debug, Clone)]
 struct Link {
     world: World,

@@ -1,6 +1,6 @@
-//! How many hosts are asked until a key's owner is found.
+//! Measures the number of hops per lookup.
 //!
-//! `RAINSTORM_RING_HOSTS=64,1000` measures more than the tests do.
+//! `RAINSTORM_RING_HOSTS=64,1000` selects larger rings than the tests use.
 
 use super::*;
 
@@ -21,7 +21,7 @@ impl Settled {
         Self { hosts, knows_all }
     }
 
-    /// Makes a host that knows its successors, predecessors and fingers and nobody else.
+    /// Creates a host that knows its successors, predecessors and fingers and nobody else.
     fn with_fingers(&self, host: &Host) -> Chord {
         let all = &self.knows_all.routing_table;
         let needed = all.needed_by(host, Config::default().successors);
@@ -79,7 +79,8 @@ fn owners_are_found_by_asking_few_hosts_and_one_where_all_are_known() {
             let (late, late_direct) =
                 (hops[hops.len() * 99 / 100], direct[direct.len() * 99 / 100]);
             println!(
-                "{size} hosts of {points} points: by fingers {mean:.2} hops, {late} at the 99th percentile; \
+                "{size} hosts of {points} points: by fingers {mean:.2} hops, \
+                 {late} at the 99th percentile; \
                  {late_direct} where all are known"
             );
             assert!(mean <= hops_max(size));
@@ -89,7 +90,7 @@ fn owners_are_found_by_asking_few_hosts_and_one_where_all_are_known() {
 }
 
 #[test]
-fn a_large_ring_gets_over_what_happens_to_many_hosts() {
+fn a_large_ring_recovers_from_faults_of_many_hosts() {
     for size in sizes() {
         let mut world = World::new(3, size, 4, Config::default());
         (0..size).for_each(|node| world.start(node));

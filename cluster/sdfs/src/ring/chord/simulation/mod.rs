@@ -1,7 +1,8 @@
-//! Hosts that come, go, crash and stand still, on a network that loses, delays, repeats and cuts: one seed, one
-//! run. Once it is quiet, every host has to find for every key whom a sorted map has there.
+//! A deterministic simulation of hosts that join, leave, crash and pause, on a network that drops,
+//! delays, duplicates and partitions. After the faults end, every lookup must agree with a sorted
+//! map.
 //!
-//! `RAINSTORM_RING_SEEDS` says how many runs there are, `RAINSTORM_RING_SEED` which is the only one.
+//! `RAINSTORM_RING_SEEDS` sets the number of runs, and `RAINSTORM_RING_SEED` selects a single one.
 
 mod measurements;
 mod model;
@@ -23,7 +24,7 @@ const PEACE: Duration = Duration::from_mins(2);
 enum What {
     Timer,
     Message(usize, Message),
-    /// SWIM has found out who can be reached.
+    /// SWIM reports which hosts are reachable.
     Members,
 }
 
@@ -35,7 +36,7 @@ struct Node {
     side: u32,
     stands_still_until: Instant,
     timer: Instant,
-    /// What it looks for, and which of that has ended.
+    /// Its lookups, and their results.
     searches: BTreeSet<u64>,
     ended: BTreeSet<u64>,
 }
@@ -50,9 +51,9 @@ struct World {
     random: StdRng,
     /// How likely things go wrong with a message.
     trouble: f64,
-    /// Whether SWIM tells who is there.
+    /// Whether SWIM reports the live hosts.
     has_swim: bool,
-    /// What has happened, where somebody wants to know.
+    /// The events so far, if tracing is on.
     trace: Option<Vec<String>>,
 }
 
@@ -88,7 +89,7 @@ impl World {
         }
     }
 
-    /// Starts a host that knows where the first one is, and some other that runs.
+    /// Starts a host whose contacts are the first host and another running one.
     fn start(&mut self, node: usize) {
         let (now, seed) = (self.now, self.random.random());
         let mut contacts = vec![0];
@@ -127,7 +128,7 @@ impl World {
         Duration::from_micros(self.random.random_range(100..if slow { 800_000 } else { 2_000 }))
     }
 
-    /// Changes a host and lets happen what follows.
+    /// Calls a host and performs the resulting effects.
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Chord, Instant, &mut Vec<Effect>)) {
         let now = self.now;
         let Some(chord) = &mut self.nodes[node].chord else { return };
@@ -193,7 +194,7 @@ impl World {
         self.now = until;
     }
 
-    /// Every host hears from SWIM of what has changed, each after another time.
+    /// Delivers a membership change to every host, each after a different delay.
     fn tell_members(&mut self) {
         for node in self.running() {
             let at = self.now + Duration::from_millis(self.random.random_range(0..5000));
@@ -235,8 +236,8 @@ impl World {
         }
     }
 
-    /// Ends all trouble. Those that are down stay down but for two: the first, which all know, and another, as
-    /// nobody begins a ring because nobody answers.
+    /// Ends all faults. Hosts that are down stay down, except the first, which all know, and one
+    /// more: a host never creates a ring just because its contacts are silent.
     fn settle(&mut self) {
         self.trouble = 0.0;
         for node in &mut self.nodes {
@@ -283,7 +284,7 @@ impl World {
         })
     }
 
-    /// Tells whether all hosts that run are on the ring and know nobody who is down.
+    /// Returns whether all hosts that run are on the ring and know nobody who is down.
     fn is_tidy(&self) -> bool {
         let is_up = |host: &Host| self.nodes[place(host)].chord.is_some();
         self.running_chords()
@@ -343,7 +344,7 @@ fn a_seed_gives_one_history() {
 }
 
 #[test]
-fn a_host_whose_only_contact_says_farewell_while_it_joins_tries_on() {
+fn a_joining_host_retries_if_its_only_contact_leaves() {
     let mut world = World::new(1, 3, 4, Config::default());
     (0..3).for_each(|node| world.start(node));
     let (contact, neighbours) = (world.nodes[0].host.clone(), Vec::new());

@@ -1,5 +1,5 @@
-//! All states in which four hosts of two points can know each other, with any of them down. Whatever happens in
-//! whichever order, a ring is never split, and every one becomes as it should be.
+//! Model checking of four hosts with two points each, any of which may be down. In every order of
+//! events, the ring never splits and always converges.
 
 use super::*;
 
@@ -8,7 +8,7 @@ const HOSTS: usize = 4;
 /// Hosts, by their bits.
 type Set = usize;
 
-/// Whom each host knows, itself included. Those that are down know nobody.
+/// The hosts that each host knows, including itself. A host that is down knows none.
 type State = [Set; HOSTS];
 
 fn members(set: Set) -> impl Iterator<Item = usize> {
@@ -18,7 +18,7 @@ fn members(set: Set) -> impl Iterator<Item = usize> {
 struct Model {
     hosts: Vec<Host>,
     successors: usize,
-    /// What a host knows that knows a set of hosts.
+    /// Returns the routing table for a set of hosts.
     routing_table: Vec<RoutingTable>,
     /// Whom it names to another one: by the set, then by itself and the other one.
     told: Vec<[[Set; HOSTS]; HOSTS]>,
@@ -54,7 +54,7 @@ impl Model {
         places.fold(0, |set, place| set | (1 << place))
     }
 
-    /// Has one host greet another, of which it gets to know more if that is there.
+    /// Makes one host stabilize with another, and learn its neighbours if it is alive.
     fn send_stabilize(&self, state: &mut State, from: usize, to: usize) -> Set {
         if state[to] == 0 {
             state[from] &= !(1 << to);
@@ -65,14 +65,14 @@ impl Model {
         self.told[state[to]][to][from]
     }
 
-    /// Has a host greet those that it has heard of and does not know.
+    /// Makes a host stabilize with the mentioned hosts that it does not know.
     fn consider_hosts(&self, state: &mut State, host: usize, others: Set) {
         for other in members(others & !state[host]) {
             self.send_stabilize(state, host, other);
         }
     }
 
-    /// Has a host look for who is behind one of its points.
+    /// Makes a host look up the successor of one of its points.
     fn search(&self, state: &mut State, host: usize, point: Key) {
         let near = |host: usize| self.routing_table[state[host]].near(point, self.successors);
         let own = self.hosts[host].uuid;
@@ -87,7 +87,7 @@ impl Model {
         self.consider_hosts(state, host, owner);
     }
 
-    /// Returns what can come after a state.
+    /// Returns the successors of a state.
     fn next(&self, state: &State) -> Vec<State> {
         let (mut next, running) = (Vec::new(), running(state));
         for host in members(running) {
@@ -107,7 +107,7 @@ impl Model {
         next
     }
 
-    /// Tells whether every host knows its neighbours, and nobody who is down.
+    /// Returns whether every host knows its neighbours, and nobody who is down.
     fn is_right(&self, state: &State) -> bool {
         let running =
             (0..HOSTS).filter(|host| state[*host] != 0).fold(0, |set, host| set | (1 << host));
@@ -126,7 +126,7 @@ fn running(state: &State) -> Set {
     (0..HOSTS).filter(|host| state[*host] != 0).fold(0, |set, host| set | (1 << host))
 }
 
-/// Tells whether all hosts that run are connected by what they know of each other.
+/// Returns whether all hosts that run are connected by what they know of each other.
 fn is_whole(state: &State) -> bool {
     let running = running(state);
     let mut reached = running & running.wrapping_neg();
@@ -151,7 +151,7 @@ fn states() -> Vec<State> {
 }
 
 #[test]
-fn no_order_of_events_splits_a_ring_and_each_can_become_right() {
+fn no_order_of_events_splits_a_ring_and_every_state_can_converge() {
     let states = states();
     for (layout, successors) in (0..2).flat_map(|layout| [(layout, 1), (layout, 2)]) {
         let model = Model::new(layout, successors);

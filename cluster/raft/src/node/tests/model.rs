@@ -1,11 +1,13 @@
-//! All states of three nodes within bounds, by `stateright`. The nodes are [`Raft`] itself, not a model of it.
+//! Model checking of three nodes with `stateright`. It explores all states within bounds, and runs
+//! [`Raft`] itself rather than a model of it.
 //!
-//! At any step a node may stand for election, propose, send a heartbeat, take a message, or crash; also between
-//! sending and saving. The network holds a few messages at a time, for as long as it likes: it delivers them in any
-//! order and any number of times, and loses any others. Pre-votes are left out, since they only hold elections back;
-//! snapshots and changes of the voters are left to the simulation.
+//! At any step a node may start an election, propose, send a heartbeat, receive a message or crash,
+//! also between sending and persisting. The network holds a few messages indefinitely, delivers
+//! them in any order and any number of times, and loses the rest. Pre-votes are left out, since
+//! they only delay elections. The simulation covers snapshots and configuration changes.
 //!
-//! `RAINSTORM_RAFT_MODEL=3,3,1` sets the bounds: terms, entries in a log, and messages that the network holds.
+//! `RAINSTORM_RAFT_MODEL=3,3,1` sets the bounds: terms, entries per log, and messages in the
+//! network.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -13,7 +15,7 @@ use std::sync::Mutex;
 
 use stateright::{Checker as _, Model, Property};
 
-use super::*;
+use crate::node::*;
 use crate::simulation::{id, place};
 use crate::wire;
 
@@ -24,7 +26,8 @@ const NOW: Instant = Instant::from_millis(0);
 /// Stands for a value that is [`Interned`].
 type Key = usize;
 
-/// Values by number, each once. They are told apart by all that `Debug` shows, which is every field.
+/// Values by number, each once. They are told apart by all that `Debug` shows, which is every
+/// field.
 struct Interned<T> {
     values: Vec<T>,
     keys: HashMap<String, Key>,
@@ -51,10 +54,11 @@ enum Input {
     Deliver(Key),
 }
 
-/// What a node is after a step, and what it has sent.
+/// A node's state after a step, and the messages that it sent.
 type Outcome = (Key, Vec<Key>);
 
-/// The states of single nodes and their steps. They are few beside those of the cluster, and computed once.
+/// The states and transitions of single nodes. They are far fewer than the cluster's, and are
+/// memoized.
 struct Steps {
     nodes: Interned<Raft>,
     /// With sender and receiver.
@@ -67,7 +71,7 @@ struct State {
     nodes: [Key; NODES],
     /// Sorted.
     network: Vec<Key>,
-    /// Who was the first to lead each term.
+    /// The first leader of each term.
     leaders: Vec<Option<Uuid>>,
     /// For each index that any node has applied: the entry's term, and the node's at that time.
     applied: Vec<(Term, Term)>,
@@ -89,7 +93,7 @@ fn start(own: Uuid, hard_state: HardState, entries: Vec<Entry>) -> Raft {
 }
 
 impl Steps {
-    /// Interns a node, less what only says when it times out and whom it asks for reads.
+    /// Interns a node, ignoring the state that only affects timeouts and read forwarding.
     fn outcome(&mut self, raft: Raft, in_flight: Vec<(Uuid, Message)>) -> Outcome {
         let in_flight = in_flight
             .into_iter()
@@ -117,7 +121,8 @@ impl Cluster {
         }
     }
 
-    /// Returns what an input may lead to: a crash before anything is saved, or all of the work.
+    /// Returns the outcomes of an input: a crash before anything is persisted, or the complete
+    /// work.
     fn step(&self, steps: &mut Steps, node: Key, input: Input) -> Vec<Outcome> {
         let mut raft = steps.nodes.values[node].clone();
         let vote = raft.hard_state.vote.filter(|_| !self.forgets_votes);
@@ -145,7 +150,7 @@ impl Cluster {
         vec![crashed, steps.outcome(raft, in_flight)]
     }
 
-    /// Tells whether something holds of all nodes, each with every one.
+    /// Returns whether something holds of all nodes, each with every one.
     fn all_pairs(&self, state: &State, holds: impl Fn(&Raft, &Raft) -> bool) -> bool {
         let steps = self.steps.lock().unwrap();
         let nodes = state.nodes.map(|node| &steps.nodes.values[node]);
@@ -157,7 +162,8 @@ impl Cluster {
     }
 }
 
-/// Returns all ways to keep so many of some messages. To keep fewer adds nothing, as none has to be delivered.
+/// Returns all ways to keep so many of some messages. To keep fewer adds nothing, as none has to be
+/// delivered.
 fn choices(mut messages: Vec<Key>, kept: usize) -> impl Iterator<Item = Vec<Key>> {
     messages.sort_unstable();
     messages.dedup();
@@ -170,7 +176,7 @@ fn choices(mut messages: Vec<Key>, kept: usize) -> impl Iterator<Item = Vec<Key>
 
 impl Model for Cluster {
     type State = State;
-    /// A node, its input, and what it and the network are afterwards.
+    /// A node, its input, and the resulting node and network.
     type Action = (usize, Input, Key, Vec<Key>);
 
     fn init_states(&self) -> Vec<State> {
@@ -212,7 +218,8 @@ impl Model for Cluster {
         let steps = self.steps.lock().unwrap();
         let raft = &steps.nodes.values[node];
         if raft.is_leader() {
-            // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to lead, elected by 1.
+            // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to
+            // lead, elected by 1.
             if let Input::Deliver(vote) = input
                 && state.leaders.iter().all(Option::is_none)
                 && (number, place(steps.messages.values[vote].0)) != (0, 1)
@@ -274,7 +281,7 @@ fn all_states_within_the_bounds_are_safe() {
 }
 
 #[test]
-fn a_disk_that_forgets_votes_is_found_out() {
+fn a_disk_that_loses_votes_is_detected() {
     let cluster = Cluster { forgets_votes: true, ..Cluster::new("1,1,1") };
     cluster.checker().spawn_bfs().join().assert_any_discovery("election safety");
 }
