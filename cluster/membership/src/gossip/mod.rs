@@ -334,7 +334,7 @@ impl Gossip {
         match tokio::net::lookup_host(&*address).await.map(|mut found| found.next()) {
             Ok(Some(socket)) => self.lock().resolver.found(&address, socket),
             Ok(None) => {
-                tracing::warn!(peer = &*address, "the host name of a node resolves to no address")
+                tracing::warn!(peer = &*address, "the host name of a node resolves to no address");
             }
             Err(error) => {
                 tracing::warn!(peer = &*address, error = %error, "cannot resolve a host name");

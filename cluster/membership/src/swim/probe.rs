@@ -155,7 +155,7 @@ impl Swim {
         }
         match purpose {
             Purpose::Periodic if tries == 1 => {
-                self.health_score = self.health_score.saturating_sub(1)
+                self.health_score = self.health_score.saturating_sub(1);
             }
             Purpose::Periodic => self.health_score = (self.health_score + 2).min(HEALTH_SCORE_MAX),
             Purpose::Relay { asker, sequence, .. } => {

@@ -34,6 +34,9 @@ impl RemoteStore {
     }
 
     /// Returns an index of the Raft log that includes all completed writes.
+    ///
+    /// # Errors
+    /// `Generic` if no master answers.
     pub async fn last_index(&self) -> Result<u64> {
         let reply = self
             .ask(|mut client| async move { client.last_index(proto::LastIndexRequest {}).await });

@@ -40,6 +40,9 @@ impl SdfsStore {
     }
 
     /// Appends to a file, like [`RemoteStore::append`](crate::RemoteStore::append).
+    ///
+    /// # Errors
+    /// `Generic` if the data is too long, the disk is full or this master is not the leader.
     pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         check_path(path)?;
         Ok(self.fs.append(path.as_ref(), data, RequestId::unique()).await?)

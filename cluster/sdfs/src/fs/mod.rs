@@ -72,6 +72,9 @@ impl Sdfs {
     }
 
     /// Starts SDFS from a log that has already been read.
+    ///
+    /// # Errors
+    /// `Failed` if the log cannot be written, `Io`.
     pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
         let fs = Threads::current().blocking(open).await?;
