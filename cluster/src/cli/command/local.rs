@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::memory::default_process_limit;
-use rainstorm_node::process as node;
+use rainstorm_node::Config;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Stdout};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
@@ -55,7 +55,7 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
         return served;
     }
     let key = context.key.clone();
-    let config = node::Config { key, ..node::Config::new(local.data.clone(), local.listen) };
+    let config = Config { key, ..Config::new(local.data.clone(), local.listen) };
     let node = start_master(config).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
 use rainstorm_net::key::ClusterKey;
-use rainstorm_node::{Node, StartError, process as node};
+use rainstorm_node::{Config, Node, StartError};
 use tokio::sync::oneshot;
 
 use crate::cli::args::{Master, Worker};
@@ -37,7 +37,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
     let key = context.key.clone();
-    let config = node::Config {
+    let config = Config {
         name,
         advertise,
         zone,
@@ -46,7 +46,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         join,
         metrics_listen,
         logs: logs.config(),
-        ..node::Config::new(data, listen)
+        ..Config::new(data, listen)
     };
     let node = start_master(config).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
@@ -69,8 +69,8 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
 ///
 /// # Errors
 /// If the node fails to start.
-pub(crate) async fn start_master(config: node::Config) -> Result<Node> {
-    let config = node::Config { takes_up: true, ..config };
+pub(crate) async fn start_master(config: Config) -> Result<Node> {
+    let config = Config { takes_up: true, ..config };
     Node::start(config).await.map_err(|error| CliError::from_error(&error))
 }
 
@@ -107,7 +107,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
     let slots = arguments.slots.map_or_else(num_cores, |slots| slots as usize);
     loop {
         let data = arguments.data.clone().or_else(|| numbered.next()).unwrap_or_default();
-        let started = Node::start(node::Config {
+        let started = Node::start(Config {
             name: arguments.name.clone(),
             advertise: arguments.advertise.clone(),
             zone: arguments.zone.clone(),
@@ -118,7 +118,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             slots: Some(slots),
             metrics_listen: arguments.metrics_listen,
             logs: arguments.logs.config(),
-            ..node::Config::new(data, arguments.listen)
+            ..Config::new(data, arguments.listen)
         });
         match started.await {
             Err(StartError::Identity(IdentityError::InUse { .. })) if arguments.data.is_none() => {}

@@ -21,7 +21,7 @@ const MOVES: &[(&str, &[&str])] = &[
     ("rainstorm_sdfs", &["fs", "ring"]),
     ("rainstorm_sql", &["master"]),
     ("rainstorm_worker", &["exchange", "worker"]),
-    ("rainstorm_worker::attempt", &["worker::attempt"]),
+    ("rainstorm_worker::attempt", &["worker::attempt", "worker::reporter"]),
 ];
 
 /// Returns `filter` with a directive added for each current target that its old targets refer to.
