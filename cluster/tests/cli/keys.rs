@@ -35,7 +35,7 @@ async fn nodes_and_users_of_a_cluster_have_its_key() {
 
     let other = ["--cluster-key-file", "other.key"];
     for (flags, told) in
-        [(&other[..], "its cluster key is another one"), (&[], "--cluster-key-file")]
+        [(&other[..], "it has a different cluster key"), (&[], "--cluster-key-file")]
     {
         for command in [&["members", "--master", &address][..], &["worker", "--join", &address]] {
             let Ran { code, stderr, .. } = run(here, &[command, flags].concat()).await;
@@ -43,7 +43,7 @@ async fn nodes_and_users_of_a_cluster_have_its_key() {
             assert!(stderr.contains(told), "{stderr}");
         }
     }
-    for reason in ["its cluster key is another one", "it has no cluster key"] {
+    for reason in ["it has a different cluster key", "it has no cluster key"] {
         refused(here, &own, &["127.0.0.1", reason]).await;
     }
     std::fs::write(here.join("none.key"), "abc").unwrap();

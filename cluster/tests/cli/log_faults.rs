@@ -109,7 +109,7 @@ async fn a_storm_and_odd_files_and_lines_are_borne() {
     assert!(Command::new("mkfifo").arg(here.join("pipe.log")).status().await.unwrap().success());
     let _master = master(here, &["--log-files", &here.join("*.log").display().to_string()]).await;
     while !here.join("rainstorm-data/logs/followed").exists() {}
-    logs(here, &["-c", "--grep", "a file is not followed"], |stdout| stdout == "2\n").await;
+    logs(here, &["-c", "--grep", "cannot follow a log file"], |stdout| stdout == "2\n").await;
     let odd = [b"bad \xff\n".as_slice(), &vec![b'x'; 10 << 20], b"\n", &b"storm\n".repeat(300_000)];
     fs::write(here.join("odd.log"), odd.concat()).unwrap();
     logs(here, &["-c", "--grep", "^storm$"], |stdout| stdout == "300000\n").await;

@@ -34,8 +34,8 @@ async fn strangers_are_refused(here: &Path, by: &str) {
     copy.args(["-r", "data-two", "copy"]).current_dir(here);
     assert!(copy.status().await.unwrap().success());
     let ran = run(here, &["worker", "--name", "copy", "--join", by, "--data", "copy"]).await;
-    assert!(ran.stderr.contains("has its data directory, or a copy of it"), "{}", ran.stderr);
-    refused(here, &[], &["copy", "has its data directory, or a copy of it"]).await;
+    assert!(ran.stderr.contains("is using its data directory, or a copy of it"), "{}", ran.stderr);
+    refused(here, &[], &["copy", "is using its data directory, or a copy of it"]).await;
 
     // One of another cluster.
     let other = ["master", "--name", "other", "--listen", "127.0.0.1:0", "--data", "other"];
@@ -64,8 +64,8 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
 
     let Ran { code, stderr, .. } = run(here, &["worker", "--name", "two", "--join", &by]).await;
     assert_eq!(code, Some(1));
-    assert!(stderr.contains("its name is that of the node at"), "{stderr}");
-    refused(here, &[], &["two", "127.0.0.1:", "its name is that of the node at"]).await;
+    assert!(stderr.contains("its name is in use by the node at"), "{stderr}");
+    refused(here, &[], &["two", "127.0.0.1:", "its name is in use by the node at"]).await;
     let ran = run(here, &["drain", "three"]).await;
     assert!(ran.stderr.contains("node three does not exist; the nodes are m, one, two"), "{}", ran.stderr);
     assert_eq!(run(here, &["drain", "one"]).await.code, Some(0));

@@ -133,7 +133,7 @@ async fn a_put_that_broke_off_sends_only_the_rest_when_it_is_repeated() {
 async fn a_master_that_is_decommissioned_hands_over_its_chunks_and_its_vote_and_ends() {
     let mut quorum = Quorum::new();
     quorum.grow(&["a", "b"]).await;
-    quorum.fails("decommission a --data a", "the only master that votes").await;
+    quorum.fails("decommission a --data a", "the only voting master").await;
     quorum.put("large", 20_000).await;
     quorum.grow(&["c"]).await;
     quorum.settle(&["a", "b", "c"]).await;
