@@ -74,7 +74,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Unsupported,
         "Table Functions are not supported",
-        "table functions other than TUMBLE, HOP and CUMULATE are not supported",
+        "table functions other than TUMBLE, HOP, CUMULATE and SESSION are not supported",
         "",
         Clause,
     ),
