@@ -20,7 +20,9 @@ struct Link {
 
 pub(super) fn resolve() -> Result<(), Failed> {
     let mut problems = Vec::new();
-    for path in markdown_files() {
+    // A file under src/ is the template of a generated page, where its links are checked.
+    let is_template = |path: &Path| path.iter().any(|part| part == "src");
+    for path in markdown_files().into_iter().filter(|path| !is_template(path)) {
         let page = Page::read(&path)?;
         for Link { line, path, anchor } in relative_links(&page) {
             let (place, target) = (page.place(line), path.display());
