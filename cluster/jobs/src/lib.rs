@@ -1,41 +1,38 @@
-//! Jobs: where their tasks run, how their checkpoints are taken and committed, and how they end.
+//! Jobs: their state machine, their checkpoints and their durable records.
 //!
-//! [`JobManager`] is a state machine without I/O: messages and time go in, [`Effect`]s come out.
-//! The master's driver performs them against workers and a [`CheckpointStore`], and reports back
-//! what came of them. In the order in which a job meets them:
+//! [`JobManager`] is a state machine without I/O: messages and time go in, and [`Effect`]s come
+//! out. The master's driver performs the effects on the workers and on a [`CheckpointStore`], and
+//! reports their outcome. Each module depends only on those listed before it:
 //!
-//! - `store`: `head` and manifests as objects, written conditionally
-//! - `migration`: manifests of earlier releases
-//! - `outline`: whether a changed query may use a checkpoint
-//! - `restore`: which state and which splits each subtask begins with
-//! - `placement`: which worker runs which subtask
-//! - `manager`: the machine
-//! - `restart`: whether and when a job that has failed goes on
-//! - `checkpoint`: the one checkpoint that is being taken
+//! - [`json`]: versioned JSON objects in an object store
+//! - [`codec`]: job graphs and rows on the wire
+//! - `checkpoint`: `head`, manifests and the checkpoint store
+//! - [`restore`]: whether a query can start from a checkpoint or a savepoint
+//! - `manager`: the state machine, with placement and the restart policy
+//! - [`record`]: the durable record of a named script
+//!
+//! [`testing`] has a faulty object store for the tests of this crate and of those above it.
 
 mod checkpoint;
 pub mod codec;
 pub mod json;
 mod manager;
-mod manifest;
-mod message;
-mod migration;
-mod outline;
-mod placement;
 pub mod record;
-mod restart;
 pub mod restore;
 #[cfg(test)]
 mod simulation;
-mod store;
 pub mod testing;
 
-pub use manager::JobManager;
-pub use manifest::ATTEMPT_FORMAT;
-pub use manifest::{Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace};
-pub use message::{
-    Adopted, Deployment, Effect, Failure, Homes, JobConfig, JobState, Kept, Message, PlannedGraph,
-    Prepared, RestorePoint, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+pub use rainstorm_proto::state::JobState;
+
+pub use self::checkpoint::manifest::{
+    ATTEMPT_FORMAT, Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace,
 };
-pub use outline::Outline;
-pub use store::{CheckpointStore, HeldHead};
+pub use self::checkpoint::outline::Outline;
+pub use self::checkpoint::store::{CheckpointStore, HeldHead};
+pub use self::checkpoint::{Kept, RestorePoint};
+pub use self::manager::JobManager;
+pub use self::manager::message::{
+    Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,
+    Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+};

@@ -1,93 +1,274 @@
-//! The threads that plan scripts.
-//!
-//! Each script is planned on a thread of its own, so a slow one delays neither the network nor other
-//! scripts. The threads have deep stacks, because plans are walked recursively.
+//! Plans a script in its session, with the settings that it was started with where it is restored.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
-use rainstorm_base::time::{ClockRef, Instant};
-use rainstorm_engine::{Error, Result};
+use async_trait::async_trait;
+use object_store::ObjectStore;
+use rainstorm_base::time::ClockRef;
+use rainstorm_engine::ErrorKind;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_jobs::Failure;
+use rainstorm_jobs::record::JobRecords;
+use rainstorm_master::context::Context;
+use rainstorm_master::nodes::workers::Workers;
+use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_planner::Planner;
-use rainstorm_planner::script::{Script, TimedStep};
+use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
-use tokio::sync::{Semaphore, oneshot, watch};
+use rainstorm_proto::client::{ExecuteRequest, Failed};
 
 use crate::events::Stop;
-use crate::statements::timed_out;
+use crate::session::catalog::{SharedCatalog, Snapshot};
+use crate::session::state::{SessionState, Sessions};
+use crate::{job_names, planning_threads};
 
-/// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
-static THREADS: Semaphore = Semaphore::const_new(16);
+/// Setting under which the number of tasks per operator is found.
+const PARALLELISM: &str = "parallelism.default";
+/// Setting that names a job.
+pub(crate) const JOB_NAME: &str = "pipeline.name";
+/// Setting that limits how long a statement may take.
+const STATEMENT_TIMEOUT: &str = "statement-timeout";
 
-/// Runs a function on a new planning thread, once there is room for one.
-///
-/// # Errors
-/// `Io` if the thread cannot be started, `Internal` if the function panics.
-pub(crate) async fn on_thread<T: Send + 'static>(
-    function: impl FnOnce() -> T + Send + 'static,
-) -> Result<T> {
-    let permit = THREADS.acquire().await.map_err(|error| Error::Internal(error.to_string()))?;
-    let (sender, result) = oneshot::channel();
-    let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
-    let work = move || {
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
-        drop(permit);
-        // The caller may have stopped waiting.
-        let _ = sender.send(result.map_err(|panic| Error::of_panic("the planner", &*panic)));
-    };
-    thread.spawn(work).map_err(|error| Error::io("start a planning thread", error))?;
-    result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?
+/// A script that is planned.
+pub(crate) struct Planned {
+    session: Session,
+    /// What it was planned against, if it belongs to a session.
+    base: Option<(Arc<Snapshot>, Arc<SessionState>)>,
+    pub(crate) steps: Vec<Step>,
+    /// The `statement-timeout` of each step.
+    pub(crate) timeouts: Vec<Option<Duration>>,
+    /// The name that `pipeline.name` gives it.
+    pub(crate) job_name: Option<String>,
+    /// What was set before the script.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// How it is planned for another number of tasks.
+    pub(crate) again: Arc<Again>,
 }
 
-/// Plans a script and returns the session as the script leaves it. Dropping the future cancels the
-/// planning. With a `clock`, so does a statement that takes longer than its `statement-timeout`.
-pub(crate) async fn plan(
-    planner: Planner,
-    mut session: Session,
-    script: Script,
-    clock: Option<ClockRef>,
-) -> Result<(Session, Vec<TimedStep>), Stop> {
-    let cancel = CancelOnDrop::default();
-    let cancelled = Arc::clone(&cancel.0);
-    let (timeouts, current) = watch::channel(None);
-    let planned = on_thread(move || {
-        let begin = |timeout| {
-            timeouts.send_replace(timeout);
-        };
-        let steps = planner.plan_cancellable(&mut session, &script, &cancelled, &begin);
-        steps.map(|steps| (session, steps))
-    });
-    let Some(clock) = clock else { return Ok(planned.await??) };
-    tokio::select! {
-        biased;
-        planned = planned => Ok(planned??),
-        Some(timeout) = expiry(current, clock) => Err(timed_out(timeout).into()),
+/// A script that can be planned again: for another number of tasks, and else as it was.
+#[derive(Debug)]
+pub(crate) struct Again {
+    /// As it was before the script.
+    session: Session,
+    request: ExecuteRequest,
+    kept: BTreeMap<String, String>,
+    /// The number of slots that there were.
+    pub(crate) slots: usize,
+    /// Whether that is the parallelism of its jobs, since nobody has asked for another.
+    pub(crate) by_slots: bool,
+    /// Whether its jobs follow the number of slots.
+    pub(crate) adapts: bool,
+}
+
+impl Again {
+    /// Returns the scale of one of its jobs, as first planned.
+    pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
+        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
     }
 }
 
-/// Returns the timeout that expires before the next one is announced; `None` once planning is over.
-async fn expiry(
-    mut timeouts: watch::Receiver<Option<Duration>>,
+/// Plans one job of a script for another parallelism.
+pub(crate) struct Replanner {
+    pub(crate) planner: Arc<ScriptPlanner>,
+    pub(crate) script: Arc<Again>,
+    /// The job's position among the script's jobs, from 1.
+    pub(crate) number: usize,
+}
+
+#[async_trait]
+impl Replan for Replanner {
+    async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {
+        let failed = |stop| match stop {
+            Stop::Failed(failed) => failed,
+            Stop::Cancelled(_) | Stop::Gone => {
+                Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
+            }
+        };
+        let Again { session, request, kept, .. } = &*self.script;
+        let mut session = session.clone();
+        session.settings.fix_parallelism(parallelism);
+        let planned = self.planner.plan_in(session, request, kept, false).await.map_err(failed)?;
+        let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
+            Step::Job(plan) => Some(plan.graph),
+            _ => None,
+        });
+        let missing = || Failure::new(ErrorKind::Bug, "a script has fewer jobs than it had");
+        jobs.nth(self.number - 1).ok_or_else(|| failed(missing().into()))
+    }
+}
+
+/// Plans scripts for the slots that there are.
+pub(crate) struct ScriptPlanner {
+    pub(crate) planner: Planner,
     clock: ClockRef,
-) -> Option<Duration> {
-    loop {
-        let timeout = *timeouts.borrow_and_update();
-        let deadline = timeout.map_or(Instant::MAX, |timeout| clock.instant() + timeout);
-        tokio::select! {
-            biased;
-            changed = timeouts.changed() => changed.ok()?,
-            () = clock.sleep_until(deadline), if timeout.is_some() => return timeout,
+    pub(crate) catalog: SharedCatalog,
+    pub(crate) sessions: Sessions,
+    workers: Workers,
+    files: Arc<dyn ObjectStore>,
+}
+
+impl ScriptPlanner {
+    pub(crate) fn new(node: &Context, workers: &Workers) -> Self {
+        let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
+        Self {
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
+            sessions: Sessions::default(),
+            clock: Arc::clone(&node.clock),
+            workers: workers.clone(),
+            planner,
+            files,
         }
     }
+
+    /// Plans a script without changing anything. Dropping the future cancels the planning.
+    pub(crate) async fn plan(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
+        if request.session.is_empty() {
+            return self.plan_or_restore(Session::default(), request).await;
+        }
+        let shared = self.catalog.snapshot().await?;
+        let own = self.sessions.begin(&request.session)?;
+        let SessionState { temporary, settings } = (*own).clone();
+        let session = Session { catalog: shared.catalog.clone(), temporary, settings };
+        let planned = self.plan_or_restore(session, request).await?;
+        Ok(Planned { base: Some((shared, own)), ..planned })
+    }
+
+    /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing, if
+    /// another script has changed the same state in the meantime: then it must be planned again.
+    pub(crate) async fn commit(&self, session: &str, planned: &Planned) -> Result<bool, Stop> {
+        let Some((shared, own)) = &planned.base else { return Ok(true) };
+        let Session { catalog, temporary, settings } = &planned.session;
+        let changes_own = *temporary != own.temporary || *settings != own.settings;
+        if changes_own && self.sessions.get(session).is_some_and(|current| current != *own) {
+            return Ok(false);
+        }
+        if *catalog != shared.catalog && !self.catalog.commit(shared, catalog).await? {
+            return Ok(false);
+        }
+        if changes_own {
+            let state = SessionState { temporary: temporary.clone(), settings: settings.clone() };
+            self.sessions.put(session, state);
+        }
+        Ok(true)
+    }
+
+    /// Plans the script; one that is restored with the settings that it was started with, as far as no
+    /// others are given now.
+    async fn plan_or_restore(
+        &self,
+        session: Session,
+        request: &ExecuteRequest,
+    ) -> Result<Planned, Stop> {
+        let times_out = !request.detached;
+        let planned = self.plan_in(session.clone(), request, &BTreeMap::new(), times_out).await?;
+        if request.restore.is_none() {
+            return Ok(planned);
+        }
+        // The script itself may give the name.
+        let given = Some(&request.job_name).filter(|name| !name.is_empty());
+        let Some(name) = given.or(planned.job_name.as_ref()) else { return Ok(planned) };
+        job_names::check(name)?;
+        match JobRecords::new(&self.files).read(name).await?.last_run {
+            Some(record) if !record.settings.is_empty() => {
+                self.plan_in(session, request, &record.settings, times_out).await
+            }
+            _ => Ok(planned),
+        }
+    }
+
+    async fn plan_in(
+        &self,
+        mut session: Session,
+        request: &ExecuteRequest,
+        kept: &BTreeMap<String, String>,
+        times_out: bool,
+    ) -> Result<Planned, Stop> {
+        let before = session.clone();
+        let script = Script {
+            text: request.text.clone(),
+            base_directory: request.base_directory.clone(),
+            variables: request.variables.clone().into_iter().collect(),
+        };
+        // In a fixed order, so that of several wrong ones always the same is complained about.
+        let given: BTreeMap<_, _> = request.settings.iter().collect();
+        for (key, value) in given {
+            session
+                .settings
+                .set(key, value)
+                .map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
+        }
+        let own: BTreeMap<_, _> = changed(&session);
+        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
+            // One that this build does not know any more has no meaning either.
+            let _ = session.settings.set(key, value);
+        }
+        let settings = changed(&session);
+        let given = session.settings.parallelism().is_some();
+        let slots = self.workers.total_slots().max(1);
+        if !given {
+            session
+                .settings
+                .set(PARALLELISM, &slots.to_string())
+                .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
+        }
+        let clock = times_out.then(|| Arc::clone(&self.clock));
+        let planned = planning_threads::plan(self.planner.clone(), session, script, clock);
+        let (mut session, steps) = planned.await?;
+        let (steps, timeouts): (Vec<_>, _) =
+            steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
+        let job_name = script_name(&steps, &session);
+        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
+            if session.settings.get(key).is_ok_and(|now| now == value) {
+                // It is the job's, not the session's choice.
+                let _ = session.settings.reset(key);
+            }
+        }
+        let by_slots = !given && session.settings.parallelism() == Some(slots);
+        if by_slots {
+            // The number of slots is this script's default, not the session's choice.
+            let _ = session.settings.reset(PARALLELISM);
+        }
+        let adapts = session.settings.adapts();
+        let again = Again {
+            session: before,
+            request: request.clone(),
+            kept: kept.clone(),
+            slots,
+            by_slots,
+            adapts,
+        };
+        let again = Arc::new(again);
+        Ok(Planned { session, base: None, steps, timeouts, job_name, settings, again })
+    }
 }
 
-#[derive(Default)]
-struct CancelOnDrop(Arc<AtomicBool>);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
+/// Returns the name of a script's first job that keeps checkpoints under it, else of its first one.
+fn script_name(steps: &[Step], session: &Session) -> Option<String> {
+    let jobs = steps.iter().filter_map(|step| match step {
+        Step::Job(plan) => Some(plan.as_ref()),
+        _ => None,
+    });
+    let named = |plan: &&JobPlan| plan.name.is_some();
+    let mut jobs = jobs.peekable();
+    if jobs.peek().is_none() {
+        return session.settings.job_name().map(str::to_owned);
     }
+    let named: Vec<_> = jobs.filter(named).collect();
+    let chosen = named.iter().find(|plan| is_durable(plan)).or_else(|| named.first());
+    chosen.and_then(|plan| plan.name.clone())
+}
+
+/// Returns what is set in a session, except the settings that a restored job does not inherit.
+fn changed(session: &Session) -> BTreeMap<String, String> {
+    let changed =
+        session.settings.changed().filter(|(key, _)| ![JOB_NAME, STATEMENT_TIMEOUT].contains(key));
+    changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Tells whether checkpoints of a job are kept: not where only a client sees its rows.
+pub(crate) fn is_durable(plan: &JobPlan) -> bool {
+    !plan.inserts.is_empty()
 }

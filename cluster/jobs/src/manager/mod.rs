@@ -2,6 +2,11 @@
 
 mod checkpoints;
 mod ending;
+pub(crate) mod message;
+mod pending;
+mod placement;
+mod restart;
+mod splits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,16 +17,17 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
+use rainstorm_proto::state::JobState;
 
-use crate::checkpoint::Pending;
-use crate::manifest::{Ancestor, Manifest};
-use crate::message::{
-    Adopted, Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph,
-    Prepared, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+use self::message::{
+    Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,
+    Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
-use crate::outline::Outline;
-use crate::restart::Restarts;
-use crate::{placement, restore};
+use self::pending::Pending;
+use self::restart::Restarts;
+use crate::checkpoint::Kept;
+use crate::checkpoint::manifest::{Ancestor, Manifest};
+use crate::checkpoint::outline::Outline;
 
 /// Runs one job: places its tasks, takes and commits its checkpoints, and ends it.
 ///
@@ -55,7 +61,7 @@ pub struct JobManager {
     workers: Vec<WorkerSlots>,
     /// What to deploy, until there are workers.
     prepared: Option<Prepared>,
-    homes: crate::Homes,
+    homes: Homes,
     /// Where the next attempt begins: at the last checkpoint that `head` names, if there is one. Known
     /// once the job has been prepared.
     start: Option<Start>,
@@ -329,7 +335,7 @@ impl JobManager {
         }
         let Some(placement) = placement::place(&self.graph, &self.workers) else { return };
         let splits = match &prepared.restored {
-            Some(manifest) => restore::restored_splits(&self.graph, manifest),
+            Some(manifest) => splits::restored_splits(&self.graph, manifest),
             None => prepared.splits,
         };
         let deployment = Arc::new(Deployment {
@@ -337,7 +343,7 @@ impl JobManager {
             attempt: self.attempt,
             graph: PlannedGraph(Arc::clone(&self.graph)),
             placement: placement.clone(),
-            splits: restore::deal_splits(&self.graph, &splits, &placement, &self.homes),
+            splits: splits::deal_splits(&self.graph, &splits, &placement, &self.homes),
             state: prepared.restored.map_or_else(Vec::new, |manifest| manifest.state.clone()),
             counts: self.counts,
         });

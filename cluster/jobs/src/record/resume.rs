@@ -8,7 +8,8 @@ use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 
 use super::store::{JobRecords, directory};
-use crate::{CheckpointStore, Head};
+use crate::checkpoint::manifest::Head;
+use crate::checkpoint::store::CheckpointStore;
 
 impl JobRecords {
     /// Returns the id of the active submission and the request that resumes it: from its latest

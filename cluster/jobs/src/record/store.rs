@@ -8,9 +8,10 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::client::Job;
+use rainstorm_proto::state::JobState;
 
 use super::{DesiredState, FORMAT, JobRecord, migration};
-use crate::{JobState, json};
+use crate::json;
 
 /// The file name of a record. The underscore keeps it apart from tables below `/jobs`.
 const RECORD: &str = "_record";

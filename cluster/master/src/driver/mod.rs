@@ -2,10 +2,10 @@
 
 mod adoption;
 pub mod attempts;
-pub(crate) mod lane;
+mod committer;
 mod preparation;
-mod storing;
-mod tables;
+mod store_effects;
+pub(crate) mod worker_channel;
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -30,12 +30,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::attempts::LastAttempt;
-use self::lane::{Command, Lane};
-use self::storing::Stored;
-use self::tables::Tables;
+use self::committer::Tables;
+use self::store_effects::Stored;
+use self::worker_channel::{Command, Lane};
 use crate::context::Context;
 use crate::convert::{SharedGraph, deploy_request};
-use crate::nodes::absence::Losses;
+use crate::nodes::failover::Losses;
 use crate::nodes::workers::Workers;
 use crate::registry::job::Job;
 use crate::registry::jobs::Jobs;

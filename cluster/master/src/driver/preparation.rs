@@ -14,7 +14,7 @@ use rainstorm_jobs::{
 
 use super::JobRunner;
 use super::adoption::adopt;
-use super::tables::Tables;
+use super::committer::Tables;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
 

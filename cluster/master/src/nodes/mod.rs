@@ -1,5 +1,5 @@
 //! The workers as the master sees them: slots, failures, draining and maintenance.
 
-pub(crate) mod absence;
 pub mod admin;
+pub(crate) mod failover;
 pub mod workers;

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use crate::{Current, leading};
+use super::{Current, leading};
 
 /// Events that wait for a client.
 const QUEUED_EVENTS: usize = 16;

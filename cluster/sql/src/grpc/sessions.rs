@@ -8,8 +8,9 @@ use rainstorm_proto::session::{
 };
 use tonic::{Request, Response, Status};
 
-use crate::sessions::SessionState;
-use crate::{Current, leading, planning};
+use super::{Current, leading};
+use crate::planning_threads;
+use crate::session::state::SessionState;
 
 /// Serves the sessions of the leader.
 pub struct SessionFacing(pub(crate) Current);
@@ -61,7 +62,10 @@ async fn restore(saved: proto::SessionState, planner: Planner) -> (SessionState,
     let script = saved.temporary_objects;
     if !script.is_empty() {
         let parse = move || planner.temporary_objects(&script).map_err(|errors| errors.to_string());
-        match planning::on_thread(parse).await.unwrap_or_else(|error| Err(error.to_string())) {
+        match planning_threads::on_thread(parse)
+            .await
+            .unwrap_or_else(|error| Err(error.to_string()))
+        {
             Ok((temporary, unreadable)) => {
                 state.temporary = temporary;
                 lost.extend(

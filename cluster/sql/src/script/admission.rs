@@ -14,7 +14,7 @@ use rainstorm_planner::script::{JobPlan, Step};
 use super::ScriptRun;
 use crate::events::Stop;
 use crate::job_names;
-use crate::plan_script::is_durable;
+use crate::planning::is_durable;
 
 /// How long the last run of a name may take to tidy up after its jobs.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(1);

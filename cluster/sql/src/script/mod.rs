@@ -1,11 +1,11 @@
 //! Scripts: planned whole, then run step by step.
 
 pub(crate) mod admission;
-pub(crate) mod alongside;
+pub(crate) mod background;
+pub(crate) mod conclusion;
 mod plan;
 pub(crate) mod resume;
 mod start;
-pub(crate) mod suspended;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,11 +28,11 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished};
 use tokio::sync::mpsc;
 
-use self::alongside::alongside;
+use self::background::alongside;
 use crate::batch::{BatchQueries, BatchStep};
 use crate::events::{Events, Stop, rows_started, send, show};
 use crate::job_names;
-use crate::plan_script::{Again, Planned, ScriptPlanner, is_durable};
+use crate::planning::{Again, Planned, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
 use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};

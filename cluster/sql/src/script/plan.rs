@@ -7,7 +7,7 @@ use rainstorm_proto::client::ExecuteRequest;
 
 use super::Scripts;
 use crate::events::{Events, Stop};
-use crate::plan_script::{JOB_NAME, Planned};
+use crate::planning::{JOB_NAME, Planned};
 use crate::statements::{LISTING_DELAY, Listing};
 
 impl Scripts {

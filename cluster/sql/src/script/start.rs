@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use super::{ScriptRun, is_durable};
 use crate::events::Stop;
 use crate::job_names;
-use crate::plan_script::Replanner;
+use crate::planning::Replanner;
 
 impl ScriptRun {
     /// Starts it as it is planned, or as the last master had it running.

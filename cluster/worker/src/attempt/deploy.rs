@@ -21,9 +21,11 @@ use rainstorm_jobs::codec::decode_graph;
 use rainstorm_proto::worker as proto;
 use tokio::sync::mpsc;
 
+use crate::config::WorkerConfig;
 use crate::exchange::Peer;
+use crate::identity::{self, AttemptId};
 use crate::results::{ResultQueue, ResultSink};
-use crate::{AttemptId, WorkerConfig, identity, state_files};
+use crate::snapshots::state_files;
 
 /// An attempt's tasks and channels, not started yet.
 pub(crate) struct Deployment {

@@ -20,9 +20,12 @@ use rainstorm_engine::{Attempt, Epoch, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::manifest::{ATTEMPT_FORMAT, CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
-use crate::message::{Kept, RestorePoint};
-use crate::{json, migration};
+use super::migration;
+use super::{Kept, RestorePoint};
+use crate::checkpoint::manifest::{
+    ATTEMPT_FORMAT, CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest,
+};
+use crate::json;
 
 /// How many checkpoints stay restorable, apart from savepoints.
 const CHECKPOINTS_KEPT: usize = 3;

@@ -10,7 +10,7 @@ use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::state_files::{self, PART_BYTES, PartWriter, beside, bytes_of, parts};
+use crate::snapshots::state_files::{self, PART_BYTES, PartWriter, beside, bytes_of, parts};
 
 /// The last files are merged once there are so many of less than so many bytes each. A row passes each tier once.
 const TIERS: [(usize, usize); 2] = [(32, PART_BYTES / 2), (16, PART_BYTES / 32)];

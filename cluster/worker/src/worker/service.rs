@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use rainstorm_engine::task::{ChannelId, Sender};
-use rainstorm_engine::{Epoch, Error};
+use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::worker as proto;
 use rainstorm_proto::worker::exchange_request::Message;
@@ -14,9 +14,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-use crate::attempt::Attempt;
+use super::Worker;
+use crate::attempt::{Attempt, deploy};
 use crate::exchange::{Decoder, Replies, receive_channel};
-use crate::{AttemptId, Worker, deploy, results, to_status};
+use crate::identity::AttemptId;
+use crate::results;
 
 /// Grants of credit that wait for the connection.
 const QUEUED_REPLIES: usize = 4;
@@ -34,7 +36,7 @@ impl worker_server::Worker for Worker {
     ) -> Result<Response<proto::DeployReply>, Status> {
         let request = request.into_inner();
         let id = AttemptId::from_wire(request.attempt.as_ref())?;
-        let Some(begin) = self.begin(&id)? else {
+        let Some(begin) = self.shared.begin(&id)? else {
             return Ok(Response::new(proto::DeployReply {}));
         };
         if let Some(older) = begin.older {
@@ -43,11 +45,11 @@ impl worker_server::Worker for Worker {
         match deploy::build(id.clone(), request, &self.shared.config) {
             Ok(deployment) => {
                 let attempt = Arc::new(Attempt::new(deployment, Arc::clone(&self.shared)));
-                self.deployed(attempt)?;
+                self.shared.deployed(attempt)?;
                 Ok(Response::new(proto::DeployReply {}))
             }
             Err(error) => {
-                self.end(&id);
+                self.shared.end(&id);
                 Err(to_status(&error))
             }
         }
@@ -97,10 +99,10 @@ impl worker_server::Worker for Worker {
     ) -> Result<Response<proto::CancelReply>, Status> {
         let command = request.get_ref().attempt.as_ref();
         let id = AttemptId::from_wire(command)?;
-        if let (Ok(attempt), Some(command)) = (self.find(&id), command) {
+        if let (Ok(attempt), Some(command)) = (self.shared.find(&id), command) {
             attempt.obey(command.leader_epoch)?;
         }
-        if let Some(attempt) = self.end(&id) {
+        if let Some(attempt) = self.shared.end(&id) {
             attempt.stop().await;
         }
         Ok(Response::new(proto::CancelReply {}))
@@ -111,7 +113,7 @@ impl worker_server::Worker for Worker {
         request: Request<proto::ResultsRequest>,
     ) -> Result<Response<Self::ResultsStream>, Status> {
         let id = AttemptId::from_wire(request.get_ref().attempt.as_ref())?;
-        let queue = self.find(&id)?.take_results()?;
+        let queue = self.shared.find(&id)?.take_results()?;
         Ok(Response::new(Box::pin(results::stream(queue))))
     }
 
@@ -124,7 +126,7 @@ impl worker_server::Worker for Worker {
         let Some(Message::Header(header)) = first else {
             return Err(Status::invalid_argument("a channel without a header"));
         };
-        let attempt = self.find(&AttemptId::from_wire(header.attempt.as_ref())?)?;
+        let attempt = self.shared.find(&AttemptId::from_wire(header.attempt.as_ref())?)?;
         let channel = attempt.take_incoming(ChannelId {
             edge: header.edge as usize,
             from: header.from as usize,
@@ -139,7 +141,7 @@ impl worker_server::Worker for Worker {
 impl Worker {
     /// Finds the attempt that a command is for, unless its sender does not lead any more.
     fn commanded(&self, command: Option<&proto::Attempt>) -> Result<Arc<Attempt>, Status> {
-        let attempt = self.find(&AttemptId::from_wire(command)?)?;
+        let attempt = self.shared.find(&AttemptId::from_wire(command)?)?;
         attempt.obey(command.map_or(0, |command| command.leader_epoch))?;
         Ok(attempt)
     }
@@ -170,5 +172,18 @@ async fn receive(
                 }
             }
         }
+    }
+}
+
+/// Turns an error into the answer to a command.
+fn to_status(error: &Error) -> Status {
+    let mut message = error.to_string();
+    for cause in error.causes() {
+        message = format!("{message}: {cause}");
+    }
+    match error.kind() {
+        ErrorKind::Retry | ErrorKind::Unavailable => Status::unavailable(message),
+        ErrorKind::Invalid | ErrorKind::Data => Status::invalid_argument(message),
+        ErrorKind::Bug => Status::internal(message),
     }
 }

@@ -7,7 +7,7 @@ use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
 
 use super::*;
-use crate::manifest::{CheckpointRef, FORMAT, Manifest};
+use crate::checkpoint::manifest::{CheckpointRef, FORMAT, Manifest};
 use crate::restore::with_stored_ids;
 
 fn plan(insert: &str, parallelism: usize) -> JobGraph {

@@ -6,8 +6,8 @@
 use rainstorm_engine::wording::with_sql_types;
 
 use super::{Outline, Part, Role, StoredColumn, Updates};
-use crate::manifest::Manifest;
-use crate::migration;
+use crate::checkpoint::manifest::Manifest;
+use crate::checkpoint::migration;
 
 /// Whose checkpoint a job starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::migration::{release_0_1_0, single_node};
 
-use crate::manifest::{Ancestor, Manifest};
-use crate::outline::{Outline, Part, Role, table_title};
+use crate::checkpoint::manifest::{Ancestor, Manifest};
+use crate::checkpoint::outline::{Outline, Part, Role, table_title};
 
 const SINGLE_NODE_FORMAT: u16 = 1;
 

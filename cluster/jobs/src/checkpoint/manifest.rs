@@ -9,13 +9,13 @@ use rainstorm_engine::connector::{CommitId, Committable, Split, SplitState};
 use rainstorm_engine::{Epoch, Generation, JobId, OperatorId};
 use serde::{Deserialize, Serialize};
 
-use crate::outline::Outline;
+use crate::checkpoint::outline::Outline;
 
 /// The version of the layout of [`Head`].
 pub(crate) const HEAD_FORMAT: u16 = 1;
 /// The version of the layout of the attempt that [`Head::attempt`] names.
 pub const ATTEMPT_FORMAT: u16 = 1;
-/// The version of the layout of [`Manifest`]. Earlier ones are described in [`crate::migration`].
+/// The version of the layout of [`Manifest`]. Earlier ones are described in [`crate::checkpoint::migration`].
 pub(crate) const FORMAT: u16 = 3;
 
 /// The one mutable object of a job: who may write, and which checkpoints there are. Whatever it
@@ -188,7 +188,7 @@ pub struct SourceState {
 #[serde(rename_all = "snake_case")]
 pub enum StatePlace {
     /// In the manifest, as base64.
-    #[serde(with = "super::json::base64_bytes")]
+    #[serde(with = "crate::json::base64_bytes")]
     Inline(Bytes),
     /// In a file of the checkpoint's store.
     File {

@@ -8,9 +8,12 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Epoch, Generation};
 
-use crate::manifest::{Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState};
-use crate::message::{Kept, WorkerId, WorkerSnapshot};
-use crate::outline::Outline;
+use super::message::{WorkerId, WorkerSnapshot};
+use crate::checkpoint::Kept;
+use crate::checkpoint::manifest::{
+    Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState,
+};
+use crate::checkpoint::outline::Outline;
 use crate::restore;
 
 /// A checkpoint from its barriers to the commit of its sinks.

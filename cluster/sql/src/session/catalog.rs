@@ -13,7 +13,7 @@ use rainstorm_jobs::Failure;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::Catalog;
 
-use crate::planning;
+use crate::planning_threads;
 
 const PATH: &str = "catalog/default";
 
@@ -97,7 +97,7 @@ impl SharedCatalog {
     /// Parses the result of [`Catalog::to_script`].
     async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
-        let parsed = planning::on_thread(move || planner.catalog(&text)).await?;
+        let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))
     }
 

@@ -10,10 +10,12 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, StageId};
-
-use crate::manifest::{CheckpointRef, Manifest, StatePlace};
-/// Names a worker.
+/// The name of a worker.
 pub use rainstorm_membership::NodeId as WorkerId;
+use rainstorm_proto::state::JobState;
+
+use crate::checkpoint::manifest::{CheckpointRef, Manifest, StatePlace};
+use crate::checkpoint::{Kept, RestorePoint};
 
 /// How much a worker can run and how much it runs already, for other jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,24 +26,6 @@ pub struct WorkerSlots {
     pub slots: usize,
     /// How many of them other jobs use.
     pub used: usize,
-}
-
-/// Which checkpoint a job starts from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RestorePoint {
-    /// The latest committed one; the job starts from the beginning where there is none.
-    Latest,
-    /// This one, which must still be kept.
-    Epoch(Epoch),
-}
-
-/// How long a checkpoint stays.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kept {
-    /// While it is one of the last.
-    Shortly,
-    /// Until the job is removed: it is a savepoint.
-    ForGood,
 }
 
 /// How one job is managed.
@@ -80,58 +64,6 @@ impl JobConfig {
             scheduling_timeout: Duration::from_secs(30),
             checkpoint_timeout: Duration::from_mins(10),
             cancel_timeout: Duration::from_secs(10),
-        }
-    }
-}
-
-/// Where a job is in its life.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum JobState {
-    /// It exists.
-    Created,
-    /// Its tasks are being placed.
-    Scheduling,
-    /// Its tasks are being placed with the state of a checkpoint.
-    Restoring,
-    /// Its tasks run, or have finished and the last checkpoint is being committed.
-    Running,
-    /// It has failed in a way that may pass: its tasks are being stopped, or it waits to start again
-    /// from its last checkpoint.
-    Restarting,
-    /// Its tasks are being stopped, because of a failure or because someone asked.
-    Cancelling,
-    /// It was stopped because someone asked. The end.
-    Cancelled,
-    /// All of its output is published. The end.
-    Finished,
-    /// It failed. The end.
-    Failed,
-    /// It was submitted to an earlier leader and cannot be resumed. Its SQL and checkpoints are kept, and the next leader
-    /// tries again.
-    Suspended,
-}
-
-impl JobState {
-    /// Tells whether nothing follows.
-    #[must_use]
-    pub fn is_end(self) -> bool {
-        matches!(self, Self::Cancelled | Self::Finished | Self::Failed | Self::Suspended)
-    }
-
-    /// Returns the name that people see.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Created => "created",
-            Self::Scheduling => "scheduling",
-            Self::Restoring => "restoring",
-            Self::Running => "running",
-            Self::Restarting => "restarting",
-            Self::Cancelling => "cancelling",
-            Self::Cancelled => "cancelled",
-            Self::Finished => "finished",
-            Self::Failed => "failed",
-            Self::Suspended => "suspended",
         }
     }
 }

@@ -42,7 +42,7 @@ use crate::exchange::Peer;
 
 impl Worker {
     fn runs_anything(&self) -> bool {
-        self.jobs().values().any(|known| known.running.is_some())
+        !self.shared.running().is_empty()
     }
 }
 

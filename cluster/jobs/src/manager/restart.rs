@@ -6,7 +6,7 @@ use rainstorm_base::time::Instant;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::RestartStrategy;
 
-use crate::message::Failure;
+use super::message::Failure;
 
 /// How often a job may fail in the same way with no checkpoint in between.
 const SAME_FAILURES_MAX: u32 = 10;

@@ -15,11 +15,11 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
-use crate::attempt::{Attempt, Client, News};
-use crate::delta_chain::DeltaChain;
+use super::{Attempt, Client, News, Shared, checkpoint};
 use crate::results::Item;
-use crate::snapshots::Snapshots;
-use crate::{Shared, Worker, identity, progress, stored};
+use crate::snapshots::collector::Snapshots;
+use crate::snapshots::delta_chain::DeltaChain;
+use crate::{identity, progress};
 
 /// Time between two reports of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -98,8 +98,7 @@ impl Reporter {
             Over = self.report_all(&mut queue) => {
                 // The master has given the attempt up; its command to stop may never come.
                 tracing::info!(job_id = %self.attempt.id().job, "the master refused a report");
-                let worker = Worker { shared: Arc::clone(&self.shared) };
-                if let Some(attempt) = worker.end(self.attempt.id()) {
+                                if let Some(attempt) = self.shared.end(self.attempt.id()) {
                     attempt.stop().await;
                 }
             }
@@ -234,7 +233,10 @@ impl Reporter {
             let (attempt, shared) = (Arc::clone(&self.attempt), Arc::clone(&self.shared));
             let mut chain = std::mem::take(&mut self.chain);
             let stored = self.shared.compute.spawn(async move {
-                Ok((stored::report(&attempt, &shared, &mut chain, epoch, gathered).await?, chain))
+                Ok((
+                    checkpoint::report(&attempt, &shared, &mut chain, epoch, gathered).await?,
+                    chain,
+                ))
             });
             self.storing = Some(AbortOnDropHandle::new(stored));
         }

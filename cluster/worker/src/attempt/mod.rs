@@ -1,5 +1,11 @@
 //! What of one attempt is on this worker.
 
+mod checkpoint;
+pub(crate) mod deploy;
+mod registry;
+mod reporter;
+mod span;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicU64;
@@ -26,10 +32,12 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::Instrument as _;
 
-use crate::deploy::{Deployment, Download, Outgoing, give_state};
+use self::deploy::{Deployment, Download, Outgoing, give_state};
+pub(crate) use self::registry::Shared;
 use crate::exchange::{Encoder, is_cut, send_channel};
+use crate::identity::{self, AttemptId};
+use crate::progress;
 use crate::results::Item;
-use crate::{AttemptId, Shared, identity, progress, reporter, span};
 
 /// How long tasks may take to stop on their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);

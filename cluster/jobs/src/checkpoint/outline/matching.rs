@@ -6,8 +6,8 @@ use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::JobGraph;
 
 use super::{Outline, Part};
-use crate::manifest::{Manifest, OperatorKey};
-use crate::migration;
+use crate::checkpoint::manifest::{Manifest, OperatorKey};
+use crate::checkpoint::migration;
 
 /// Maps the ids of `graph` to those of the checkpoint. Parts that the checkpoint lacks are left out.
 pub(crate) fn stored_ids(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::task::TaskId;
 
-use crate::message::{WorkerId, WorkerSlots};
+use super::message::{WorkerId, WorkerSlots};
 
 /// Places the subtasks of a job; `None` where there are no workers.
 ///

@@ -9,12 +9,12 @@ use rainstorm_proto::master::{Committable, SinkCommittables, SnapshotReport, Sou
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
 
-use crate::attempt::Attempt;
-use crate::delta_chain::DeltaChain;
-use crate::reporter::failed_report;
-use crate::snapshots::Gathered;
-use crate::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
-use crate::{Shared, progress};
+use super::reporter::failed_report;
+use super::{Attempt, Shared};
+use crate::progress;
+use crate::snapshots::collector::Gathered;
+use crate::snapshots::delta_chain::DeltaChain;
+use crate::snapshots::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
 
 /// Stores what all tasks here keep at a checkpoint, and returns the report of it.
 ///

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::changes::{Start, incompatible_changes, shared_table};
 pub(crate) use self::matching::stored_ids;
-use crate::manifest::OperatorKey;
+use crate::checkpoint::manifest::OperatorKey;
 
 /// Longer SQL is cut off: it is only shown in messages.
 const TEXT_CHARS_MAX: usize = 200;

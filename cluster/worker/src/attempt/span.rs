@@ -4,7 +4,7 @@ use rainstorm_engine::graph::Stage;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use tracing::Span;
 
-use crate::AttemptId;
+use crate::identity::AttemptId;
 
 /// Makes the span of a task.
 pub(crate) fn of_task(id: &AttemptId, stage: &Stage, subtask: usize) -> Span {

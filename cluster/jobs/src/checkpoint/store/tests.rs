@@ -4,7 +4,7 @@ use object_store::PutPayload;
 use object_store::memory::InMemory;
 
 use super::*;
-use crate::manifest::StatePlace;
+use crate::checkpoint::manifest::StatePlace;
 use crate::testing::{Fate, LossyStore};
 
 fn open(store: &Arc<InMemory>, writer: &str) -> CheckpointStore {

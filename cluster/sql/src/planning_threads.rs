@@ -1,0 +1,93 @@
+//! The threads that plan scripts.
+//!
+//! Each script is planned on a thread of its own, so a slow one delays neither the network nor other
+//! scripts. The threads have deep stacks, because plans are walked recursively.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
+use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::Planner;
+use rainstorm_planner::script::{Script, TimedStep};
+use rainstorm_planner::session::Session;
+use tokio::sync::{Semaphore, oneshot, watch};
+
+use crate::events::Stop;
+use crate::statements::timed_out;
+
+/// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
+static THREADS: Semaphore = Semaphore::const_new(16);
+
+/// Runs a function on a new planning thread, once there is room for one.
+///
+/// # Errors
+/// `Io` if the thread cannot be started, `Internal` if the function panics.
+pub(crate) async fn on_thread<T: Send + 'static>(
+    function: impl FnOnce() -> T + Send + 'static,
+) -> Result<T> {
+    let permit = THREADS.acquire().await.map_err(|error| Error::Internal(error.to_string()))?;
+    let (sender, result) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
+    let work = move || {
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
+        drop(permit);
+        // The caller may have stopped waiting.
+        let _ = sender.send(result.map_err(|panic| Error::of_panic("the planner", &*panic)));
+    };
+    thread.spawn(work).map_err(|error| Error::io("start a planning thread", error))?;
+    result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?
+}
+
+/// Plans a script and returns the session as the script leaves it. Dropping the future cancels the
+/// planning. With a `clock`, so does a statement that takes longer than its `statement-timeout`.
+pub(crate) async fn plan(
+    planner: Planner,
+    mut session: Session,
+    script: Script,
+    clock: Option<ClockRef>,
+) -> Result<(Session, Vec<TimedStep>), Stop> {
+    let cancel = CancelOnDrop::default();
+    let cancelled = Arc::clone(&cancel.0);
+    let (timeouts, current) = watch::channel(None);
+    let planned = on_thread(move || {
+        let begin = |timeout| {
+            timeouts.send_replace(timeout);
+        };
+        let steps = planner.plan_cancellable(&mut session, &script, &cancelled, &begin);
+        steps.map(|steps| (session, steps))
+    });
+    let Some(clock) = clock else { return Ok(planned.await??) };
+    tokio::select! {
+        biased;
+        planned = planned => Ok(planned??),
+        Some(timeout) = expiry(current, clock) => Err(timed_out(timeout).into()),
+    }
+}
+
+/// Returns the timeout that expires before the next one is announced; `None` once planning is over.
+async fn expiry(
+    mut timeouts: watch::Receiver<Option<Duration>>,
+    clock: ClockRef,
+) -> Option<Duration> {
+    loop {
+        let timeout = *timeouts.borrow_and_update();
+        let deadline = timeout.map_or(Instant::MAX, |timeout| clock.instant() + timeout);
+        tokio::select! {
+            biased;
+            changed = timeouts.changed() => changed.ok()?,
+            () = clock.sleep_until(deadline), if timeout.is_some() => return timeout,
+        }
+    }
+}
+
+#[derive(Default)]
+struct CancelOnDrop(Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,4 @@
+//! What a statement is planned against: the shared catalog, and the state of its session.
+
+pub(crate) mod catalog;
+pub(crate) mod state;

@@ -1,0 +1,55 @@
+//! The worker and its gRPC service.
+
+mod service;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use rainstorm_engine::{JobId, Result};
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::monitor::TaskMeasures;
+use rainstorm_proto::worker::worker_server::WorkerServer;
+
+use crate::attempt::{Attempt, Shared};
+use crate::config::WorkerConfig;
+use crate::link::MasterLink;
+
+/// Runs tasks. Cheap to clone.
+#[derive(Clone)]
+pub struct Worker {
+    shared: Arc<Shared>,
+}
+
+impl Worker {
+    /// Makes a worker that reports to `master`.
+    ///
+    /// # Errors
+    /// `Io` where its threads cannot be started.
+    pub fn new(config: WorkerConfig, master: Arc<dyn MasterLink>) -> Result<Self> {
+        Ok(Self { shared: Arc::new(Shared::new(config, master)?) })
+    }
+
+    /// Returns the service to be served at the worker's address.
+    #[must_use]
+    pub fn service(&self) -> WorkerServer<Self> {
+        WorkerServer::new(self.clone())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Returns what each task here has done so far, with its job.
+    pub fn measures(&self) -> Vec<(JobId, TaskMeasures)> {
+        let of_attempt = |attempt: Arc<Attempt>| {
+            std::iter::repeat(attempt.id().job.clone()).zip(attempt.measures())
+        };
+        self.shared.running().into_iter().flat_map(of_attempt).collect()
+    }
+
+    /// Stops all tasks, without snapshots, and returns when they have stopped.
+    pub async fn shut_down(&self) {
+        for attempt in self.shared.end_all() {
+            attempt.stop().await;
+        }
+    }
+}
