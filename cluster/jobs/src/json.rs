@@ -1,21 +1,22 @@
-//! What is kept of jobs, as objects of JSON.
+//! Versioned JSON objects in an object store.
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload, UpdateVersion};
+use rainstorm_base::format::Format;
 use rainstorm_engine::{Error, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Reads an object, `None` if there is none, and returns its version in the store too.
+/// Reads an object together with its version in the store. Returns `None` if it does not exist.
 ///
-/// The object's `format` is checked first. A missing one means 1, and `newest` is the latest that this build reads.
+/// The object's field `format` is checked against `format` first. A missing field means 1.
 ///
 /// # Errors
 /// `Storage`, or `Restore` if the object is malformed or of a newer format.
 pub async fn read<T: DeserializeOwned>(
     store: &dyn ObjectStore,
     path: &Path,
-    newest: u16,
+    format: Format,
 ) -> Result<Option<(T, UpdateVersion)>> {
     #[derive(Deserialize)]
     struct Versioned {
@@ -33,20 +34,21 @@ pub async fn read<T: DeserializeOwned>(
     let bytes = result.bytes().await.map_err(failed)?;
     let malformed = |error| Error::Restore {
         what: path.to_string(),
-        reason: format!("it is not what was written there: {error}"),
+        reason: format!("it is malformed: {error}"),
     };
-    if let Ok(Versioned { format }) = serde_json::from_slice(&bytes) {
-        check_format(path, format, newest)?;
+    if let Ok(Versioned { format: found }) = serde_json::from_slice(&bytes) {
+        let refuse = |newer| Error::Restore { what: path.to_string(), reason: format!("{newer}") };
+        format.check(found.into()).map_err(refuse)?;
     }
     Ok(Some((serde_json::from_slice(&bytes).map_err(malformed)?, version)))
 }
 
-/// Returns the format of an object that names none.
+/// Returns the format version of an object that has no field `format`.
 pub fn first_format() -> u16 {
     1
 }
 
-/// Writes an object in place of what there is.
+/// Writes an object, replacing any existing one.
 ///
 /// # Errors
 /// `Storage`.
@@ -55,34 +57,24 @@ pub async fn write(store: &dyn ObjectStore, path: &Path, value: &impl Serialize)
     written.map(drop).map_err(|error| Error::storage(format!("write {path}"), error))
 }
 
-/// Returns what is written for a value.
+/// Serializes a value.
 pub(crate) fn encode(value: &impl Serialize) -> Result<PutPayload> {
     serde_json::to_vec_pretty(value)
         .map(PutPayload::from)
-        .map_err(|error| Error::Internal(format!("encode an object of a job: {error}")))
+        .map_err(|error| Error::Internal(format!("encode a job's metadata: {error}")))
 }
 
-/// Refuses an object that a later release has written.
-///
-/// # Errors
-/// `Restore`.
-pub(crate) fn check_format(path: &Path, format: u16, newest: u16) -> Result<()> {
-    if format <= newest {
-        return Ok(());
-    }
-    Err(Error::Restore {
-        what: path.to_string(),
-        reason: format!("it has format {format}, this build reads {newest}: use a newer release"),
-    })
-}
-
-/// Bytes as base64.
+/// Serializes bytes as a base64 string, for `#[serde(with)]`.
 pub mod base64_bytes {
     use base64::Engine as _;
     use base64::prelude::BASE64_STANDARD;
     use bytes::Bytes;
     use serde::Deserialize as _;
 
+    /// Writes bytes as a base64 string.
+    ///
+    /// # Errors
+    /// Those of the serializer.
     pub fn serialize<S: serde::Serializer>(
         bytes: &Bytes,
         serializer: S,
@@ -90,6 +82,10 @@ pub mod base64_bytes {
         serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
     }
 
+    /// Reads bytes from a base64 string.
+    ///
+    /// # Errors
+    /// If the value is not a valid base64 string.
     pub fn deserialize<'de, D: serde::Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Bytes, D::Error> {

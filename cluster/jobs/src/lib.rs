@@ -31,8 +31,8 @@ pub use self::checkpoint::manifest::{
 pub use self::checkpoint::outline::Outline;
 pub use self::checkpoint::store::{CheckpointStore, HeldHead};
 pub use self::checkpoint::{Kept, RestorePoint};
-pub use self::manager::JobManager;
 pub use self::manager::message::{
     Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,
     Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
+pub use self::manager::{JobManager, worker_loss};

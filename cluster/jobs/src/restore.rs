@@ -1,4 +1,4 @@
-//! What each subtask begins with: the splits of its source and the state of a checkpoint.
+//! Decides whether a query can start from a checkpoint or a savepoint.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,15 @@ use crate::checkpoint::manifest::{Head, Manifest};
 use crate::checkpoint::outline::{self, Outline, Start};
 use crate::checkpoint::store::read_manifest;
 
-/// Gives the parts of a graph the ids under which a checkpoint holds their state. The job keeps these ids from then on,
-/// since state files and commit logs name them.
+/// Gives the parts of a graph the ids under which a checkpoint holds their state. The job keeps
+/// these ids from then on, since state files and commit logs name them.
 pub fn with_stored_ids(graph: &JobGraph, manifest: &Manifest) -> JobGraph {
     graph.clone().with_ids(&outline::stored_ids(graph, manifest))
 }
 
-/// Checks that a graph [with stored ids](with_stored_ids) can start from a checkpoint of `head`: the query has no
-/// incompatible change, the key groups are the same, and what was published since can be rolled back.
+/// Checks that a graph [with stored ids](with_stored_ids) can start from a checkpoint of `head`:
+/// the query has no incompatible change, the key groups are the same, and what was published since
+/// can be rolled back.
 ///
 /// # Errors
 /// `Restore`, naming everything that does not match.
@@ -26,34 +27,36 @@ pub fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Result<()> {
     let failed = |reason: String| {
         Err(Error::Restore { what: format!("checkpoint {}", manifest.checkpoint.epoch), reason })
     };
-    check_not_taken_back(graph, head, manifest.checkpoint.epoch)?;
+    check_not_rolled_back(graph, head, manifest.checkpoint.epoch)?;
     let ended = head.checkpoints.last().is_some_and(|checkpoint| checkpoint.last);
     if ended
         && !manifest.checkpoint.last
         && let Some(table) = overwritten(graph).next()
     {
-        return failed(format!("the job has ended and replaced table '{table}' since"));
+        return failed(format!("the job has since finished and replaced table '{table}'"));
     }
     check_query(graph, manifest, Start::OwnCheckpoint).or_else(failed)
 }
 
-/// Checks that the tables of a job still have what it had written at a savepoint of its own.
+/// Checks that the job has not been rolled back past one of its own savepoints.
 ///
 /// # Errors
 /// `Restore`.
-pub fn check_not_taken_back(graph: &JobGraph, head: &Head, epoch: u64) -> Result<()> {
+pub fn check_not_rolled_back(graph: &JobGraph, head: &Head, epoch: u64) -> Result<()> {
     let Some(sink) = tables(graph).next().filter(|_| head.taken_back.contains(&epoch)) else {
         return Ok(());
     };
     let reason = format!(
-        "the job has gone back to an earlier one since, and table '{}' lacks the rows between them; \
+        "the job has since been restored to an earlier checkpoint, and table '{}' lacks the rows \
+         between them; \
          only a job of another name can start from it",
         sink.table
     );
     Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
 }
 
-/// Checks that a job may start from its own savepoint although its INSERTs changed, so that nothing can be rolled back.
+/// Checks that a job may start from its own savepoint although its INSERTs changed, so that nothing
+/// can be rolled back.
 ///
 /// # Errors
 /// `Restore` if rows that it has written since the savepoint would be written again.
@@ -62,8 +65,10 @@ pub fn check_nothing_repeats(graph: &JobGraph, head: &Head, saved: &Manifest) ->
     let table = outline::shared_table(&Outline::of(graph), saved);
     let Some(table) = table.filter(|_| head.last_epoch > epoch) else { return Ok(()) };
     let reason = format!(
-        "an INSERT or a branch of a UNION was added, removed or moved, so the rows written to {table} since \
-         the savepoint cannot be rolled back and would be written again. Undo the change, write to another \
+        "an INSERT or a branch of a UNION was added, removed or moved, so the rows written to \
+         {table} since \
+         the savepoint cannot be rolled back and would be written again. Undo the change, write \
+         to another \
          table, or start from the beginning with --fresh"
     );
     Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
@@ -72,16 +77,16 @@ pub fn check_nothing_repeats(graph: &JobGraph, head: &Head, saved: &Manifest) ->
 /// Reads a savepoint of any job.
 ///
 /// # Errors
-/// `Restore` if there is none, `Storage`.
+/// `Restore` if it does not exist; `Storage`.
 pub async fn read_savepoint(store: &dyn ObjectStore, path: &str) -> Result<Manifest> {
     read_manifest(store, &Path::from(path)).await?.ok_or_else(|| Error::Restore {
         what: format!("savepoint {path}"),
-        reason: "there is none".to_owned(),
+        reason: "it does not exist".to_owned(),
     })
 }
 
-/// Checks that a graph [with stored ids](with_stored_ids) can start from the savepoint at `path`, and returns what it starts
-/// with. The savepoint's own job publishes what its sinks had staged.
+/// Checks that a graph [with stored ids](with_stored_ids) can start from the savepoint at `path`,
+/// and returns what it starts with. The savepoint's own job publishes what its sinks had staged.
 ///
 /// # Errors
 /// `Restore`.
@@ -89,7 +94,8 @@ pub fn savepoint(graph: &JobGraph, path: &str, manifest: Manifest) -> Result<Man
     let failed = |reason| Error::Restore { what: format!("savepoint {path}"), reason };
     if let Some(table) = overwritten(graph).next() {
         return Err(failed(format!(
-            "INSERT OVERWRITE of '{table}' goes on only under its name, by --restore with the savepoint's number"
+            "INSERT OVERWRITE of '{table}' can resume only under its own job name; use --restore \
+             with the savepoint's number"
         )));
     }
     check_query(graph, &manifest, Start::Savepoint).map_err(failed)?;
@@ -103,12 +109,12 @@ fn overwritten(graph: &JobGraph) -> impl Iterator<Item = &str> {
     tables(graph).filter(move |sink| overwrites(sink)).map(|sink| sink.table.as_str())
 }
 
-/// Names every incompatible change of the query, and the remedies.
+/// Describes every incompatible change of the query, and the remedies.
 fn check_query(graph: &JobGraph, manifest: &Manifest, start: Start) -> Result<(), String> {
     let mut changes = outline::incompatible_changes(&Outline::of(graph), manifest, start);
     if graph.settings.key_groups != manifest.key_groups {
         changes.push(format!(
-            "pipeline.max-parallelism is {}, the checkpoint's state is divided by {}",
+            "pipeline.max-parallelism is {}, but the checkpoint has {} key groups",
             graph.settings.key_groups, manifest.key_groups
         ));
     }
@@ -126,7 +132,7 @@ pub(crate) fn tables(graph: &JobGraph) -> impl Iterator<Item = &SinkSpec> {
     graph.stages.iter().filter_map(|stage| stage.sink.as_ref())
 }
 
-/// Returns the operators that keep state, with what they do.
+/// Returns the stateful operators with their names.
 pub(crate) fn stateful(graph: &JobGraph) -> impl Iterator<Item = (OperatorId, &'static str)> {
     graph
         .stages
@@ -228,7 +234,7 @@ mod tests {
         let error = super::check(&graph, &last, &earlier).expect_err("cannot go back");
         assert_eq!(
             error.to_string(),
-            "restore checkpoint 4: the job has ended and replaced table 'out' since"
+            "restore checkpoint 4: the job has since finished and replaced table 'out'"
         );
     }
 

@@ -1,4 +1,4 @@
-//! For tests: an object store in memory whose writes get lost, or their answers.
+//! Test support: an in-memory object store that loses writes or their replies.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,29 +14,33 @@ use object_store::{
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
-/// What becomes of a write.
+/// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    /// It arrives, and so does the answer.
+pub enum WriteOutcome {
+    /// The write is applied and acknowledged.
     Done,
-    /// It never arrives.
+    /// The write is lost.
     Lost,
-    /// It arrives, but its answer does not.
-    AnswerLost,
+    /// The write is applied, but its reply is lost.
+    ReplyLost,
 }
 
-/// Writes meet their fates in turn; after the last one all is well.
+/// A store whose next writes have the injected outcomes. Later writes succeed.
 #[derive(Debug, Default)]
 pub struct LossyStore {
     inner: InMemory,
-    fates: Mutex<VecDeque<Fate>>,
+    outcomes: Mutex<VecDeque<WriteOutcome>>,
     /// Whether the next listing fails.
     pub fails_listing: AtomicBool,
 }
 
 impl LossyStore {
-    pub fn doom(&self, fates: &[Fate]) {
-        self.fates.lock().expect("not poisoned").extend(fates);
+    /// Appends outcomes for the next writes.
+    ///
+    /// # Panics
+    /// If another thread has panicked while using the store.
+    pub fn inject(&self, outcomes: &[WriteOutcome]) {
+        self.outcomes.lock().expect("not poisoned").extend(outcomes);
     }
 }
 
@@ -54,13 +58,14 @@ impl ObjectStore for LossyStore {
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        let fate = self.fates.lock().expect("not poisoned").pop_front().unwrap_or(Fate::Done);
+        let outcome =
+            self.outcomes.lock().expect("not poisoned").pop_front().unwrap_or(WriteOutcome::Done);
         let timeout = || Error::Generic { store: "LossyStore", source: "timed out".into() };
-        if fate == Fate::Lost {
+        if outcome == WriteOutcome::Lost {
             return Err(timeout());
         }
         let result = self.inner.put_opts(location, payload, options).await;
-        if fate == Fate::AnswerLost { Err(timeout()) } else { result }
+        if outcome == WriteOutcome::ReplyLost { Err(timeout()) } else { result }
     }
 
     async fn put_multipart_opts(

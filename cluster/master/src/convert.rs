@@ -1,4 +1,4 @@
-//! Between the job manager's types and the wire.
+//! Converts between the job manager's types and their wire forms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tonic::Status;
 
-/// Writes the deployment of a job's tasks on one worker. `peers` are the addresses of all workers
-/// that take part.
+/// Builds the request that deploys a job's tasks on one worker. `peers` has the addresses of all
+/// workers of the attempt.
 pub(crate) fn deploy_request(
     attempt: wire::Attempt,
     writes_as: &JobId,
@@ -55,7 +55,7 @@ pub(crate) fn deploy_request(
     })
 }
 
-/// Reads what a worker reports; `None` for progress alone.
+/// Decodes a worker's report. Returns `None` if it has only progress.
 pub(crate) fn report(report: Option<Report>) -> Result<Option<WorkerMessage>, Status> {
     Ok(match report {
         None => None,
@@ -70,7 +70,7 @@ pub(crate) fn report(report: Option<Report>) -> Result<Option<WorkerMessage>, St
 }
 
 fn task(task: Option<wire::TaskId>) -> Result<TaskId, Status> {
-    task.map(task_from_wire).ok_or_else(|| Status::invalid_argument("a report of no task"))
+    task.map(task_from_wire).ok_or_else(|| Status::invalid_argument("the report names no task"))
 }
 
 pub(crate) fn task_from_wire(task: wire::TaskId) -> TaskId {
@@ -92,9 +92,9 @@ fn snapshot(report: SnapshotReport) -> Result<WorkerSnapshot, Status> {
             .collect(),
         committables: sinks
             .map(|sink| {
-                let made_ready = sink.committables.into_iter();
-                let made_ready = made_ready.map(|made| (Epoch(made.epoch), Committable(made.text)));
-                (OperatorId(sink.operator_id), made_ready.collect())
+                let staged = sink.committables.into_iter();
+                let staged = staged.map(|made| (Epoch(made.epoch), Committable(made.text)));
+                (OperatorId(sink.operator_id), staged.collect())
             })
             .collect(),
         counts: counts(&report.progress.unwrap_or_default()),
@@ -102,7 +102,7 @@ fn snapshot(report: SnapshotReport) -> Result<WorkerSnapshot, Status> {
     })
 }
 
-/// Reads what tasks have counted.
+/// Decodes row counts.
 pub(crate) fn counts(progress: &Progress) -> Counts {
     Counts {
         rows_in: progress.rows_in,
@@ -166,7 +166,7 @@ fn state_from_wire(reference: StateReference) -> Result<StatePlace, Status> {
         Some(Location::Path(path)) => {
             Ok(StatePlace::File { path, size_bytes: reference.size_bytes })
         }
-        None => Err(Status::invalid_argument("a state file without a place")),
+        None => Err(Status::invalid_argument("a state reference has no location")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What workers tell the master.
+//! The gRPC service that receives reports and drain requests from workers.
 
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
@@ -10,18 +10,19 @@ use tonic::{Request, Response, Status};
 use crate::convert;
 use crate::coordinator::Coordinator;
 
-/// Takes reports, and moves tasks.
-pub struct WorkerFacing(Box<dyn Fn() -> Result<Coordinator, Status> + Send + Sync>);
+/// Routes the workers' reports to the drivers of their jobs.
+pub struct WorkerService(Box<dyn Fn() -> Result<Coordinator, Status> + Send + Sync>);
 
-impl WorkerFacing {
-    /// Creates the service. `leader` returns the coordinator, or fails if this node is not the leader.
+impl WorkerService {
+    /// Creates the service. `leader` returns the coordinator, or fails if this node is not the
+    /// leader.
     pub fn new(leader: impl Fn() -> Result<Coordinator, Status> + Send + Sync + 'static) -> Self {
         Self(Box::new(leader))
     }
 }
 
 #[tonic::async_trait]
-impl MasterService for WorkerFacing {
+impl MasterService for WorkerService {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
         self.0()?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
         Ok(Response::new(DrainReply {}))
@@ -32,27 +33,33 @@ impl MasterService for WorkerFacing {
         request: Request<ReportRequest>,
     ) -> Result<Response<ReportReply>, Status> {
         let request = request.into_inner();
-        let attempt =
-            request.attempt.ok_or_else(|| Status::invalid_argument("a report without a job"))?;
+        let attempt = request
+            .attempt
+            .ok_or_else(|| Status::invalid_argument("the report names no attempt"))?;
         let id = (Generation(attempt.generation), Attempt(attempt.attempt));
         let master = self.0()?;
         let jobs = &master.jobs;
-        // Before the job is looked at: it may be adopted in between.
+        // Checked before the lookup, because the job may be adopted in between.
         let is_open =
             attempt.leader_epoch > jobs.leader_epoch() || jobs.may_be_adopted(&attempt.job_id);
         let job = jobs.find(&attempt.job_id).filter(|job| job.run() == attempt.run && job.runs(id));
         let job = match job {
             Some(job) => job,
-            None if is_open => return Err(Status::unavailable("the job changes its master")),
+            None if is_open => {
+                return Err(Status::unavailable("the job is being adopted by a new leader"));
+            }
             None => {
-                return Err(Status::failed_precondition(format!("job {} is over", attempt.job_id)));
+                return Err(Status::failed_precondition(format!(
+                    "job {} has ended",
+                    attempt.job_id
+                )));
             }
         };
         let worker = WorkerId::new(&request.worker_id);
         if let Some(progress) = request.progress {
-            job.progressed(worker.clone(), progress);
+            job.record_progress(worker.clone(), progress);
         }
-        job.measured(request.tasks);
+        job.record_measures(request.tasks);
         job.warn_of_late_rows(master.node.clock.instant());
         match &request.report {
             Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(snapshot),

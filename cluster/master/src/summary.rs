@@ -1,10 +1,11 @@
-//! The measures of a stage's subtasks, added up and written for people.
+//! Aggregates the metrics of a stage's subtasks, and formats them for display.
 
 use std::collections::BTreeMap;
 
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
-/// Adds up the tasks of each stage. An operator's watermark is the least of those that its subtasks have.
+/// Sums the metrics of each stage's tasks. An operator's watermark is the minimum over its
+/// subtasks.
 pub fn by_stage(tasks: &[TaskMeasures]) -> BTreeMap<u32, TaskMeasures> {
     let mut stages = BTreeMap::<_, TaskMeasures>::new();
     for task in tasks.iter().filter(|task| !task.operators.is_empty()) {
@@ -32,17 +33,17 @@ fn add(sum: &mut OperatorMeasures, one: &OperatorMeasures) {
     sum.watermark_ms = sum.watermark_ms.into_iter().chain(one.watermark_ms).min();
 }
 
-/// Returns how long tasks have run.
+/// Returns the total running time of a task, in nanoseconds.
 pub fn total_ns(task: &TaskMeasures) -> u64 {
     task.busy_ns + task.idle_ns + task.back_pressured_ns
 }
 
-/// Writes a share, as in `42%`.
+/// Formats a ratio as a percentage, as in `42%`.
 pub fn percent(part: u64, whole: u64) -> String {
     format!("{:.0}%", 100.0 * part.min(whole) as f64 / whole.max(1) as f64)
 }
 
-/// Writes a number in a few places, as in `1.2M`.
+/// Formats a number with a metric suffix, as in `1.2M`.
 pub fn short(number: f64) -> String {
     let prefixes = [(1e12, 'T'), (1e9, 'G'), (1e6, 'M'), (1e3, 'k')];
     match prefixes.into_iter().find(|(unit, _)| number >= *unit) {

@@ -1,4 +1,4 @@
-//! For tests: a master without a node, and workers that only say what they were told.
+//! Test support: a coordinator without a node, and fake workers that record their commands.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -25,32 +25,32 @@ use uuid::Uuid;
 use crate::context::Context;
 use crate::coordinator::Coordinator;
 
-/// What a worker answers to a command.
+/// How a fake worker replies to a command.
 #[derive(Debug, Clone)]
 pub(crate) enum Answer {
     Refuse(Status),
-    /// None.
+    /// It never replies.
     Hang,
 }
 
-/// A worker that does nothing.
+/// A worker that records commands and runs nothing.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FakeWorker {
     asked: Arc<Mutex<Vec<String>>>,
     answers: Arc<Mutex<BTreeMap<&'static str, Answer>>>,
-    /// Where its sources were to begin.
+    /// The split positions that it was deployed with.
     pub(crate) positions: Arc<Mutex<Vec<String>>>,
-    /// The rows of its results, and whether their end is told.
+    /// Its result rows, and whether an end marker follows them.
     pub(crate) rows: Arc<Mutex<(Vec<&'static str>, bool)>>,
 }
 
 impl FakeWorker {
-    /// Has it answer a command in another way from now on.
+    /// Changes its reply to a command.
     pub(crate) fn answer(&self, command: &'static str, answer: Answer) {
         self.answers.lock().unwrap().insert(command, answer);
     }
 
-    /// Returns once a command has come that was not waited for yet, and those before it.
+    /// Waits for the command `last`, and returns it with those received since the previous call.
     pub(crate) async fn asked(&self, last: &str) -> Vec<String> {
         loop {
             {
@@ -73,7 +73,7 @@ impl FakeWorker {
         }
     }
 
-    /// Serves it, and returns where.
+    /// Serves the worker, and returns its address.
     pub(crate) async fn serve(&self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -163,7 +163,7 @@ impl worker_server::Worker for FakeWorker {
     }
 }
 
-/// Workers that come and go as a test says.
+/// A membership that the test controls.
 #[derive(Debug, Default)]
 pub(crate) struct FakeMembers {
     members: Mutex<Vec<Member>>,
@@ -228,7 +228,7 @@ impl Membership for FakeMembers {
     }
 }
 
-/// Makes a master of these members whose files are in a store.
+/// Opens a coordinator with these members and this store.
 pub(crate) async fn master(
     members: &Arc<FakeMembers>,
     files: &Arc<dyn ObjectStore>,
@@ -247,7 +247,7 @@ pub(crate) async fn master(
     Coordinator::open(context, 1).await.unwrap()
 }
 
-/// Makes a store that is empty.
+/// Creates an empty store.
 pub(crate) fn files() -> Arc<dyn ObjectStore> {
     Arc::new(InMemory::new())
 }

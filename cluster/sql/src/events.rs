@@ -1,4 +1,4 @@
-//! What a client is told while its script runs.
+//! The events that a client receives while its script runs.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -17,16 +17,16 @@ use rainstorm_proto::client::{
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Where a client's events go.
+/// The sender of a client's events.
 pub(crate) type Events = mpsc::Sender<Result<ExecuteEvent, Status>>;
 
-/// Why a script stops. What was published before stays.
+/// Why a script stops early. Output that was already published remains.
 pub(crate) enum Stop {
     Failed(Failed),
-    /// Somebody cancelled this job.
+    /// This job was cancelled.
     Cancelled(JobId),
-    /// The client is gone.
-    Gone,
+    /// The client has disconnected.
+    Disconnected,
 }
 
 impl From<Failure> for Stop {
@@ -50,12 +50,12 @@ impl From<SqlErrors> for Stop {
     }
 }
 
-/// Tells the client something.
+/// Sends an event to the client.
 pub(crate) async fn send(events: &Events, event: Event) -> Result<(), Stop> {
-    events.send(Ok(ExecuteEvent { event: Some(event) })).await.map_err(|_| Stop::Gone)
+    events.send(Ok(ExecuteEvent { event: Some(event) })).await.map_err(|_| Stop::Disconnected)
 }
 
-/// Shows rows that are all known.
+/// Sends a complete result.
 pub(crate) async fn show(
     events: &Events,
     schema: SchemaRef,
@@ -68,7 +68,7 @@ pub(crate) async fn show(
     send(events, Event::RowsFinished(RowsFinished {})).await
 }
 
-/// Sends rows in messages of a bounded size. Where the client is slow, this waits for it.
+/// Sends rows in messages of bounded size, waiting for a slow client.
 pub(crate) async fn send_rows(events: &Events, rows: &RecordBatch) -> Result<(), Stop> {
     for batches in encode_streams(rows)? {
         send(events, Event::Rows(Rows { batches })).await?;

@@ -1,4 +1,4 @@
-//! What jobs are called.
+//! The names of scripts and the ids of their jobs.
 
 use std::collections::BTreeSet;
 
@@ -8,31 +8,33 @@ use rainstorm_jobs::Failure;
 
 use crate::events::Stop;
 
-/// Makes a name for a script that has none.
-pub(crate) fn made_up() -> String {
+/// Generates a name for a script that has none.
+pub(crate) fn generate() -> String {
     format!("query-{}", short_id())
 }
 
-/// Returns an id that is unique among the jobs that people look at.
+/// Returns a random id that is short enough to read, and unique among the listed jobs in practice.
 pub(crate) fn short_id() -> String {
     let mut id = unique_id().simple().to_string();
     id.truncate(8);
     id
 }
 
-/// Refuses a name that is none.
+/// Refuses an invalid job name.
 pub(crate) fn check(name: &str) -> Result<(), Stop> {
     let plain = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     if !name.starts_with('.') && name.chars().all(plain) {
         return Ok(());
     }
-    let text =
-        format!("job name '{name}' has other characters than letters, digits, '-', '_', '.'");
+    let text = format!(
+        "invalid job name '{name}': use only letters, digits, '-', '_' and '.', and do \
+            not start with '.'"
+    );
     Err(Failure::new(ErrorKind::Invalid, text).into())
 }
 
-/// Returns the ids of a script's jobs, each of which may have a name of its own. Most scripts have
-/// one job, which then has the script's name; the number tells those apart that share a name.
+/// Returns the ids of a script's jobs. `own` has the name of each job that has its own; the others
+/// use the script's name. Duplicates get the job's number as a suffix.
 pub(crate) fn ids(script: &str, own: &[Option<&str>]) -> Vec<JobId> {
     let mut taken = BTreeSet::new();
     let mut ids = Vec::with_capacity(own.len());

@@ -14,6 +14,7 @@
 //! - `events`: what a client is sent while its script runs
 
 mod batch;
+mod compat;
 mod events;
 mod grpc;
 mod job_names;

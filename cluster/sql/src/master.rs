@@ -14,16 +14,16 @@ use crate::rescale::Rescaler;
 use crate::script::{self, Scripts};
 use crate::statements::Statements;
 
-/// The master of a cluster, as a part of a node.
+/// The leading master of a cluster, for one Raft term.
 pub struct Master {
     pub(crate) coordinator: Coordinator,
     pub(crate) scripts: Arc<Scripts>,
-    /// Cancelled when it leads no more, and is to take up no further script.
-    leads: CancellationToken,
+    /// Cancelled when this master steps down and must resume no more scripts.
+    is_leader: CancellationToken,
 }
 
 impl Master {
-    /// Begins to watch the workers, in a term that no master before led in.
+    /// Opens the master for `term`, which must be later than that of any earlier leader.
     ///
     /// # Errors
     /// If the records of earlier masters cannot be read.
@@ -42,13 +42,14 @@ impl Master {
             jobs,
             node,
         });
-        Ok(Self { coordinator, scripts, leads: CancellationToken::new() })
+        Ok(Self { coordinator, scripts, is_leader: CancellationToken::new() })
     }
 
-    /// Goes on with the scripts that were submitted to the last master and had not ended with it.
-    pub fn take_up_submitted(&self) {
-        let take_up = script::resume::take_up(Arc::clone(&self.scripts));
-        tokio::spawn(self.leads.clone().run_until_cancelled_owned(take_up));
+    /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
+    /// ended.
+    pub fn resume_submitted(&self) {
+        let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
+        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
     }
 
     /// Lists all jobs with their tasks, newest first.
@@ -56,25 +57,26 @@ impl Master {
         self.coordinator.jobs.list_with_tasks()
     }
 
-    /// Lists all nodes, with what people have asked of each.
+    /// Lists all nodes with their administrative states.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.coordinator.admin.members()
     }
 
-    /// Returns when all jobs have ended, one way or another.
+    /// Waits until all jobs have ended.
     pub async fn jobs_ended(&self) {
         self.coordinator.jobs.all_ended().await;
     }
 
-    /// Leaves the tasks of submitted scripts running for the next master, and stops all other jobs.
+    /// Leaves the tasks of submitted scripts running for the next leader, and stops all other jobs.
     pub fn resign(&self) {
-        self.leads.cancel();
+        self.is_leader.cancel();
         self.coordinator.jobs.resign();
     }
 
-    /// Stops all jobs and returns when they have stopped. Submitted scripts go on with the next master.
+    /// Stops all jobs and waits until they have stopped. The next leader resumes the submitted
+    /// scripts.
     pub async fn cancel_jobs(&self) {
-        self.leads.cancel();
+        self.is_leader.cancel();
         self.coordinator.jobs.suspend_all().await;
     }
 }

@@ -1,4 +1,4 @@
-//! Plans a script in its session, with the settings that it was started with where it is restored.
+//! Plans a script in its session. A restored script gets the settings that it was started with.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,14 +25,14 @@ use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
 use crate::{job_names, planning_threads};
 
-/// Setting under which the number of tasks per operator is found.
+/// The setting for the number of tasks per operator.
 const PARALLELISM: &str = "parallelism.default";
-/// Setting that names a job.
+/// The setting that names a job.
 pub(crate) const JOB_NAME: &str = "pipeline.name";
-/// Setting that limits how long a statement may take.
+/// The setting that limits how long a statement may take.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
 
-/// A script that is planned.
+/// A planned script.
 pub(crate) struct Planned {
     session: Session,
     /// What it was planned against, if it belongs to a session.
@@ -42,28 +42,28 @@ pub(crate) struct Planned {
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The name that `pipeline.name` gives it.
     pub(crate) job_name: Option<String>,
-    /// What was set before the script.
+    /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
-    /// How it is planned for another number of tasks.
-    pub(crate) again: Arc<Again>,
+    /// The inputs for planning it at another parallelism.
+    pub(crate) replan_inputs: Arc<ReplanInputs>,
 }
 
-/// A script that can be planned again: for another number of tasks, and else as it was.
+/// The inputs for planning a script again, unchanged except for its parallelism.
 #[derive(Debug)]
-pub(crate) struct Again {
-    /// As it was before the script.
+pub(crate) struct ReplanInputs {
+    /// The session before the script.
     session: Session,
     request: ExecuteRequest,
-    kept: BTreeMap<String, String>,
-    /// The number of slots that there were.
+    saved: BTreeMap<String, String>,
+    /// The number of slots when it was planned.
     pub(crate) slots: usize,
-    /// Whether that is the parallelism of its jobs, since nobody has asked for another.
+    /// Whether its parallelism defaulted to the number of slots.
     pub(crate) by_slots: bool,
-    /// Whether its jobs follow the number of slots.
+    /// Whether its jobs are rescaled when the number of slots changes.
     pub(crate) adapts: bool,
 }
 
-impl Again {
+impl ReplanInputs {
     /// Returns the scale of one of its jobs, as first planned.
     pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
         Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
@@ -73,7 +73,7 @@ impl Again {
 /// Plans one job of a script for another parallelism.
 pub(crate) struct Replanner {
     pub(crate) planner: Arc<ScriptPlanner>,
-    pub(crate) script: Arc<Again>,
+    pub(crate) script: Arc<ReplanInputs>,
     /// The job's position among the script's jobs, from 1.
     pub(crate) number: usize,
 }
@@ -83,14 +83,14 @@ impl Replan for Replanner {
     async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {
         let failed = |stop| match stop {
             Stop::Failed(failed) => failed,
-            Stop::Cancelled(_) | Stop::Gone => {
+            Stop::Cancelled(_) | Stop::Disconnected => {
                 Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
             }
         };
-        let Again { session, request, kept, .. } = &*self.script;
+        let ReplanInputs { session, request, saved, .. } = &*self.script;
         let mut session = session.clone();
         session.settings.fix_parallelism(parallelism);
-        let planned = self.planner.plan_in(session, request, kept, false).await.map_err(failed)?;
+        let planned = self.planner.plan_in(session, request, saved, false).await.map_err(failed)?;
         let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
@@ -100,7 +100,7 @@ impl Replan for Replanner {
     }
 }
 
-/// Plans scripts for the slots that there are.
+/// Plans scripts. The default parallelism is the number of available slots.
 pub(crate) struct ScriptPlanner {
     pub(crate) planner: Planner,
     clock: ClockRef,
@@ -136,8 +136,8 @@ impl ScriptPlanner {
         Ok(Planned { base: Some((shared, own)), ..planned })
     }
 
-    /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing, if
-    /// another script has changed the same state in the meantime: then it must be planned again.
+    /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing,
+    /// if another script has changed the same state in the meantime: then it must be planned again.
     pub(crate) async fn commit(&self, session: &str, planned: &Planned) -> Result<bool, Stop> {
         let Some((shared, own)) = &planned.base else { return Ok(true) };
         let Session { catalog, temporary, settings } = &planned.session;
@@ -155,8 +155,8 @@ impl ScriptPlanner {
         Ok(true)
     }
 
-    /// Plans the script; one that is restored with the settings that it was started with, as far as no
-    /// others are given now.
+    /// Plans a script. A restored script gets the settings that it was started with, unless they
+    /// are overridden now.
     async fn plan_or_restore(
         &self,
         session: Session,
@@ -183,7 +183,7 @@ impl ScriptPlanner {
         &self,
         mut session: Session,
         request: &ExecuteRequest,
-        kept: &BTreeMap<String, String>,
+        saved: &BTreeMap<String, String>,
         times_out: bool,
     ) -> Result<Planned, Stop> {
         let before = session.clone();
@@ -192,7 +192,7 @@ impl ScriptPlanner {
             base_directory: request.base_directory.clone(),
             variables: request.variables.clone().into_iter().collect(),
         };
-        // In a fixed order, so that of several wrong ones always the same is complained about.
+        // Sorted, so that the same error is reported if several settings are invalid.
         let given: BTreeMap<_, _> = request.settings.iter().collect();
         for (key, value) in given {
             session
@@ -201,8 +201,8 @@ impl ScriptPlanner {
                 .map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
         }
         let own: BTreeMap<_, _> = changed(&session);
-        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
-            // One that this build does not know any more has no meaning either.
+        for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
+            // A setting that this release no longer knows is ignored.
             let _ = session.settings.set(key, value);
         }
         let settings = changed(&session);
@@ -220,9 +220,9 @@ impl ScriptPlanner {
         let (steps, timeouts): (Vec<_>, _) =
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
-        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
+        for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             if session.settings.get(key).is_ok_and(|now| now == value) {
-                // It is the job's, not the session's choice.
+                // The setting belongs to the restored job, not to the session.
                 let _ = session.settings.reset(key);
             }
         }
@@ -232,20 +232,21 @@ impl ScriptPlanner {
             let _ = session.settings.reset(PARALLELISM);
         }
         let adapts = session.settings.adapts();
-        let again = Again {
+        let replan_inputs = ReplanInputs {
             session: before,
             request: request.clone(),
-            kept: kept.clone(),
+            saved: saved.clone(),
             slots,
             by_slots,
             adapts,
         };
-        let again = Arc::new(again);
-        Ok(Planned { session, base: None, steps, timeouts, job_name, settings, again })
+        let replan_inputs = Arc::new(replan_inputs);
+        Ok(Planned { session, base: None, steps, timeouts, job_name, settings, replan_inputs })
     }
 }
 
-/// Returns the name of a script's first job that keeps checkpoints under it, else of its first one.
+/// Returns the name of the script's first named job that takes checkpoints, or else of its first
+/// named job.
 fn script_name(steps: &[Step], session: &Session) -> Option<String> {
     let jobs = steps.iter().filter_map(|step| match step {
         Step::Job(plan) => Some(plan.as_ref()),
@@ -268,7 +269,7 @@ fn changed(session: &Session) -> BTreeMap<String, String> {
     changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// Tells whether checkpoints of a job are kept: not where only a client sees its rows.
+/// Returns whether a job takes checkpoints. A job whose rows only go to a client does not.
 pub(crate) fn is_durable(plan: &JobPlan) -> bool {
     !plan.inserts.is_empty()
 }

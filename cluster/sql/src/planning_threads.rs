@@ -1,7 +1,7 @@
 //! The threads that plan scripts.
 //!
-//! Each script is planned on a thread of its own, so a slow one delays neither the network nor other
-//! scripts. The threads have deep stacks, because plans are walked recursively.
+//! Each script is planned on a thread of its own, so a slow one delays neither the network nor
+//! other scripts. The threads have deep stacks, because plans are walked recursively.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,6 @@
 //! Statements that the master works on itself: planning and batch queries. They are limited in
-//! number, listed as jobs, and stopped by `cancel`, by their timeout or by the loss of their client.
+//! number, listed as jobs, and stopped by `cancel`, by their timeout or by the loss of their
+//! client.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,13 +18,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use crate::events::{Events, Stop};
 use crate::job_names;
 
-/// SELECT statements that may run at the same time.
+/// How many SELECT statements may run at the same time.
 const QUERIES_MAX: usize = 128;
-/// Scripts that may be planned at the same time.
+/// How many scripts may be planned at the same time.
 const PLANNINGS_MAX: usize = 512;
 /// How long a statement runs before it is listed. Quick ones never appear.
 pub(crate) const LISTING_DELAY: Duration = Duration::from_millis(250);
-/// Time between two updates of a listed query's row count.
+/// The interval between updates of a listed query's row count.
 const COUNT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A limit on concurrent work. Work beyond it is refused, not queued.
@@ -39,7 +40,7 @@ impl Limit {
         Self { permits: Semaphore::new(max), max, what }
     }
 
-    /// Counts one more until the permit is dropped.
+    /// Takes a permit, which counts towards the limit until it is dropped.
     pub(crate) fn admit(&self) -> Result<SemaphorePermit<'_>, Error> {
         let Self { permits, max, what } = self;
         permits.try_acquire().map_err(|_| {
@@ -95,8 +96,8 @@ impl Statements {
         }
     }
 
-    /// Awaits `work` and lists it as a job meanwhile. Drops it if that job is cancelled or the client is
-    /// lost. It stays listed only if it is stopped or fails at run time.
+    /// Awaits `work` and lists it as a job meanwhile. Drops it if that job is cancelled or the
+    /// client is lost. It stays listed only if it is stopped or fails at run time.
     pub(crate) async fn supervise<T>(
         &self,
         listing: Listing<'_>,
@@ -107,12 +108,12 @@ impl Statements {
         let started_ms = self.clock.now_ms();
         let result = tokio::select! {
             biased;
-            () = client.closed() => Err(Stop::Gone),
+            () = client.closed() => Err(Stop::Disconnected),
             stop = self.list_until_cancelled(&listing, started_ms, &mut entry) => Err(stop),
             result = work => result,
         };
         match &result {
-            Err(Stop::Cancelled(_) | Stop::Gone) => entry.end(JobState::Cancelled, None),
+            Err(Stop::Cancelled(_) | Stop::Disconnected) => entry.end(JobState::Cancelled, None),
             Err(Stop::Failed(failed)) if failed.sql_errors.is_empty() => {
                 let failure = Failure::new(ErrorKind::Invalid, failed.message.clone());
                 entry.end(JobState::Failed, Some(failure));
@@ -137,7 +138,7 @@ impl Statements {
         self.clock.sleep(listing.delay).await;
         let id = match listing.name {
             Some(name) => format!("{name}-{}", job_names::short_id()),
-            None => job_names::made_up(),
+            None => job_names::generate(),
         };
         let name = listing.name.unwrap_or(&id);
         let (job, mut messages) = match self.jobs.add(JobId::new(&id), name, false, started_ms) {
@@ -146,8 +147,9 @@ impl Statements {
         };
         job.enter(listing.state, None, started_ms);
         entry.job = Some(Arc::clone(&job));
-        // A master that stopped leading during the delay has cancelled only the jobs listed by then.
-        while !self.jobs.are_suspended() {
+        // A master that stopped leading during the delay has cancelled only the jobs listed by
+        // then.
+        while !self.jobs.is_stepping_down() {
             entry.count_rows();
             tokio::select! {
                 message = messages.recv() => match message {
@@ -173,7 +175,10 @@ impl Entry<'_> {
     fn count_rows(&self) {
         if let Some(job) = &self.job {
             let rows_out = self.rows_out.load(Ordering::Relaxed);
-            job.progressed(WorkerId::new("master"), Progress { rows_out, ..Progress::default() });
+            job.record_progress(
+                WorkerId::new("master"),
+                Progress { rows_out, ..Progress::default() },
+            );
         }
     }
 

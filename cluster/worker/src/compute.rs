@@ -6,11 +6,11 @@ use rainstorm_engine::{Error, Result};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
-/// Expressions are trees that are walked recursively, and the planner takes deep ones. Of a stack
-/// only what is used takes memory.
+/// Expressions are evaluated recursively, and the planner accepts deep ones. Only the used part of
+/// a stack takes memory.
 const STACK_BYTES: usize = 64 << 20;
 
-/// A runtime of its own, with one thread per slot. Dropping it stops its tasks without waiting.
+/// A separate runtime with one thread per slot. Dropping it stops its tasks without waiting.
 pub(crate) struct Compute {
     runtime: Option<Runtime>,
     handle: Handle,

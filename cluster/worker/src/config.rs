@@ -7,20 +7,20 @@ use object_store::ObjectStore;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_net::dial::Caller;
 
-/// What a worker works with.
+/// The configuration of a worker.
 #[derive(Debug, Clone)]
 pub struct WorkerConfig {
     /// The worker's name, unique in the cluster.
     pub id: String,
-    /// How many tasks of a stage it is meant to run at a time, at least 1; also the number of
-    /// compute threads.
+    /// The number of tasks of one stage that it should run at a time, at least 1. It is also the
+    /// number of compute threads.
     pub slots: usize,
-    /// Where state files are.
+    /// The store for state files.
     pub state: Arc<dyn ObjectStore>,
-    /// Files and time.
+    /// The storage and clock that connectors use.
     pub connectors: ConnectorContext,
     /// The functions that job graphs refer to by name.
     pub functions: Arc<TaskContext>,
-    /// What it says of itself to other workers.
+    /// How it identifies itself to other workers.
     pub caller: Caller,
 }

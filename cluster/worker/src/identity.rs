@@ -1,4 +1,4 @@
-//! Names one deployment of a job.
+//! The identity of an attempt, and its order among the attempts of a job.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -9,26 +9,28 @@ use rainstorm_engine::{Attempt, Generation, JobId, StageId};
 use rainstorm_proto::worker as proto;
 use tonic::Status;
 
-/// One deployment of a job; of one job, newer ones are greater.
+/// Identifies one deployment of a job. Among the attempts of one job, newer ones compare greater.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AttemptId {
     /// The job.
     pub job: JobId,
-    /// Grows with each leading master and with each start of a job there, until the masters are recovered.
+    /// Increases with each leader and with each job that the leader starts. It restarts when the
+    /// masters are recovered.
     pub run: u64,
-    /// How often it was started or taken over.
+    /// How many times the job has been started or taken over.
     pub generation: Generation,
     /// The deployment within the generation.
     pub attempt: Attempt,
 }
 
 impl AttemptId {
-    /// Reads the attempt that a command is for.
+    /// Decodes the attempt that a command addresses.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` where it has none.
+    /// `INVALID_ARGUMENT` if it is missing.
     pub(crate) fn from_wire(message: Option<&proto::Attempt>) -> Result<Self, Status> {
-        let message = message.ok_or_else(|| Status::invalid_argument("a command without a job"))?;
+        let message =
+            message.ok_or_else(|| Status::invalid_argument("the command names no attempt"))?;
         Ok(Self {
             job: JobId::new(&message.job_id),
             run: message.run,
@@ -37,7 +39,7 @@ impl AttemptId {
         })
     }
 
-    /// Writes the attempt for the wire, as it runs under a leader.
+    /// Encodes the attempt, with the term of the leader that commands it.
     #[must_use]
     pub fn to_wire(&self, leader_epoch: u64) -> proto::Attempt {
         proto::Attempt {

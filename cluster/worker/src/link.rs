@@ -1,4 +1,4 @@
-//! The way to the master.
+//! A worker's connection to the leading master.
 
 use std::sync::Arc;
 
@@ -10,30 +10,30 @@ use rainstorm_proto::master::master_client::MasterClient;
 use rainstorm_proto::master::{DrainRequest, ReportRequest};
 use tonic::{Code, Status};
 
-/// Takes a worker's reports.
+/// Receives a worker's reports.
 #[async_trait]
 pub trait MasterLink: Send + Sync {
-    /// Delivers a report. One whose outcome is unknown is sent again.
+    /// Delivers a report. If the outcome is unknown, the worker sends it again.
     ///
     /// # Errors
-    /// `FAILED_PRECONDITION` where the attempt is over; anything else is tried again.
+    /// `FAILED_PRECONDITION` if the attempt has ended. The worker retries transient errors.
     async fn report(&self, request: ReportRequest) -> Result<(), Status>;
 }
 
-/// A master at the other end of a gRPC connection.
+/// A link to the leading master over gRPC.
 #[derive(Debug, Clone)]
 pub struct GrpcMaster {
     route: Route,
 }
 
 impl GrpcMaster {
-    /// Makes a link to the master that a route leads to.
+    /// Creates a link that follows `route` to the leader.
     #[must_use]
     pub fn new(route: Route) -> Self {
         Self { route }
     }
 
-    /// Returns where the master is, and a client of it.
+    /// Returns the leader's address and a client for it.
     fn client(&self) -> (Arc<str>, MasterClient<Connection>) {
         let (address, channel) = self.route.get();
         let client = MasterClient::new(channel)
@@ -42,10 +42,11 @@ impl GrpcMaster {
         (address, client)
     }
 
-    /// Has the master move the worker's tasks to others, and returns once that is done or has taken too long.
+    /// Asks the master to move the worker's tasks to other workers. Returns when that is done or
+    /// has timed out.
     ///
     /// # Errors
-    /// Those of the connection: nothing moves.
+    /// If the master cannot be reached. No tasks move in that case.
     pub async fn drain(&self, worker_id: &str) -> Result<(), Status> {
         let worker_id = worker_id.to_owned();
         self.client().1.drain(DrainRequest { worker_id }).await.map(|_| ())
@@ -62,7 +63,7 @@ impl MasterLink for GrpcMaster {
         };
         match answer {
             Ok(_) => Ok(()),
-            // A master that has started anew knows nothing of the attempt.
+            // A master that has restarted does not know the attempt.
             Err(status) if status.code() == Code::NotFound => {
                 Err(Status::failed_precondition(status.message()))
             }

@@ -1,4 +1,4 @@
-//! What the tasks of an attempt have done so far.
+//! Converts the counters and metrics of tasks for reports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
     Progress { watermark_ms, ..to_wire(counts) }
 }
 
-/// Returns what a task of a stage adds to the counts of its job: rows that are read count at sources,
-/// rows that are written at sinks.
+/// Returns a task's contribution to the counts of its job. Input rows count only at sources, and
+/// output rows only at sinks.
 pub(crate) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
     Counts {
         rows_in: if stage.source.is_some() { counts.rows_in } else { 0 },
@@ -35,7 +35,7 @@ pub(crate) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
     }
 }
 
-/// Writes counts.
+/// Converts counts to their wire form.
 pub(crate) fn to_wire(counts: Counts) -> Progress {
     Progress {
         rows_in: counts.rows_in,
@@ -50,7 +50,7 @@ pub(crate) fn to_wire(counts: Counts) -> Progress {
     }
 }
 
-/// Reads the measures of a task on the worker `node`.
+/// Reads the metrics of a task on the worker `node`.
 pub(crate) fn measures(
     node: &str,
     stage: &Stage,
@@ -88,7 +88,7 @@ fn table_watermark(stage: &Stage, metrics: &TaskMetrics) -> Option<TableWatermar
 }
 
 fn of_operator((name, meter): (&str, &Meter)) -> OperatorMeasures {
-    // Operators that delay a watermark move the first and the last one a little.
+    // Operators that delay watermarks shift the initial and final sentinels slightly.
     let is_a_time = |ms: &i64| (i64::MIN / 2..i64::MAX / 2).contains(ms);
     OperatorMeasures {
         name: name.to_owned(),

@@ -1,4 +1,5 @@
-//! The rows of a query on their way to whoever runs it.
+//! The queue that carries the rows of a query from its sink to the master, which forwards them to
+//! the client.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +18,10 @@ use tonic::Status;
 
 use crate::exchange::encode_rows;
 
-/// Batches that wait for the reader.
+/// The capacity of the queue, in batches.
 const QUEUED_BATCHES: usize = 4;
 
-/// What waits for the reader.
+/// An entry of the queue.
 pub(crate) enum Item {
     /// An Arrow IPC stream.
     Rows(Bytes),
@@ -70,8 +71,7 @@ impl ClientSink for ResultSink {
     }
 }
 
-/// Returns the stream that the reader gets. It ends with an error where the tasks go away before
-/// their end.
+/// Returns the queue as a gRPC stream. It ends with an error if the tasks stop before they finish.
 pub(crate) fn stream(
     queue: mpsc::Receiver<Item>,
 ) -> impl Stream<Item = Result<proto::ResultsEvent, Status>> + Send + 'static {

@@ -1,4 +1,4 @@
-//! What a checkpoint consists of, and which checkpoints a job has: two JSON objects.
+//! The two JSON objects that describe checkpoints: a job's `head`, and a checkpoint's manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,40 +11,41 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::outline::Outline;
 
-/// The version of the layout of [`Head`].
+/// The format version of [`Head`].
 pub(crate) const HEAD_FORMAT: u16 = 1;
-/// The version of the layout of the attempt that [`Head::attempt`] names.
+/// The format version of the attempt record that [`Head::attempt`] names.
 pub const ATTEMPT_FORMAT: u16 = 1;
-/// The version of the layout of [`Manifest`]. Earlier ones are described in [`crate::checkpoint::migration`].
+/// The format version of [`Manifest`]. Earlier versions are described in [`super::migration`].
 pub(crate) const FORMAT: u16 = 3;
 
-/// The one mutable object of a job: who may write, and which checkpoints there are. Whatever it
-/// does not reach is garbage.
+/// The only mutable object in a job's checkpoint store. It records who may commit and which
+/// checkpoints exist. Anything that it does not reference is garbage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Head {
-    /// The version of the layout.
+    /// The format version.
     pub format: u16,
-    /// How often the job was started or taken over.
+    /// How many times the job has been started or taken over.
     pub generation: u64,
-    /// The epoch of the leader that wrote it.
+    /// The term of the leader that wrote it.
     pub leader_epoch: u64,
-    /// The greatest number given to a checkpoint of the job so far, 0 for none.
+    /// The highest checkpoint number committed so far, or 0.
     pub last_epoch: u64,
     /// The checkpoints that can be restored, oldest first.
     pub checkpoints: Vec<CheckpointRef>,
-    /// Checkpoints that stay until someone drops them.
+    /// The checkpoints that are retained until they are removed explicitly.
     pub savepoints: Vec<CheckpointRef>,
-    /// The numbers of savepoints behind which the job has gone back: its tables lack what they had then.
+    /// The numbers of the savepoints that the job has been rolled back past. Its tables lack rows
+    /// that they had at those savepoints.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub taken_back: BTreeSet<u64>,
-    /// Unique per write, so that its writer finds out whether a write of unknown outcome arrived.
+    /// Unique per write, so that a writer can resolve a write whose outcome is unknown.
     pub request_id: String,
-    /// Tells the job from others of its name: of other clusters, and those that were removed. Empty
-    /// where it began before there was such a thing.
+    /// A random id that distinguishes the job from others of the same name, whether removed or in
+    /// other clusters. Empty for jobs that predate this field.
     #[serde(default)]
     pub line: String,
-    /// The file that describes the newest attempt, where the job outlives its master.
+    /// The file name of the newest attempt's record, if another leader can adopt the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt: Option<String>,
 }
@@ -59,15 +60,15 @@ impl Head {
             saved.filter(|it| *it > from.epoch || self.taken_back.contains(it)).collect();
     }
 
-    /// Returns the name under which the job writes into tables. Its generations and epochs mean
-    /// something only there: another job of the same name counts from 1 as well.
+    /// Returns the name under which the job commits to tables. Generations and checkpoint numbers
+    /// are unique only within this name, because another job with the same name also counts from 1.
     #[must_use]
     pub fn writes_as(&self, job: &JobId) -> JobId {
         if self.line.is_empty() { job.clone() } else { JobId::new(&format!("{job}-{}", self.line)) }
     }
 }
 
-/// Names a manifest.
+/// Identifies a checkpoint and its manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckpointRef {
@@ -77,45 +78,46 @@ pub struct CheckpointRef {
     pub attempt: u32,
     /// The checkpoint's number.
     pub epoch: u64,
-    /// Whether the job had finished with it.
+    /// Whether it is the final checkpoint of a finished job.
     pub last: bool,
 }
 
 impl CheckpointRef {
-    /// Returns the manifest's file name, never used twice.
+    /// Returns the manifest's file name, which is never reused.
     #[must_use]
     pub fn file_name(&self) -> String {
         format!("{}-{}-{}.json", self.generation, self.attempt, self.epoch)
     }
 }
 
-/// A checkpoint: immutable, and complete once `head` names it.
+/// The immutable description of a checkpoint. The checkpoint is committed once `head` names it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
-    /// The version of the layout.
+    /// The format version.
     pub format: u16,
-    /// Which checkpoint it is.
+    /// The checkpoint that it describes.
     pub checkpoint: CheckpointRef,
-    /// The checkpoints at which the job went on from one generation to the next, oldest first;
-    /// the generations between them, and those before one that started anew, were given up.
+    /// The checkpoints from which each later generation was restored, oldest first. Generations
+    /// between them were abandoned, as were those before a fresh start.
     #[serde(default)]
     pub ancestors: Vec<Ancestor>,
     /// The number of key groups that its state is divided into.
     pub key_groups: u16,
-    /// The operators that keep state, with what they do.
+    /// The stateful operators, with their names.
     pub operators: BTreeMap<OperatorKey, String>,
-    /// Where their state is: files of all workers, each indexed by operator and key group. Deltas are in
-    /// their order, and most are shared with checkpoints before.
+    /// The state files of all workers, each indexed by operator and key group. Deltas are in order,
+    /// and most are shared with earlier checkpoints.
     pub state: Vec<StatePlace>,
-    /// What the paths of files begin with that workers are merging for a later checkpoint: they are no garbage.
+    /// The path prefixes of files that workers are compacting for a later checkpoint. These files
+    /// are not garbage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reserved: Vec<String>,
-    /// Each source's splits, finished ones too.
+    /// The splits of each source, including finished ones.
     pub sources: BTreeMap<OperatorKey, SourceState>,
-    /// What each sink made ready for it.
+    /// The committables of each sink.
     pub sinks: BTreeMap<OperatorKey, Vec<String>>,
-    /// The tables that all sinks write into; none in manifests of versions before.
+    /// The table that each sink writes. Empty in manifests of earlier releases.
     #[serde(default)]
     pub tables: BTreeMap<OperatorKey, String>,
     /// The query that wrote it; `None` before format 3.
@@ -124,7 +126,8 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Returns the ancestors of checkpoints of a generation that goes on from this one, or took it.
+    /// Returns the ancestors for the checkpoints of generation `next`, which either took this
+    /// checkpoint or was restored from it.
     #[must_use]
     pub fn ancestors_of(&self, next: u64) -> Vec<Ancestor> {
         let CheckpointRef { generation, epoch, .. } = self.checkpoint;
@@ -144,7 +147,7 @@ impl Manifest {
         CommitId { job: job.clone(), generation, epoch, last, ancestors: ancestors.collect() }
     }
 
-    /// Returns what each sink has to publish.
+    /// Returns the committables of each sink.
     #[must_use]
     pub fn committables(&self) -> BTreeMap<OperatorId, Vec<Committable>> {
         self.sinks
@@ -183,7 +186,7 @@ pub struct SourceState {
     pub splits: Vec<SplitState>,
 }
 
-/// Where a part of a worker's state is.
+/// The location of one state file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StatePlace {
@@ -194,13 +197,13 @@ pub enum StatePlace {
     File {
         /// Its path.
         path: String,
-        /// How long it is, in bytes.
+        /// Its size in bytes.
         size_bytes: u64,
     },
 }
 
 impl StatePlace {
-    /// Returns how long the state file is, in bytes.
+    /// Returns the size of the state file in bytes.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         match self {
@@ -210,7 +213,7 @@ impl StatePlace {
     }
 }
 
-/// An [`OperatorId`] as text.
+/// An [`OperatorId`] that is serialized as a hexadecimal string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OperatorKey(pub OperatorId);
 

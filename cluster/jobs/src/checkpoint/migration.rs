@@ -1,4 +1,5 @@
-//! Manifests of earlier releases. Their operator ids and state are the business of [`rainstorm_engine::migration`].
+//! Reads the manifests of earlier releases. [`rainstorm_engine::migration`] handles their operator
+//! ids and state.
 //!
 //! | format | release | lacks |
 //! | --- | --- | --- |
@@ -19,8 +20,9 @@ const SINGLE_NODE_FORMAT: u16 = 1;
 /// Fills in what the manifest's format lacks.
 pub(crate) fn upgrade(mut manifest: Manifest) -> Manifest {
     if manifest.format == SINGLE_NODE_FORMAT {
-        // INSERT OVERWRITE held files back under the checkpoint number alone, which is read as generation 0. The files
-        // of this checkpoint itself are held back again when its commit is repeated.
+        // INSERT OVERWRITE staged files under the checkpoint number alone, which is read as
+        // generation 0. The files of this checkpoint itself are staged again when its commit is
+        // repeated.
         let epoch = manifest.checkpoint.epoch.saturating_sub(1);
         manifest.ancestors = vec![Ancestor { generation: 0, epoch }];
     }
@@ -43,7 +45,7 @@ pub(crate) fn stored_ids(
     pairs.map(|(node, id)| (node.id(), id)).collect()
 }
 
-/// Returns what a manifest without an outline tells of its query.
+/// Reconstructs what it can of the outline of a manifest that has none.
 pub(crate) fn outline(manifest: &Manifest) -> Outline {
     let sources = (manifest.sources.iter())
         .map(|(id, source)| Part::bare(*id, Role::Source, table_title(&source.table)));

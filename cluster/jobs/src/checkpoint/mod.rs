@@ -12,20 +12,20 @@ pub(crate) mod store;
 
 use rainstorm_engine::Epoch;
 
-/// Which checkpoint a job starts from.
+/// The checkpoint that a job starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestorePoint {
-    /// The latest committed one; the job starts from the beginning where there is none.
+    /// The latest committed checkpoint. If there is none, the job starts from the beginning.
     Latest,
-    /// This one, which must still be kept.
+    /// The checkpoint with this number, which must still be retained.
     Epoch(Epoch),
 }
 
-/// How long a checkpoint stays.
+/// How long a checkpoint is retained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kept {
-    /// While it is one of the last.
+    /// As long as it is one of the latest checkpoints.
     Shortly,
-    /// Until the job is removed: it is a savepoint.
+    /// Until it or its job is removed: it is a savepoint.
     ForGood,
 }

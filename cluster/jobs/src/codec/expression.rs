@@ -1,4 +1,4 @@
-//! Physical expressions as DataFusion's own messages.
+//! Encodes physical expressions as DataFusion's protobuf messages.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use rainstorm_engine::{Error, Result};
 pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     if messages(expression) > MESSAGES_MAX {
         let operations = MESSAGES_MAX / 2;
-        let message = format!("an expression of more than {operations} operations in each other");
+        let message = format!("an expression of more than {operations} nested operations");
         return Err(Error::Invalid(format!("{message} is not supported")));
     }
     serialize_physical_expr(expression, &DefaultPhysicalExtensionCodec {})
@@ -26,12 +26,12 @@ pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
         .map_err(|error| Error::compute(format!("encode expression {expression}"), error))
 }
 
-/// Deeper expressions are not written: whoever reads them refuses more than 100 messages in each
-/// other, and a literal has up to four of its own.
+/// The deepest nesting that is encoded. Decoders refuse more than 100 nested messages, and a
+/// literal takes up to four.
 const MESSAGES_MAX: usize = 96;
 
-/// Returns how many messages are in each other: two for an operation and three for a CASE, whose
-/// conditions and results come in pairs. A chain of one operator is written as one.
+/// Returns the nesting depth in messages: two per operation, and three per CASE, whose branches are
+/// pairs. A chain of one operator is encoded flat.
 fn messages(expression: &Arc<dyn PhysicalExpr>) -> usize {
     let operator = |expression: &Arc<dyn PhysicalExpr>| {
         expression.downcast_ref::<BinaryExpr>().map(|it| *it.op())
@@ -63,7 +63,7 @@ pub(super) struct Decoder<'a> {
 impl Decoder<'_> {
     pub(super) fn expression(&self, bytes: &[u8]) -> Result<Arc<dyn PhysicalExpr>> {
         let node = PhysicalExprNode::decode(bytes)
-            .map_err(|error| Error::Invalid(format!("unreadable expression: {error}")))?;
+            .map_err(|error| Error::Invalid(format!("malformed expression: {error}")))?;
         let codec = DefaultPhysicalExtensionCodec {};
         let expression = parse_physical_expr(&node, self.functions, self.schema, &codec)
             .map_err(|error| Error::compute("decode an expression", error))?;
@@ -75,7 +75,8 @@ impl Decoder<'_> {
         expressions.iter().map(|bytes| self.expression(bytes)).collect()
     }
 
-    /// A column's index is only looked at when it is evaluated, by which time the job runs.
+    /// Checks column indices now. DataFusion would check them only on evaluation, when the job is
+    /// running.
     fn check_columns(&self, expression: &Arc<dyn PhysicalExpr>) -> Result<()> {
         let columns = self.schema.fields().len();
         let mut outside = None;

@@ -33,7 +33,8 @@ pub fn functions(clock: &ClockRef) -> Arc<TaskContext> {
     ))
 }
 
-/// The registry knows names in lower case, expressions carry them as their function writes them.
+/// Indexes functions by name. The registry uses lower case, but expressions use the function's own
+/// spelling.
 fn by_name<T>(
     names: HashSet<String>,
     find: impl Fn(&str) -> Option<Arc<T>>,

@@ -1,4 +1,4 @@
-//! The graph as a whole: stages, edges, sources and sinks.
+//! Encodes the structure of a graph: stages, edges, sources and sinks.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::{index, indices, missing, operator, query, schema, to_wire};
 /// Encodes a graph for the wire.
 ///
 /// # Errors
-/// `Compute` where DataFusion has no encoding for one of the expressions.
+/// `Compute` if DataFusion has no encoding for one of the expressions.
 pub fn encode_graph(graph: &JobGraph) -> Result<proto::JobGraph> {
     Ok(proto::JobGraph {
         stages: graph.stages.iter().map(encode_stage).collect::<Result<_>>()?,
@@ -30,8 +30,8 @@ pub fn encode_graph(graph: &JobGraph) -> Result<proto::JobGraph> {
 /// Decodes a graph, with functions looked up by name in `functions`, and validates it.
 ///
 /// # Errors
-/// `Invalid` where the message holds no graph that can be run; `Compute` where DataFusion cannot
-/// decode one of the expressions.
+/// `Invalid` if the graph cannot be run; `Compute` if DataFusion cannot decode one of the
+/// expressions.
 pub fn decode_graph(graph: &proto::JobGraph, functions: &TaskContext) -> Result<JobGraph> {
     let stages = graph.stages.iter().enumerate();
     let settings = graph.settings.as_ref().ok_or_else(|| missing("settings"))?;

@@ -1,8 +1,7 @@
-//! Job graphs on the wire.
+//! Encodes job graphs and rows for the wire.
 //!
-//! [`encode_graph`] and [`decode_graph`] are inverse to each other. Decoding checks everything
-//! that running relies on, so that what it returns is a graph that the engine may index into
-//! without a second look.
+//! [`decode_graph`] is the inverse of [`encode_graph`]. It validates everything that execution
+//! relies on, so the engine can index into a decoded graph without further checks.
 
 mod expression;
 mod functions;
@@ -22,9 +21,9 @@ pub use rows::encode_streams;
 
 use rainstorm_engine::Error;
 
-/// Says that a message does not hold what it must.
+/// Returns the error for a required field that is missing.
 fn missing(what: &str) -> Error {
-    Error::Invalid(format!("job graph without {what}"))
+    Error::Invalid(format!("the job graph lacks {what}"))
 }
 
 fn index(value: u32) -> usize {

@@ -1,4 +1,4 @@
-//! Operators of a chain, as the values that they consist of. Functions travel by name.
+//! Encodes an operator's spec as a sequence of values. Functions are encoded by name.
 
 use std::sync::Arc;
 
@@ -96,11 +96,11 @@ fn decode_value(value: &proto::Value, decoder: Decoder<'_>) -> Result<Value> {
 
 fn decode_frame(bytes: &[u8]) -> Result<WindowFrame> {
     let frame = protobuf::WindowFrame::decode(bytes)
-        .map_err(|error| Error::Invalid(format!("unreadable frame: {error}")))?;
-    frame.try_into().map_err(|error| Error::Invalid(format!("a frame that is none: {error}")))
+        .map_err(|error| Error::Invalid(format!("malformed window frame: {error}")))?;
+    frame.try_into().map_err(|error| Error::Invalid(format!("invalid window frame: {error}")))
 }
 
-/// The columns that expressions are over: those of all ports, one after the other.
+/// Returns the schema that expressions refer to: the columns of all ports, concatenated.
 fn concatenated(inputs: &[SchemaRef]) -> Schema {
     let fields: Vec<FieldRef> =
         inputs.iter().flat_map(|schema| schema.fields().iter().map(Arc::clone)).collect();

@@ -1,16 +1,16 @@
-//! Cuts batches into pieces that fit into messages.
+//! Splits batches into pieces that fit into messages.
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
 use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::views;
 
-/// What a piece of several rows holds at most, in bytes: a small part of what a channel may have
-/// under way.
+/// The size limit of a piece with several rows, in bytes. It is small compared with the message
+/// size limit.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Cuts rows into pieces of a bounded size in bytes. A row that is larger is a piece of its own;
-/// no rows are one piece without rows.
+/// Splits rows into pieces of bounded size. A row above the limit gets a piece to itself, and an
+/// empty batch yields one empty piece.
 pub fn pieces(rows: &RecordBatch) -> Vec<RecordBatch> {
     let mut found = Vec::with_capacity(1);
     cut(rows, &mut found);
@@ -35,8 +35,7 @@ fn cut(rows: &RecordBatch, found: &mut Vec<RecordBatch>) {
     }
 }
 
-/// Returns how many bytes the values of an array take, without those of its buffers that it does
-/// not show.
+/// Returns the size of an array's values, excluding the parts of its buffers outside the slice.
 fn bytes_of(array: &ArrayRef) -> usize {
     let offsets = |offsets: &[i32]| match offsets {
         [first, .., last] => (*first as usize, (last - first) as usize),
@@ -60,7 +59,7 @@ fn bytes_of(array: &ArrayRef) -> usize {
             let entries: ArrayRef = std::sync::Arc::new(map.entries().slice(start, length));
             bytes_of(&entries) + positions
         }
-        // The dictionary goes with every piece, however small.
+        // The dictionary is sent with every piece, so splitting does not reduce it.
         DataType::Dictionary(key, _) => key.primitive_width().unwrap_or(4) * array.len(),
         other => other.primitive_width().map_or_else(
             || array.to_data().get_slice_memory_size().unwrap_or(0),

@@ -1,4 +1,4 @@
-//! Queries for DataFusion's batch engine, as DataFusion's own messages.
+//! Encodes batch queries as DataFusion's protobuf messages.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,8 +36,7 @@ pub(super) fn encode(query: &BatchQuery) -> Result<proto::Query> {
 /// Decodes a query, with functions looked up by name.
 ///
 /// # Errors
-/// `Invalid` where something of the plan has no message, or another one, or where it is nested too
-/// deeply.
+/// `Invalid` if the plan did not survive encoding unchanged, or is nested too deeply.
 pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuery> {
     on_deep_stack(|| {
         let codec = Codec { functions: functions.scalar_functions().clone() };
@@ -46,7 +45,7 @@ pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<Ba
         let shape = shape_of(&plan)?;
         if shape != query.shape {
             return Err(Error::Invalid(format!(
-                "a query was decoded as another one:\n{shape}instead of\n{}",
+                "a query changed in encoding; it was decoded as:\n{shape}instead of\n{}",
                 query.shape
             )));
         }
@@ -62,7 +61,7 @@ fn not_decoded(error: DataFusionError) -> Error {
     Error::compute("decode a query", error)
 }
 
-/// Writes the nodes of a plan with their columns, by which one is known that has lost something.
+/// Prints the nodes of a plan with their columns, to detect a plan that changed in encoding.
 fn shape_of(plan: &LogicalPlan) -> Result<String> {
     let mut shape = String::new();
     plan.apply_with_subqueries(|node| {
@@ -73,12 +72,12 @@ fn shape_of(plan: &LogicalPlan) -> Result<String> {
         shape.push_str(&line);
         Ok(TreeNodeRecursion::Continue)
     })
-    .map_err(|error| Error::compute("look at a query", error))?;
+    .map_err(|error| Error::compute("inspect a query", error))?;
     Ok(shape)
 }
 
-/// Plans are trees that are walked recursively; the threads that answer requests have stacks for
-/// less than what is planned.
+/// Runs `work` on a thread with a deep stack. Plans are walked recursively, and the threads that
+/// serve requests have smaller stacks than the planner.
 fn on_deep_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
@@ -88,7 +87,7 @@ fn on_deep_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> 
     })
 }
 
-/// The tables of a plan, and what tells calls of RANDOM apart.
+/// Encodes the tables of a plan, and the numbers that distinguish calls of RANDOM.
 #[derive(Debug, Default)]
 struct Codec {
     /// By name, for decoding.
@@ -102,11 +101,11 @@ impl LogicalExtensionCodec for Codec {
         _: &[LogicalPlan],
         _: &TaskContext,
     ) -> DataFusionResult<Extension> {
-        internal_err!("a query has no nodes of streams")
+        internal_err!("a batch query cannot have streaming nodes")
     }
 
     fn try_encode(&self, node: &Extension, _: &mut Vec<u8>) -> DataFusionResult<()> {
-        internal_err!("{} is a node of streams", node.node.name())
+        internal_err!("{} is a streaming node", node.node.name())
     }
 
     fn try_decode_table_provider(
@@ -130,7 +129,7 @@ impl LogicalExtensionCodec for Codec {
         bytes: &mut Vec<u8>,
     ) -> DataFusionResult<()> {
         let Some(table) = table.downcast_ref::<QueryTable>() else {
-            return internal_err!("table '{name}' is none of a query's");
+            return internal_err!("table '{name}' is not a table of a batch query");
         };
         let source = encode_source(table.spec())
             .map_err(|error| DataFusionError::External(Box::new(error)))?;
@@ -139,7 +138,7 @@ impl LogicalExtensionCodec for Codec {
 
     fn try_decode_udf(&self, name: &str, number: &[u8]) -> DataFusionResult<Arc<ScalarUDF>> {
         let (Some(function), Ok(number)) = (self.functions.get(name), number.try_into()) else {
-            return plan_err!("there is no function {name}");
+            return plan_err!("unknown function {name}");
         };
         Ok(numbered(Arc::clone(function), u64::from_le_bytes(number)))
     }

@@ -8,10 +8,10 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 
 use super::pieces;
 
-/// Encodes rows as Arrow IPC streams, each with a part of them that is small enough for a message.
+/// Encodes rows as Arrow IPC streams, each small enough for one message.
 ///
 /// # Errors
-/// `Compute` where Arrow has no encoding for one of the types; `Invalid` where a row is too large.
+/// `Compute` if Arrow has no encoding for one of the types; `Invalid` if a row is too large.
 pub fn encode_streams(rows: &RecordBatch) -> Result<Vec<Bytes>> {
     let encode = |rows: &RecordBatch| {
         let mut writer = StreamWriter::try_new(Vec::new(), &rows.schema())?;
@@ -27,13 +27,19 @@ pub fn encode_streams(rows: &RecordBatch) -> Result<Vec<Bytes>> {
     pieces(rows).iter().map(encode).collect()
 }
 
-/// Refuses a row that no message holds.
+/// Checks that a piece of this size fits into a message.
+///
+/// # Errors
+/// `Invalid` if it does not.
 pub fn check_size(bytes: usize) -> Result<()> {
-    // Around the rows there are a few numbers and names.
+    // Room for the other fields of the message.
     const ENVELOPE_BYTES: usize = 64 << 10;
     let most = MAX_MESSAGE_BYTES - ENVELOPE_BYTES;
     if bytes > most {
-        let text = format!("a row of {bytes} bytes: {most} bytes can go to another process");
+        let text = format!(
+            "a row of {bytes} bytes is too large: at most {most} bytes can be sent \
+            to another process"
+        );
         return Err(Error::Invalid(text));
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! Schemas as DataFusion's messages. Not as Arrow IPC, whose reader panics on a damaged schema.
+//! Encodes schemas as DataFusion's protobuf messages. Arrow IPC is not used, because its reader
+//! panics on a malformed schema.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ pub(super) fn encode_schema(schema: &Schema) -> Result<Bytes> {
 
 pub(super) fn decode_schema(bytes: &[u8]) -> Result<SchemaRef> {
     let message = protobuf::Schema::decode(bytes)
-        .map_err(|error| Error::Invalid(format!("unreadable schema: {error}")))?;
+        .map_err(|error| Error::Invalid(format!("malformed schema: {error}")))?;
     let schema = Schema::try_from(&message)
         .map_err(|error| Error::compute("decode a schema", to_datafusion(&error)))?;
     Ok(Arc::new(schema))
@@ -42,6 +43,6 @@ pub(super) fn decode_field(bytes: &[u8]) -> Result<FieldRef> {
     let schema = decode_schema(bytes)?;
     match &**schema.fields() {
         [field] => Ok(Arc::clone(field)),
-        other => Err(Error::Invalid(format!("{} fields in place of one", other.len()))),
+        other => Err(Error::Invalid(format!("expected one field, found {}", other.len()))),
     }
 }

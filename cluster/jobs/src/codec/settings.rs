@@ -1,4 +1,5 @@
-//! A job's settings. Workers ignore some of them, but the next leader reads all from the stored graph.
+//! A job's settings. Workers ignore some of them, but the next leader reads all from the stored
+//! graph.
 
 use std::time::Duration;
 

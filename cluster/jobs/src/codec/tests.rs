@@ -1,3 +1,5 @@
+//! Tests that graphs survive encoding, and that malformed messages are refused.
+
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};

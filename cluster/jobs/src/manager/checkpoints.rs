@@ -1,4 +1,4 @@
-//! Checkpoints, from their barriers until their sinks have published.
+//! The checkpoint protocol, from the trigger until the sinks have committed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,17 +8,16 @@ use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, ErrorKind};
 
 use super::{
-    Effect, Failure, JobManager, JobState, Kept, Pending, Start, Storing, Trigger, WorkerId,
-    WorkerSnapshot,
+    Effect, Failure, JobManager, JobState, Kept, PendingCheckpoint, Start, StoreOperation, Trigger,
+    WorkerId, WorkerSnapshot,
 };
 
-/// Time between two tries of a checkpoint that somebody waits for.
+/// The interval between retries of a final checkpoint, a savepoint or a checkpoint for a move.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl JobManager {
-    /// Returns when the next checkpoint is due: while none is under way and some source can
-    /// still send a barrier. Once all have ended, the last checkpoint is not far; one that failed is
-    /// tried again.
+    /// Returns when the next checkpoint is due. None is due while one is in progress, or between
+    /// the end of all sources and the end of all tasks. A failed final checkpoint is retried.
     pub(super) fn next_trigger(&self) -> Option<Instant> {
         let is_free =
             self.config.durable && self.state == JobState::Running && self.checkpoint.is_none();
@@ -32,7 +31,7 @@ impl JobManager {
         if !self.unfinished.iter().any(has_source) {
             return None;
         }
-        if self.moves || self.next_kept == Kept::ForGood {
+        if self.must_move || self.next_retention == Kept::ForGood {
             let pause = if self.failed_checkpoints == 0 { Duration::ZERO } else { RETRY_INTERVAL };
             return Some(self.last_triggered_at + pause);
         }
@@ -44,26 +43,41 @@ impl JobManager {
         self.next_epoch = Epoch(epoch.0 + 1);
         self.last_triggered_at = now;
         let workers = self.members.keys().cloned();
-        self.checkpoint =
-            Some(Pending::new(epoch, last, self.next_kept, now, workers, self.counts));
-        let trigger =
-            Trigger { epoch, committed: self.committed, is_full: self.next_kept == Kept::ForGood };
+        self.checkpoint = Some(PendingCheckpoint::new(
+            epoch,
+            last,
+            self.next_retention,
+            now,
+            workers,
+            self.counts,
+        ));
+        let trigger = Trigger {
+            epoch,
+            committed: self.committed,
+            is_full: self.next_retention == Kept::ForGood,
+        };
         for worker in self.members.keys() {
             let (generation, attempt) = (self.generation, self.attempt);
             effects.push(Effect::TriggerCheckpoint(worker.clone(), generation, attempt, trigger));
         }
     }
 
-    /// Returns when the checkpoint that is under way is given up, unless all have answered by then.
-    pub(super) fn next_give_up(&self) -> Option<Instant> {
+    /// Returns when the checkpoint in progress is aborted, unless all workers have reported by
+    /// then.
+    pub(super) fn next_abort(&self) -> Option<Instant> {
         let pending = self.checkpoint.as_ref().filter(|pending| pending.manifest.is_none())?;
         let is_running = self.state == JobState::Running;
         is_running.then(|| pending.triggered_at + self.config.checkpoint_timeout)
     }
 
-    /// Gives up the checkpoint that is under way: the job goes on and takes another one later, with what
-    /// sinks made ready for this one. The job fails where that happens too often.
-    pub(super) fn give_up(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
+    /// Aborts the checkpoint in progress. The job continues, and a later checkpoint covers the
+    /// committables. After too many aborts in a row, the attempt fails.
+    pub(super) fn abort_checkpoint(
+        &mut self,
+        now: Instant,
+        failure: Failure,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(pending) = self.checkpoint.take() else { return };
         self.failed_checkpoints += 1;
         let max = self.graph.settings.failed_checkpoints_max;
@@ -93,7 +107,7 @@ impl JobManager {
         let failure = snapshot.failure.clone();
         let is_complete = pending.acknowledge(worker, snapshot);
         if let Some(failure) = failure.filter(|_| pending.manifest.is_none()) {
-            return self.give_up(now, failure, effects);
+            return self.abort_checkpoint(now, failure, effects);
         }
         if is_complete {
             let manifest = pending.complete(
@@ -104,39 +118,39 @@ impl JobManager {
                 attempt,
                 &self.ancestors,
             );
-            self.storing = Some(Storing::WritingManifest);
+            self.store_operation = Some(StoreOperation::WritingManifest);
             effects.push(Effect::WriteManifest(manifest));
         }
     }
 
     pub(super) fn manifest_written(&mut self, effects: &mut Vec<Effect>) {
-        self.storing = None;
+        self.store_operation = None;
         let written = self.checkpoint.as_ref().and_then(|pending| {
             let manifest = pending.manifest.as_ref()?;
             Some((manifest.checkpoint, pending.kept))
         });
         match written {
             Some((checkpoint, kept)) if self.state == JobState::Running => {
-                self.storing = Some(Storing::SwingingHead);
+                self.store_operation = Some(StoreOperation::SwingingHead);
                 effects.push(Effect::SwingHead(checkpoint, kept));
             }
             _ => {
                 self.checkpoint = None;
-                self.settle(effects);
+                self.end_if_stopped(effects);
             }
         }
     }
 
     pub(super) fn head_swung(&mut self, effects: &mut Vec<Effect>) {
-        // Also while the job is being stopped: what `head` names has happened.
-        self.storing = Some(Storing::CommittingSinks);
+        // Even if the job is being stopped: a checkpoint that `head` names is committed.
+        self.store_operation = Some(StoreOperation::CommittingSinks);
         if let Some(pending) = &self.checkpoint
             && let Some(manifest) = pending.manifest.clone()
         {
             effects.push(self.commit_of(&manifest));
             self.committed = pending.epoch;
             if pending.kept == Kept::ForGood {
-                self.next_kept = Kept::Shortly;
+                self.next_retention = Kept::Shortly;
             }
             let (restored, splits, counts) = (Some(manifest), BTreeMap::new(), pending.counts);
             self.start = Some(Start { restored, splits, published: false, counts });
@@ -149,16 +163,16 @@ impl JobManager {
         if let Some(start) = &mut self.start {
             start.published = true;
         }
-        let last = match self.storing.take() {
-            Some(Storing::Recommitting { last: false }) => {
-                self.settle(effects);
+        let last = match self.store_operation.take() {
+            Some(StoreOperation::Recommitting { last: false }) => {
+                self.end_if_stopped(effects);
                 return self.deploy(now, effects);
             }
-            Some(Storing::Recommitting { last: true }) => true,
+            Some(StoreOperation::Recommitting { last: true }) => true,
             _ => {
                 effects.push(Effect::CollectGarbage);
                 let last = self.checkpoint.take().is_some_and(|pending| pending.last);
-                if self.moves && !last {
+                if self.must_move && !last {
                     self.move_tasks(now, effects);
                 }
                 last
@@ -167,7 +181,7 @@ impl JobManager {
         if last {
             self.finish(effects);
         } else {
-            self.settle(effects);
+            self.end_if_stopped(effects);
             self.finish_if_done(now, effects);
         }
     }
@@ -178,34 +192,42 @@ impl JobManager {
         failure: Failure,
         effects: &mut Vec<Effect>,
     ) {
-        let storing = self.storing.take();
-        if storing == Some(Storing::WritingManifest) && self.state == JobState::Running {
-            return self.give_up(now, failure, effects);
+        let store_operation = self.store_operation.take();
+        if store_operation == Some(StoreOperation::WritingManifest)
+            && self.state == JobState::Running
+        {
+            return self.abort_checkpoint(now, failure, effects);
         }
         let pending = self.checkpoint.take();
-        if storing == Some(Storing::SwingingHead) {
-            self.unsettled = pending;
+        if store_operation == Some(StoreOperation::SwingingHead) {
+            self.in_doubt = pending;
         }
-        if storing == Some(Storing::CommittingSinks) && self.failure.is_none() {
-            // Worth saying even of a job that was cancelled: what is committed is not visible
+        if store_operation == Some(StoreOperation::CommittingSinks) && self.failure.is_none() {
+            // Reported even if the job was cancelled, because the committed rows stay invisible
             // until the job is restored.
             self.failure = Some(failure.clone());
         }
         if failure.kind != ErrorKind::Bug
-            && matches!(storing, Some(Storing::Claiming | Storing::SwingingHead))
+            && matches!(
+                store_operation,
+                Some(StoreOperation::Claiming | StoreOperation::SwingingHead)
+            )
         {
-            // No job can run while `head` cannot be written: it waits for room as it does for slots.
+            // No job can run while `head` cannot be written, so the job waits for the store as it
+            // would for slots.
             self.restarts.excuse();
         }
-        match (self.state, storing) {
-            // Nobody needs it any more.
-            (JobState::Restarting, Some(Storing::WritingManifest)) => self.settle(effects),
+        match (self.state, store_operation) {
+            // The manifest is no longer needed.
+            (JobState::Restarting, Some(StoreOperation::WritingManifest)) => {
+                self.end_if_stopped(effects)
+            }
             (JobState::Restarting, _) => self.pause(now, failure, effects),
             _ => self.fail(now, failure, effects),
         }
     }
 
-    /// Begins the last checkpoint once all tasks have finished and none is under way.
+    /// Triggers the final checkpoint once all tasks have finished and no checkpoint is in progress.
     pub(super) fn finish_if_done(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let done = self.state == JobState::Running && self.unfinished.is_empty();
         if done && !self.config.durable {

@@ -1,11 +1,13 @@
-//! How an attempt ends: with the job, or with another attempt.
+//! Ends an attempt, and then either ends the job or restarts it.
 
 use rainstorm_base::time::Instant;
 use rainstorm_engine::{Attempt, ErrorKind};
 
-use super::{Effect, Failure, JobManager, JobState, Member, PlannedGraph, Prepared, Storing};
+use super::{
+    Effect, Failure, JobManager, JobState, PlannedGraph, Prepared, StoreOperation, WorkerPhase,
+};
 
-/// How often a job without checkpoints is deployed before it fails.
+/// How many times a job without checkpoints is deployed before it fails.
 const DEPLOYMENTS_MAX: u32 = 5;
 
 impl JobManager {
@@ -17,11 +19,11 @@ impl JobManager {
         self.enter(JobState::Finished, effects);
     }
 
-    /// Ends the attempt and, where that is no use, the job.
+    /// Ends the attempt, and the job too if it cannot restart.
     pub(super) fn fail(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
         match self.state {
-            // The first failure explains the others, and being stopped explains what follows from it.
-            JobState::Restarting | JobState::Cancelling => self.settle(effects),
+            // Later failures are consequences of the first one, or of the cancellation.
+            JobState::Restarting | JobState::Cancelling => self.end_if_stopped(effects),
             _ if (self.config.durable || self.may_redeploy(&failure)) && self.start.is_some() => {
                 self.stop_tasks(now, effects);
                 self.pause(now, failure, effects);
@@ -30,15 +32,16 @@ impl JobManager {
         }
     }
 
-    /// Tells whether a job without checkpoints may be deployed again. It may have been placed on a worker whose
-    /// death was not known yet, and before its tasks start no row has reached its client.
+    /// Returns whether a job without checkpoints may be deployed again. It may have been placed on
+    /// a worker whose death was not known yet, and before its tasks start no row has reached its
+    /// client.
     fn may_redeploy(&self, failure: &Failure) -> bool {
         self.state == JobState::Scheduling
             && failure.kind == ErrorKind::Unavailable
             && self.attempt.0 < DEPLOYMENTS_MAX
     }
 
-    /// Begins another attempt at once, from the checkpoint that has just been taken.
+    /// Restarts immediately from the checkpoint that has just been taken, to move or rescale tasks.
     pub(super) fn move_tasks(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.state != JobState::Running {
             return;
@@ -46,14 +49,14 @@ impl JobManager {
         self.stop_tasks(now, effects);
         self.restart_at = now;
         let why = match &self.next_graph {
-            Some(_) => "the number of its tasks changes",
-            None => "a worker of it leaves",
+            Some(_) => "it is being rescaled",
+            None => "one of its workers is being drained",
         };
         self.failure = Some(Failure::new(ErrorKind::Unavailable, why));
         self.enter(JobState::Restarting, effects);
     }
 
-    /// Waits for another attempt, or ends the job where there is to be none.
+    /// Schedules a restart, or ends the job if the restart policy allows none.
     pub(super) fn pause(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
         let Some(pause) = self.restarts.after(now, &failure) else {
             return self.end(now, failure, effects);
@@ -75,40 +78,39 @@ impl JobManager {
         }
         self.stop_tasks(now, effects);
         self.enter(JobState::Cancelling, effects);
-        self.settle(effects);
+        self.end_if_stopped(effects);
     }
 
-    /// Stops all tasks. What is decided about a checkpoint is carried out, one that is not is
-    /// given up.
+    /// Stops all tasks. A checkpoint that is being stored is completed, and any other is aborted.
     fn stop_tasks(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         for (worker, member) in &mut self.members {
-            if std::mem::replace(member, Member::Stopping) != Member::Stopping {
-                // The worker performs this after a deployment that is still under way.
+            if std::mem::replace(member, WorkerPhase::Stopping) != WorkerPhase::Stopping {
+                // The worker performs this after any deployment that is still in progress.
                 effects.push(Effect::Stop(worker.clone(), self.generation, self.attempt));
             }
         }
-        if self.storing.is_none() {
+        if self.store_operation.is_none() {
             self.checkpoint = None;
         }
         self.prepared = None;
         self.deadline = Some(now + self.config.cancel_timeout);
     }
 
-    /// Returns when the next attempt is due: once nothing of the last one is left.
+    /// Returns when the next attempt is due, once the previous one has stopped completely.
     pub(super) fn next_restart(&self) -> Option<Instant> {
-        let is_over = self.members.is_empty() && self.storing.is_none();
+        let is_over = self.members.is_empty() && self.store_operation.is_none();
         (self.state == JobState::Restarting && is_over).then_some(self.restart_at)
     }
 
-    /// Begins another attempt, once it is known whether `head` names the last checkpoint.
+    /// Starts the next attempt, after resolving any commit whose outcome is unknown.
     pub(super) fn restart(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         // A client does not wait indefinitely for a worker.
         self.deadline = (!self.config.durable).then(|| now + self.config.scheduling_timeout);
-        self.checkpoint = self.unsettled.take();
+        self.checkpoint = self.in_doubt.take();
         if let Some(pending) = &self.checkpoint
             && let Some(manifest) = &pending.manifest
         {
-            self.storing = Some(Storing::SwingingHead);
+            self.store_operation = Some(StoreOperation::SwingingHead);
             effects.push(Effect::SwingHead(manifest.checkpoint, pending.kept));
             return;
         }
@@ -124,20 +126,21 @@ impl JobManager {
         self.unfinished.clear();
         self.satisfied.clear();
         self.ended.clear();
-        // Without a checkpoint it starts as it was, and moves at the first one.
+        // Without a checkpoint, the job restarts with its old graph and is rescaled at the first
+        // one.
         let graph = self.next_graph.take_if(|_| prepared.restored.is_some());
         if let Some(PlannedGraph(graph)) = graph {
             self.graph = graph;
         }
-        self.moves = self.next_graph.is_some();
+        self.must_move = self.next_graph.is_some();
         let restores = prepared.restored.is_some();
         self.enter(if restores { JobState::Restoring } else { JobState::Scheduling }, effects);
         self.begin(now, prepared, effects);
     }
 
-    /// Ends the job once it is being stopped and nothing is under way.
-    pub(super) fn settle(&mut self, effects: &mut Vec<Effect>) {
-        let settled = self.members.is_empty() && self.storing.is_none();
+    /// Ends a cancelling job once its tasks have stopped and no store effect is in progress.
+    pub(super) fn end_if_stopped(&mut self, effects: &mut Vec<Effect>) {
+        let settled = self.members.is_empty() && self.store_operation.is_none();
         if settled && self.state == JobState::Cancelling {
             let failed = self.failure.is_some();
             self.enter(if failed { JobState::Failed } else { JobState::Cancelled }, effects);

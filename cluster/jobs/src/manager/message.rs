@@ -1,4 +1,4 @@
-//! What goes into a [`JobManager`](crate::JobManager) and what comes out.
+//! The inputs and outputs of a [`JobManager`](super::JobManager).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,42 +17,42 @@ use rainstorm_proto::state::JobState;
 use crate::checkpoint::manifest::{CheckpointRef, Manifest, StatePlace};
 use crate::checkpoint::{Kept, RestorePoint};
 
-/// How much a worker can run and how much it runs already, for other jobs.
+/// A worker's capacity, and its load from other jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkerSlots {
     /// The worker.
     pub worker: WorkerId,
-    /// How many subtasks of a stage it is meant to run at the same time, at least 1.
+    /// The number of subtasks of one stage that it should run at a time, at least 1.
     pub slots: usize,
-    /// How many of them other jobs use.
+    /// The number of slots that other jobs use.
     pub used: usize,
 }
 
-/// How one job is managed.
+/// The configuration of a job manager.
 #[derive(Debug, Clone)]
 pub struct JobConfig {
-    /// The job; the same after each restore, since commits are known by it.
+    /// The job's id. It is the same after each restore, because commits are identified by it.
     pub job: JobId,
-    /// Whether checkpoints are kept. Queries whose rows only a client sees have none: nothing of
-    /// them touches the store, and they are finished when their tasks are.
+    /// Whether the job takes checkpoints. A query whose rows only go to a client does not: it never
+    /// touches the store, and finishes when its tasks do.
     pub durable: bool,
-    /// Whether the next master may take its tasks over: each attempt is then claimed in the store.
+    /// Whether the next leader may adopt its tasks. Each attempt is then recorded in the store.
     pub adoptable: bool,
-    /// Whether the job starts from a checkpoint.
+    /// The checkpoint to start from, if any.
     pub restore: Option<RestorePoint>,
-    /// The savepoint that it starts from, of whichever job, where it does not go on itself.
+    /// The path of a savepoint of any job, to start from if no checkpoint is restored.
     pub from: Option<String>,
-    /// How long workers may take to appear before the job fails, when it is started; one that has run
-    /// waits for as long as it takes. Default 30 s.
+    /// How long a new job waits for workers before it fails; 30 s by default. A job with
+    /// checkpoints that has already run waits indefinitely.
     pub scheduling_timeout: Duration,
-    /// How long a checkpoint may take before it is given up. Default 10 min.
+    /// How long a checkpoint may take before it is aborted; 10 min by default.
     pub checkpoint_timeout: Duration,
-    /// How long tasks may take to stop before they are taken for gone. Default 10 s.
+    /// How long tasks may take to stop before they are presumed gone; 10 s by default.
     pub cancel_timeout: Duration,
 }
 
 impl JobConfig {
-    /// Makes the default configuration of a job.
+    /// Returns the default configuration of a job.
     #[must_use]
     pub fn new(job: JobId) -> Self {
         Self {
@@ -68,26 +68,26 @@ impl JobConfig {
     }
 }
 
-/// Why something failed, in a form that crosses processes.
+/// An error in a form that can be sent between processes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What went wrong.
+    /// The error message.
     pub message: String,
-    /// Why, outermost first.
+    /// The causes, outermost first.
     pub causes: Vec<String>,
-    /// What can be done about it.
+    /// The kind of error, which decides whether the job restarts.
     pub kind: ErrorKind,
 }
 
 impl Failure {
-    /// Returns message and causes in one line.
+    /// Returns the message and the causes on one line.
     #[must_use]
     pub fn text(self) -> String {
         let all = std::iter::once(self.message).chain(self.causes);
         all.collect::<Vec<_>>().join(": ")
     }
 
-    /// Makes a failure without further causes.
+    /// Creates a failure without further causes.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { message: message.into(), causes: Vec::new(), kind }
@@ -100,70 +100,72 @@ impl From<Error> for Failure {
     }
 }
 
-/// What workers are told when a checkpoint begins.
+/// The command that starts a checkpoint on a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Trigger {
-    /// The checkpoint.
+    /// The checkpoint's number.
     pub epoch: Epoch,
-    /// The newest one that `head` names: workers need not keep the committables that it covers.
+    /// The newest committed checkpoint. Workers can drop the committables that it covers.
     pub committed: Epoch,
-    /// Whether all state is written anew, as for a savepoint.
+    /// Whether all state is rewritten instead of shared with earlier checkpoints, as for a
+    /// savepoint.
     pub is_full: bool,
 }
 
-/// What one worker hands in for a checkpoint, on behalf of all its tasks of the job.
+/// One worker's part of a checkpoint, for all its tasks of the job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WorkerSnapshot {
-    /// Where the state is, deltas in their order.
+    /// The state files, with deltas in order.
     pub state: Vec<StatePlace>,
-    /// What the paths of files begin with that it is writing for a later checkpoint.
+    /// The path prefix of the files that it is compacting for a later checkpoint.
     pub reserved: Option<String>,
-    /// By source: all its splits, finished ones too.
+    /// The splits of each source, including finished ones.
     pub splits: BTreeMap<OperatorId, Vec<SplitState>>,
-    /// By sink: what its writers made ready and the worker does not know to be committed, each with the
+    /// The committables of each sink that the worker does not know to be committed, each with the
     /// first checkpoint that covers it.
     pub committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
-    /// What its tasks had counted since the attempt began.
+    /// The row counts of its tasks since the attempt started.
     pub counts: Counts,
     /// Why the state could not be stored.
     pub failure: Option<Failure>,
 }
 
-/// What is known once a job's preparations are done.
+/// The result of [`Effect::Prepare`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Prepared {
     /// The generation that was claimed.
     pub generation: Generation,
-    /// The greatest number of a checkpoint that `head` has named, 0 for none.
+    /// The highest checkpoint number that `head` has named, or 0.
     pub committed: Epoch,
     /// The checkpoint to start from.
     pub restored: Option<Arc<Manifest>>,
-    /// The splits of each source's stage, at their first positions; empty where `restored` has
-    /// them.
+    /// The splits of each source stage at their initial positions. Empty if a checkpoint is
+    /// restored.
     pub splits: BTreeMap<StageId, Vec<SplitState>>,
-    /// Where splits are read without the network.
+    /// The workers that can read each split locally.
     pub homes: Homes,
-    /// The attempt that runs already. The rest then says where the one after it would start.
+    /// The attempt that is already running, if it was adopted. The other fields then describe where
+    /// the next attempt would start.
     pub adopted: Option<Adopted>,
 }
 
-/// The workers on whose disks splits lie, by the ids of those.
+/// The workers whose disks store each split, by split id.
 pub type Homes = BTreeMap<String, Vec<WorkerId>>;
 
-/// An attempt that another master has deployed, of which all tasks are still there.
+/// An attempt that an earlier leader deployed, and all of whose tasks are still running.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Adopted {
-    /// Which one it is.
+    /// The attempt's number.
     pub attempt: Attempt,
     /// Where its tasks run.
     pub placement: BTreeMap<TaskId, WorkerId>,
     /// The newest checkpoint that was triggered on any worker.
     pub triggered: Epoch,
-    /// What earlier attempts of the generation had counted.
+    /// The row counts of the generation's earlier attempts.
     pub counts: Counts,
 }
 
-/// A job's graph at some parallelism. Two are equal where they are the same one.
+/// A job's graph at some parallelism. Equality is pointer identity.
 #[derive(Clone)]
 pub struct PlannedGraph(pub Arc<JobGraph>);
 
@@ -181,17 +183,17 @@ impl fmt::Debug for PlannedGraph {
     }
 }
 
-/// What the machine learns.
+/// An input of the job manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// These workers are alive now.
+    /// The workers that are currently available.
     Workers(Vec<WorkerSlots>),
-    /// A worker is gone and does not come back.
+    /// A worker and its tasks are permanently lost.
     WorkerLost(WorkerId),
     /// [`Effect::Prepare`] is done.
     Prepared(Box<Prepared>),
-    /// A worker that tasks were placed on says something. Messages of one worker arrive in the
-    /// order in which they were sent, and may arrive twice.
+    /// A message from a worker of an attempt. The messages of one worker arrive in order, and may
+    /// arrive twice.
     Worker(WorkerId, Generation, Attempt, WorkerMessage),
     /// [`Effect::ClaimAttempt`] is done.
     AttemptClaimed,
@@ -201,95 +203,98 @@ pub enum Message {
     HeadSwung,
     /// [`Effect::CommitSinks`] is done.
     SinksCommitted,
-    /// The effect on the store that is under way failed. Of [`Effect::SwingHead`] this says that
-    /// the head does not name the checkpoint, or that another generation has claimed the job.
+    /// The store effect in progress has failed. After [`Effect::SwingHead`], `head` may not name
+    /// the checkpoint, or another generation has claimed the job.
     StoreFailed(Failure),
-    /// A worker is about to leave: tasks there move to others, at a checkpoint taken for it.
+    /// A worker is being drained. Its tasks move to other workers at a checkpoint taken for the
+    /// move.
     WorkerLeaves(WorkerId),
-    /// The job is to go on with another number of tasks, from a checkpoint taken for it.
+    /// The job must continue with this graph, from a checkpoint taken for the change.
     Rescale(PlannedGraph),
-    /// Someone wants a checkpoint that is kept.
+    /// A savepoint has been requested.
     Savepoint,
-    /// Someone wants the job stopped.
+    /// Cancellation has been requested.
     Cancel,
 }
 
-/// What a worker says about an attempt.
+/// A worker's report on an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WorkerMessage {
-    /// Its tasks are set up and others may connect to them.
+    /// Its tasks are deployed, and other workers may connect to them.
     Deployed,
-    /// All its tasks have passed the barrier of this epoch, or had finished before.
+    /// All its tasks have passed the barrier of this checkpoint, or had already finished.
     Snapshot(Epoch, Box<WorkerSnapshot>),
-    /// No further row makes a difference to what one of its tasks hands on.
+    /// One of its tasks needs no more input, for example because a LIMIT is reached.
     Satisfied(TaskId),
-    /// One of its tasks has ended well.
+    /// One of its tasks has finished.
     Finished(TaskId),
-    /// The attempt has failed there, at any time from its deployment on.
+    /// The attempt has failed on this worker, at any time from its deployment on.
     Failed(Failure),
     /// Its tasks have stopped, as [`Effect::Stop`] asked.
     Stopped,
 }
 
-/// What the machine wants done. Each names the message that answers it; those on the store
-/// (`Prepare`, `ClaimAttempt`, `WriteManifest`, `SwingHead`, `CommitSinks`) are never under way
-/// together. Those for one worker are to be performed in their order.
+/// An action that the job manager asks its driver to perform.
+///
+/// Each variant names the message that answers it. At most one store effect (`Prepare`,
+/// `ClaimAttempt`, `WriteManifest`, `SwingHead`, `CommitSinks`) is in progress at a time. The
+/// effects for one worker must be performed in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Read the checkpoint to start from and check that it fits the query, claim a new generation
-    /// of the job, have the sinks take back what was published after the checkpoint, list the
-    /// sources' splits; or adopt the attempt that runs. Answer: `Prepared` or `StoreFailed`.
+    /// Read the checkpoint to start from and check it against the query, claim a new generation,
+    /// roll back what the sinks published after the checkpoint, and list the sources' splits.
+    /// Alternatively, adopt the running attempt. Answer: `Prepared` or `StoreFailed`.
     Prepare,
-    /// Write down what is about to be deployed, and what attempts before it have counted. Answer:
-    /// `AttemptClaimed` or `StoreFailed`.
+    /// Record the attempt that is about to be deployed, with the row counts of earlier attempts.
+    /// Answer: `AttemptClaimed` or `StoreFailed`.
     ClaimAttempt(Attempt, PlannedGraph, Counts),
-    /// Command the workers of an adopted attempt from now on, and take their reports. No answer.
+    /// Start commanding the workers of an adopted attempt, and accept their reports. No answer.
     Attach(Generation, Adopted),
-    /// Set up tasks on a worker. Answer: `Deployed` or `Failed`.
+    /// Deploy tasks on a worker. Answer: `Deployed` or `Failed`.
     Deploy(WorkerId, Arc<Deployment>),
-    /// Let a worker's tasks run; all have been set up. Answer: `Failed` where that fails.
+    /// Start a worker's tasks, after all workers have deployed. Answer: `Failed` if that fails.
     Start(WorkerId, Generation, Attempt),
     /// Have a worker's sources send a barrier. Answer: `Snapshot` or `Failed`.
     TriggerCheckpoint(WorkerId, Generation, Attempt, Trigger),
-    /// Have a worker's sources of these stages end where they are. Answer: `Finished` of each, or
-    /// `Failed`.
+    /// Have a worker's sources in these stages finish at their current position. Answer: `Finished`
+    /// for each task, or `Failed`.
     EndSources(WorkerId, Generation, Attempt, BTreeSet<StageId>),
-    /// Write a manifest under its name. Answer: `ManifestWritten` or `StoreFailed`.
+    /// Write a manifest. Answer: `ManifestWritten` or `StoreFailed`.
     WriteManifest(Arc<Manifest>),
-    /// Make `head` name the checkpoint, if it is still what this generation wrote. Answer:
-    /// `HeadSwung` or `StoreFailed`.
+    /// Commit the checkpoint by naming it in `head`, provided that this generation still owns
+    /// `head`. Answer: `HeadSwung` or `StoreFailed`.
     SwingHead(CheckpointRef, Kept),
-    /// Publish what sinks made ready: for every sink of the job where the commit is the last,
-    /// else for those named. Answer: `SinksCommitted` or `StoreFailed`.
+    /// Publish the committables. The final commit goes to every sink of the job, and others only to
+    /// the sinks listed. Answer: `SinksCommitted` or `StoreFailed`.
     CommitSinks(CommitId, BTreeMap<OperatorId, Vec<Committable>>),
-    /// Delete what `head` does not reach. No answer.
+    /// Delete the files that `head` does not reference. No answer.
     CollectGarbage,
     /// Stop the job's tasks on a worker. Answer: `Stopped`.
     Stop(WorkerId, Generation, Attempt),
-    /// Free what a worker holds of the job, whose tasks have all finished; rows for the client
-    /// that are still on their way come first. No answer.
+    /// Release a worker's resources for a finished job, after the remaining rows have been sent to
+    /// the client. No answer.
     Release(WorkerId, Generation, Attempt),
-    /// Tell whoever is interested that a checkpoint was given up. No answer.
+    /// Announce that a checkpoint was aborted. No answer.
     ReportCheckpoint(Epoch, Failure),
-    /// Tell whoever is interested that the job's state changed. No answer.
+    /// Announce a change of the job's state. No answer.
     Report(JobState, Option<Failure>),
 }
 
 /// One deployment of all tasks of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deployment {
-    /// Of which generation.
+    /// The generation.
     pub generation: Generation,
-    /// Which deployment within it.
+    /// The attempt within the generation.
     pub attempt: Attempt,
-    /// What runs.
+    /// The job graph.
     pub graph: PlannedGraph,
     /// Where all tasks run.
     pub placement: BTreeMap<TaskId, WorkerId>,
-    /// For the tasks of sources: their splits.
+    /// The splits of each source task.
     pub splits: BTreeMap<TaskId, Vec<SplitState>>,
     /// All state of the checkpoint to start from.
     pub state: Vec<StatePlace>,
-    /// What earlier attempts of the generation had counted by then.
+    /// The row counts of the generation's earlier attempts at that checkpoint.
     pub counts: Counts,
 }

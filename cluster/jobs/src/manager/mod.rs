@@ -7,6 +7,7 @@ mod pending;
 mod placement;
 mod restart;
 mod splits;
+pub mod worker_loss;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,105 +24,107 @@ use self::message::{
     Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,
     Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
-use self::pending::Pending;
-use self::restart::Restarts;
+use self::pending::PendingCheckpoint;
+use self::restart::RestartPolicy;
 use crate::checkpoint::Kept;
 use crate::checkpoint::manifest::{Ancestor, Manifest};
 use crate::checkpoint::outline::Outline;
 
-/// Runs one job: places its tasks, takes and commits its checkpoints, and ends it.
+/// Runs one job: places its tasks, takes and commits its checkpoints, and restarts or ends it.
 ///
-/// - One checkpoint is under way at a time, from its barriers until its sinks have committed.
-/// - `head` is swung only to a manifest that is written, and sinks commit only what `head` names.
-/// - A task to which no further row makes a difference ends the sources that feed nothing else.
-/// - When all tasks have finished, a last checkpoint is taken; the job is finished only after its
-///   sinks have committed it as the last.
-/// - What fails anywhere stops everything else. A commit that is already decided is carried out first.
-///   Where the failure may pass, another attempt goes on from the last checkpoint after a pause, with the
-///   workers that there are then; else the job fails, as it does where it keeps no checkpoints.
+/// - One checkpoint is in progress at a time, from its trigger until its sinks have committed.
+/// - `head` names only manifests that have been written, and sinks commit only what `head` names.
+/// - When a task needs no more input, the sources that feed nothing else are ended.
+/// - When all tasks have finished, a final checkpoint is taken. The job is finished only after its
+///   sinks have committed that checkpoint.
+/// - Any failure stops all tasks, but a commit that is already decided is completed first. After a
+///   transient failure and a delay, a new attempt restores the last checkpoint on the workers
+///   available then. After a permanent failure, or if the job takes no checkpoints, the job fails.
 /// - Restoring repeats the commit of the checkpoint that is restored.
-/// - An attempt that is adopted goes on as it runs. What its master had not committed is in the next checkpoint.
+/// - An adopted attempt keeps running. The next checkpoint covers what its previous master had not
+///   committed.
 ///
-/// Nothing here waits, reads a clock or does I/O: the same messages at the same times give the
-/// same effects.
+/// The manager never waits, reads a clock or does I/O. The same messages at the same times produce
+/// the same effects.
 #[derive(Debug)]
 pub struct JobManager {
     config: JobConfig,
     graph: Arc<JobGraph>,
-    /// What checkpoints record of the graph. It is the same at every parallelism.
+    /// The description of the graph that checkpoints record. It is the same at every parallelism.
     outline: Arc<Outline>,
     state: JobState,
     generation: Generation,
     attempt: Attempt,
-    /// The newest attempt that the store knows.
+    /// The newest attempt that is recorded in the store.
     claimed: Attempt,
     next_epoch: Epoch,
-    /// What this generation goes on from.
+    /// The checkpoints that this generation descends from.
     ancestors: Vec<Ancestor>,
     workers: Vec<WorkerSlots>,
-    /// What to deploy, until there are workers.
+    /// The attempt to deploy once there are workers.
     prepared: Option<Prepared>,
     homes: Homes,
-    /// Where the next attempt begins: at the last checkpoint that `head` names, if there is one. Known
+    /// The starting point of the next attempt: the last committed checkpoint, if there is one. Set
     /// once the job has been prepared.
     start: Option<Start>,
-    restarts: Restarts,
-    /// What the generation had counted when the attempt began.
+    restarts: RestartPolicy,
+    /// The generation's row counts when the attempt started.
     counts: Counts,
     /// When the next attempt begins, while the job is restarting.
     restart_at: Instant,
     /// The workers of the attempt that have not stopped or been lost.
-    members: BTreeMap<WorkerId, Member>,
+    members: BTreeMap<WorkerId, WorkerPhase>,
     placement: BTreeMap<TaskId, WorkerId>,
     unfinished: BTreeSet<TaskId>,
-    /// The stages to which no further row makes a difference.
+    /// The stages that need no more input.
     satisfied: BTreeSet<StageId>,
     /// The stages whose sources have been told to end.
     ended: BTreeSet<StageId>,
-    /// The effect on the store whose answer is awaited.
-    storing: Option<Storing>,
-    checkpoint: Option<Pending>,
+    /// The store effect in progress.
+    store_operation: Option<StoreOperation>,
+    checkpoint: Option<PendingCheckpoint>,
     /// The newest checkpoint that `head` names.
     committed: Epoch,
-    /// How many checkpoints were given up since the last that was committed.
+    /// How many checkpoints were aborted since the last committed one.
     failed_checkpoints: u32,
-    /// A checkpoint of which nobody knows whether `head` names it.
-    unsettled: Option<Pending>,
+    /// A checkpoint whose commit has an unknown outcome.
+    in_doubt: Option<PendingCheckpoint>,
     last_triggered_at: Instant,
-    /// How long the next checkpoint is to stay, until one that does is committed.
-    next_kept: Kept,
-    /// Whether tasks are to move at the next one: a worker of theirs leaves, or their number changes.
-    moves: bool,
-    /// What runs from then on, where that is not the same.
+    /// The retention of the next checkpoint. A request for a savepoint stays until one is
+    /// committed.
+    next_retention: Kept,
+    /// Whether the tasks are redeployed after the next checkpoint, for a drain or a rescale.
+    must_move: bool,
+    /// The graph to deploy then, if the job is being rescaled.
     next_graph: Option<PlannedGraph>,
-    /// By when workers must have appeared, or have stopped.
+    /// When the wait for workers to appear, or for tasks to stop, times out.
     deadline: Option<Instant>,
     failure: Option<Failure>,
 }
 
-/// Where an attempt begins.
+/// The starting point of an attempt.
 #[derive(Debug)]
 struct Start {
     restored: Option<Arc<Manifest>>,
     splits: BTreeMap<StageId, Vec<SplitState>>,
-    /// Whether what the checkpoint's sinks made ready is known to be published.
+    /// Whether the checkpoint's committables are known to be published.
     published: bool,
-    /// What the generation had counted by the checkpoint.
+    /// The generation's row counts at the checkpoint.
     counts: Counts,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Member {
+enum WorkerPhase {
     Deploying,
     Deployed,
     Stopping,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Storing {
+enum StoreOperation {
     Preparing,
     Claiming,
-    /// Repeating the commit of the checkpoint that is restored, which may be the job's last.
+    /// Repeating the commit of the restored checkpoint, which may be the final one.
     Recommitting {
         last: bool,
     },
@@ -131,7 +134,7 @@ enum Storing {
 }
 
 impl JobManager {
-    /// Makes a job and begins its preparations.
+    /// Creates the manager and emits [`Effect::Prepare`].
     #[must_use]
     pub fn start(
         config: JobConfig,
@@ -152,7 +155,7 @@ impl JobManager {
             prepared: None,
             homes: BTreeMap::new(),
             start: None,
-            restarts: Restarts::new(graph.settings.restarts),
+            restarts: RestartPolicy::new(graph.settings.restarts),
             counts: Counts::default(),
             restart_at: now,
             members: BTreeMap::new(),
@@ -160,14 +163,14 @@ impl JobManager {
             unfinished: BTreeSet::new(),
             satisfied: BTreeSet::new(),
             ended: BTreeSet::new(),
-            storing: Some(Storing::Preparing),
+            store_operation: Some(StoreOperation::Preparing),
             checkpoint: None,
             committed: Epoch(0),
             failed_checkpoints: 0,
-            unsettled: None,
+            in_doubt: None,
             last_triggered_at: now,
-            next_kept: Kept::Shortly,
-            moves: false,
+            next_retention: Kept::Shortly,
+            must_move: false,
             next_graph: None,
             failure: None,
             outline: Arc::new(Outline::of(&graph)),
@@ -179,13 +182,13 @@ impl JobManager {
         job
     }
 
-    /// Returns where the job is in its life.
+    /// Returns the job's state.
     #[must_use]
     pub fn state(&self) -> JobState {
         self.state
     }
 
-    /// Returns the claimed generation, 0 before that, and the deployment within it.
+    /// Returns the generation, which is 0 until one is claimed, and the attempt within it.
     #[must_use]
     pub fn attempt(&self) -> (Generation, Attempt) {
         (self.generation, self.attempt)
@@ -197,7 +200,7 @@ impl JobManager {
         &self.placement
     }
 
-    /// Takes a message.
+    /// Handles a message, appending its effects to `effects`.
     pub fn handle_message(&mut self, now: Instant, message: Message, effects: &mut Vec<Effect>) {
         if self.state.is_end() {
             return;
@@ -215,8 +218,8 @@ impl JobManager {
                 }
             }
             Message::AttemptClaimed => {
-                (self.storing, self.claimed) = (None, self.attempt);
-                self.settle(effects);
+                (self.store_operation, self.claimed) = (None, self.attempt);
+                self.end_if_stopped(effects);
                 self.deploy(now, effects);
             }
             Message::ManifestWritten => self.manifest_written(effects),
@@ -224,17 +227,17 @@ impl JobManager {
             Message::SinksCommitted => self.sinks_committed(now, effects),
             Message::WorkerLeaves(worker) => {
                 self.workers.retain(|known| known.worker != worker);
-                self.moves |= self.members.contains_key(&worker);
+                self.must_move |= self.members.contains_key(&worker);
             }
             Message::Rescale(graph) => {
-                self.moves = true;
+                self.must_move = true;
                 self.next_graph = Some(graph);
             }
-            Message::Savepoint => self.next_kept = Kept::ForGood,
+            Message::Savepoint => self.next_retention = Kept::ForGood,
             Message::StoreFailed(failure) => self.store_failed(now, failure, effects),
             Message::Cancel => {
                 if self.state != JobState::Cancelling {
-                    // What it was to recover from is no reason any more.
+                    // A cancelled job does not report the failure that it was recovering from.
                     self.failure = None;
                 }
                 self.stop(now, effects);
@@ -242,27 +245,31 @@ impl JobManager {
         }
     }
 
-    /// Takes the time, once it has reached [`next_timeout`](Self::next_timeout).
+    /// Handles the timers that have expired. Call it at [`next_timeout`](Self::next_timeout).
     pub fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.deadline.is_some_and(|deadline| deadline <= now) {
             self.deadline = None;
             match self.state {
                 JobState::Scheduling | JobState::Restoring => {
-                    let text = if self.prepared.is_some() { "no worker" } else { "store too slow" };
+                    let text = if self.prepared.is_some() {
+                        "no worker"
+                    } else {
+                        "the store did not answer"
+                    };
                     let timeout = self.config.scheduling_timeout;
                     let text = format!("the job could not start within {timeout:?}: {text}");
                     self.end(now, Failure::new(ErrorKind::Unavailable, text), effects);
                 }
                 _ => {
                     self.members.clear();
-                    self.settle(effects);
+                    self.end_if_stopped(effects);
                 }
             }
         }
-        if self.next_give_up().is_some_and(|due| due <= now) {
+        if self.next_abort().is_some_and(|due| due <= now) {
             let timeout = self.config.checkpoint_timeout;
-            let text = format!("it was not complete within {timeout:?}");
-            self.give_up(now, Failure::new(ErrorKind::Unavailable, text), effects);
+            let text = format!("it did not complete within {timeout:?}");
+            self.abort_checkpoint(now, Failure::new(ErrorKind::Unavailable, text), effects);
         }
         if self.next_trigger().is_some_and(|due| due <= now) {
             self.trigger(now, self.unfinished.is_empty(), effects);
@@ -272,17 +279,17 @@ impl JobManager {
         }
     }
 
-    /// Returns when [`handle_timeout`](Self::handle_timeout) wants to be called.
+    /// Returns when [`handle_timeout`](Self::handle_timeout) must be called next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Instant> {
-        let all = [self.deadline, self.next_give_up(), self.next_trigger(), self.next_restart()];
+        let all = [self.deadline, self.next_abort(), self.next_trigger(), self.next_restart()];
         all.into_iter().flatten().min()
     }
 
     fn take_prepared(&mut self, now: Instant, prepared: Prepared, effects: &mut Vec<Effect>) {
-        self.storing = None;
+        self.store_operation = None;
         if self.state == JobState::Cancelling {
-            return self.settle(effects);
+            return self.end_if_stopped(effects);
         }
         self.generation = prepared.generation;
         self.committed = prepared.committed;
@@ -301,13 +308,13 @@ impl JobManager {
         self.begin(now, prepared, effects);
     }
 
-    /// Begins an attempt: first of all with what the sinks of its checkpoint may not have published.
+    /// Begins an attempt, first repeating the commit of its checkpoint if that may be unpublished.
     fn begin(&mut self, now: Instant, prepared: Prepared, effects: &mut Vec<Effect>) {
         let is_published = self.start.as_ref().is_some_and(|start| start.published);
         if let Some(manifest) = prepared.restored.as_ref().filter(|_| !is_published) {
             let last = manifest.checkpoint.last;
             if last || !manifest.sinks.is_empty() {
-                self.storing = Some(Storing::Recommitting { last });
+                self.store_operation = Some(StoreOperation::Recommitting { last });
                 effects.push(self.commit_of(manifest));
             }
         }
@@ -321,7 +328,7 @@ impl JobManager {
 
     /// Deploys the job if it is prepared and there are workers.
     fn deploy(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.storing.is_some() || self.workers.is_empty() {
+        if self.store_operation.is_some() || self.workers.is_empty() {
             return;
         }
         let Some(prepared) = self.prepared.take() else { return };
@@ -329,7 +336,8 @@ impl JobManager {
             return self.adopt(now, adopted, effects);
         }
         if self.config.adoptable && self.claimed != self.attempt {
-            (self.prepared, self.storing) = (Some(prepared), Some(Storing::Claiming));
+            (self.prepared, self.store_operation) =
+                (Some(prepared), Some(StoreOperation::Claiming));
             let graph = PlannedGraph(Arc::clone(&self.graph));
             return effects.push(Effect::ClaimAttempt(self.attempt, graph, self.counts));
         }
@@ -343,33 +351,33 @@ impl JobManager {
             attempt: self.attempt,
             graph: PlannedGraph(Arc::clone(&self.graph)),
             placement: placement.clone(),
-            splits: splits::deal_splits(&self.graph, &splits, &placement, &self.homes),
+            splits: splits::assign_splits(&self.graph, &splits, &placement, &self.homes),
             state: prepared.restored.map_or_else(Vec::new, |manifest| manifest.state.clone()),
             counts: self.counts,
         });
-        self.place(placement, Member::Deploying);
+        self.place(placement, WorkerPhase::Deploying);
         for worker in self.members.keys() {
             effects.push(Effect::Deploy(worker.clone(), Arc::clone(&deployment)));
         }
     }
 
-    /// Goes on with tasks that are deployed already.
+    /// Continues with tasks that are already deployed.
     fn adopt(&mut self, now: Instant, adopted: Adopted, effects: &mut Vec<Effect>) {
-        self.place(adopted.placement.clone(), Member::Deployed);
+        self.place(adopted.placement.clone(), WorkerPhase::Deployed);
         effects.push(Effect::Attach(self.generation, adopted));
         self.run(now, effects);
-        // The last master may have reached only some sources with a barrier: tasks wait for it until a newer one
-        // comes.
+        // The previous leader may have triggered only some sources. Tasks wait for that barrier
+        // until a newer one arrives.
         if self.next_epoch.0 > 1 {
             self.trigger(now, false, effects);
         }
     }
 
-    fn place(&mut self, placement: BTreeMap<TaskId, WorkerId>, member: Member) {
+    fn place(&mut self, placement: BTreeMap<TaskId, WorkerId>, member: WorkerPhase) {
         self.unfinished = placement.keys().copied().collect();
         self.members = placement.values().map(|worker| (worker.clone(), member)).collect();
         self.placement = placement;
-        // From here on a worker that does not answer is one that is lost.
+        // From now on, the failure detector handles workers that do not answer.
         self.deadline = None;
     }
 
@@ -393,12 +401,12 @@ impl JobManager {
             WorkerMessage::Failed(failure) => self.fail(now, failure, effects),
             WorkerMessage::Stopped => {
                 self.members.remove(worker);
-                self.settle(effects);
+                self.end_if_stopped(effects);
             }
         }
     }
 
-    /// Ends the sources of which nobody needs further rows; the job then finishes as with them.
+    /// Ends the sources whose rows are no longer needed. The job then finishes normally.
     fn satisfied(&mut self, stage: StageId, effects: &mut Vec<Effect>) {
         self.satisfied.insert(stage);
         let mut stages = self.graph.needless_sources(&self.satisfied);
@@ -415,14 +423,14 @@ impl JobManager {
     }
 
     fn deployed(&mut self, now: Instant, worker: &WorkerId, effects: &mut Vec<Effect>) {
-        let Some(member @ Member::Deploying) = self.members.get_mut(worker) else { return };
-        *member = Member::Deployed;
-        if self.members.values().all(|member| *member == Member::Deployed) {
+        let Some(member @ WorkerPhase::Deploying) = self.members.get_mut(worker) else { return };
+        *member = WorkerPhase::Deployed;
+        if self.members.values().all(|member| *member == WorkerPhase::Deployed) {
             self.run(now, effects);
         }
     }
 
-    /// Lets the tasks run, all of which are deployed.
+    /// Starts the tasks, once all are deployed.
     fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         for worker in self.members.keys() {
             effects.push(Effect::Start(worker.clone(), self.generation, self.attempt));
@@ -438,9 +446,8 @@ impl JobManager {
         if self.members.remove(worker).is_none() {
             return;
         }
-        let text = format!("worker {worker} is gone, and with it tasks of the job");
-        self.fail(now, Failure::new(ErrorKind::Unavailable, text), effects);
-        self.settle(effects);
+        self.fail(now, worker_loss::tasks_lost(worker, None), effects);
+        self.end_if_stopped(effects);
     }
 
     fn enter(&mut self, state: JobState, effects: &mut Vec<Effect>) {

@@ -1,4 +1,4 @@
-//! The one checkpoint that is being taken.
+//! The checkpoint in progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,23 +16,23 @@ use crate::checkpoint::manifest::{
 use crate::checkpoint::outline::Outline;
 use crate::restore;
 
-/// A checkpoint from its barriers to the commit of its sinks.
+/// A checkpoint, from its trigger until its sinks have committed.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingCheckpoint {
     pub(crate) epoch: Epoch,
-    /// Whether all tasks had finished before it.
+    /// Whether it is the final checkpoint, taken after all tasks had finished.
     pub(crate) last: bool,
     pub(crate) kept: Kept,
     pub(crate) triggered_at: Instant,
     missing: BTreeSet<WorkerId>,
     snapshots: BTreeMap<WorkerId, WorkerSnapshot>,
-    /// What the generation had counted by it, once every worker has answered.
+    /// The generation's row counts at the checkpoint, complete once every worker has reported.
     pub(crate) counts: Counts,
-    /// Once every worker has answered.
+    /// Set once every worker has reported.
     pub(crate) manifest: Option<Arc<Manifest>>,
 }
 
-impl Pending {
+impl PendingCheckpoint {
     pub(crate) fn new(
         epoch: Epoch,
         last: bool,
@@ -53,8 +53,8 @@ impl Pending {
         }
     }
 
-    /// Takes a worker's answer, and tells whether it was the last one that was missing. Answers
-    /// that are repeated are left out.
+    /// Records a worker's snapshot, and returns whether it was the last one missing. Duplicates are
+    /// ignored.
     pub(crate) fn acknowledge(&mut self, worker: &WorkerId, snapshot: WorkerSnapshot) -> bool {
         if !self.missing.remove(worker) {
             return false;
@@ -64,7 +64,8 @@ impl Pending {
         self.missing.is_empty()
     }
 
-    /// Puts the workers' answers together, without the committables that checkpoint `committed` covers.
+    /// Builds the manifest from the workers' snapshots, without the committables that checkpoint
+    /// `committed` already covers.
     pub(crate) fn complete(
         &mut self,
         committed: Epoch,

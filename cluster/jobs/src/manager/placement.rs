@@ -1,4 +1,4 @@
-//! Which worker runs which subtask.
+//! Places the subtasks of a job on workers.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use rainstorm_engine::task::TaskId;
 
 use super::message::{WorkerId, WorkerSlots};
 
-/// Places the subtasks of a job; `None` where there are no workers.
+/// Places the subtasks of a job. Returns `None` if there are no workers.
 ///
-/// A slot takes one subtask of every stage, as in Flink, so that a job needs as many as its
-/// widest stage has subtasks and forward edges stay within a worker. Slots go to the workers in
-/// turn, the least loaded for its size first. They measure load and are not a limit: tasks are
-/// cooperative, and a query on a busy cluster had better run slowly than wait without end.
+/// A slot holds one subtask of every stage, as in Flink. A job thus needs as many slots as its
+/// widest stage has subtasks, and forward edges stay within a worker. Each slot goes to the worker
+/// with the lowest load for its size. Slots measure load and are not a limit: tasks are
+/// cooperative, and a query on a busy cluster should run slowly rather than wait indefinitely.
 pub(crate) fn place(
     graph: &JobGraph,
     workers: &[WorkerSlots],

@@ -1,4 +1,4 @@
-//! Whether a job that has failed is started again, and when.
+//! Decides whether and when a failed job restarts.
 
 use std::time::Duration;
 
@@ -8,26 +8,26 @@ use rainstorm_engine::graph::RestartStrategy;
 
 use super::message::Failure;
 
-/// How often a job may fail in the same way with no checkpoint in between.
+/// How many times a job may fail in the same way without a checkpoint in between.
 const SAME_FAILURES_MAX: u32 = 10;
-/// How often where the program itself is at fault: chance seldom is.
-const SAME_DEFECTS_MAX: u32 = 3;
+/// The same limit for internal errors, which are rarely transient.
+const SAME_BUGS_MAX: u32 = 3;
 
-/// The restarts of a job so far.
+/// Applies a job's restart strategy to its history of failures.
 #[derive(Debug)]
-pub(crate) struct Restarts {
+pub(crate) struct RestartPolicy {
     strategy: RestartStrategy,
-    /// When they were, where the strategy limits their number.
+    /// The times of recent restarts, if the strategy limits their number.
     times: Vec<Instant>,
     pause: Duration,
     last: Option<(Instant, String)>,
-    /// How often that failure has come since the last checkpoint.
+    /// How many times in a row that failure has occurred since the last checkpoint.
     same: u32,
     /// Whether there has been a checkpoint since the last failure.
-    gets_on: bool,
+    has_progressed: bool,
 }
 
-impl Restarts {
+impl RestartPolicy {
     pub(crate) fn new(strategy: RestartStrategy) -> Self {
         Self {
             strategy,
@@ -35,29 +35,29 @@ impl Restarts {
             pause: strategy.pause,
             last: None,
             same: 0,
-            gets_on: false,
+            has_progressed: false,
         }
     }
 
-    /// Returns the pause after which the job is started again; `None` where it would fail once more,
-    /// or has failed too often.
+    /// Returns the delay before the restart, or `None` if the failure is permanent or has occurred
+    /// too often.
     pub(crate) fn after(&mut self, now: Instant, failure: &Failure) -> Option<Duration> {
         let same_max = match failure.kind {
             ErrorKind::Invalid | ErrorKind::Data => return None,
             ErrorKind::Retry | ErrorKind::Unavailable => SAME_FAILURES_MAX,
-            ErrorKind::Bug => SAME_DEFECTS_MAX,
+            ErrorKind::Bug => SAME_BUGS_MAX,
         };
         if self.last.as_ref().is_some_and(|(at, _)| now.since(*at) >= self.strategy.calm) {
             *self = Self::new(self.strategy);
         }
-        if std::mem::take(&mut self.gets_on) && failure.kind != ErrorKind::Bug {
-            // Workers come and go: a job that gets on in between need not wait for them.
+        if std::mem::take(&mut self.has_progressed) && failure.kind != ErrorKind::Bug {
+            // A job that makes progress between transient failures does not back off.
             self.pause = self.strategy.pause;
         }
-        let way = way_of(failure);
-        let is_same = self.last.as_ref().is_some_and(|(_, last)| *last == way);
+        let signature = signature_of(failure);
+        let is_same = self.last.as_ref().is_some_and(|(_, last)| *last == signature);
         self.same = if is_same { self.same + 1 } else { 1 };
-        self.last = Some((now, way));
+        self.last = Some((now, signature));
         if self.same > same_max {
             return None;
         }
@@ -72,20 +72,21 @@ impl Restarts {
         Some(std::mem::replace(&mut self.pause, next))
     }
 
-    /// Learns that the next failure is not the job's: it counts for the strategy alone.
+    /// Exempts the next failure from the limit on identical failures, because the job did not cause
+    /// it. It still counts for the strategy.
     pub(crate) fn excuse(&mut self) {
         self.same = 0;
     }
 
-    /// Learns that a checkpoint has been committed: the job gets on.
+    /// Records that a checkpoint has been committed.
     pub(crate) fn progressed(&mut self) {
-        (self.same, self.gets_on) = (0, true);
+        (self.same, self.has_progressed) = (0, true);
     }
 }
 
-/// Returns a message without the words that have digits, as attempts, subtasks and files do. Names of workers stay:
-/// losing one after the other is not failing in the same way.
-fn way_of(failure: &Failure) -> String {
+/// Returns a failure's message without the words that contain digits, such as attempts, subtasks
+/// and file names. Worker names are kept, because losing different workers is not the same failure.
+fn signature_of(failure: &Failure) -> String {
     let words = || failure.message.split(' ');
     let pairs = std::iter::once("").chain(words()).zip(words());
     pairs
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn pauses_double_until_all_is_calm() {
-        let mut restarts = Restarts::new(RestartStrategy::default());
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
         let mut pause = |now, message: &str| {
             let pause = restarts.after(at(now), &failure(ErrorKind::Retry, message));
             pause.expect("a restart").as_millis()
@@ -121,16 +122,16 @@ mod tests {
     #[test]
     fn what_comes_again_and_again_is_given_up() {
         let lost = failure(ErrorKind::Retry, "lost");
-        let mut restarts = Restarts::new(RestartStrategy::default());
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
         assert_eq!((0..20).take_while(|now| restarts.after(at(*now), &lost).is_some()).count(), 10);
-        let mut restarts = Restarts::new(RestartStrategy::default());
-        let gets_on = (0..20).all(|now| {
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
+        let has_progressed = (0..20).all(|now| {
             restarts.progressed();
             restarts.after(at(now), &lost) == Some(Duration::from_millis(100))
         });
-        assert!(gets_on, "with a checkpoint each time it is another failure");
+        assert!(has_progressed, "with a checkpoint each time it is another failure");
         let defect = failure(ErrorKind::Bug, "panic");
-        let mut restarts = Restarts::new(RestartStrategy::default());
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
         assert_eq!(
             (0..20).take_while(|now| restarts.after(at(*now), &defect).is_some()).count(),
             3
@@ -139,7 +140,7 @@ mod tests {
 
     #[test]
     fn what_is_wrong_stays_wrong() {
-        let mut restarts = Restarts::new(RestartStrategy::default());
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
         assert_eq!(restarts.after(at(0), &failure(ErrorKind::Data, "1 / 0")), None);
         assert_eq!(restarts.after(at(0), &failure(ErrorKind::Invalid, "no such file")), None);
     }
@@ -147,13 +148,13 @@ mod tests {
     #[test]
     fn strategies_are_obeyed() {
         let lost = |n| failure(ErrorKind::Retry, &format!("lost {n}"));
-        let mut none = Restarts::new(RestartStrategy::none());
+        let mut none = RestartPolicy::new(RestartStrategy::none());
         assert_eq!(none.after(at(0), &lost(0)), None);
         let second = Duration::from_secs(1);
-        let mut fixed = Restarts::new(RestartStrategy::fixed(2, second));
+        let mut fixed = RestartPolicy::new(RestartStrategy::fixed(2, second));
         let pauses = [0, 1, 2].map(|n| fixed.after(at(n * 3_600_000), &lost(n)));
         assert_eq!(pauses, [Some(second), Some(second), None]);
-        let mut rate = Restarts::new(RestartStrategy::failure_rate(2, 60 * second, second));
+        let mut rate = RestartPolicy::new(RestartStrategy::failure_rate(2, 60 * second, second));
         let goes_on = [0, 50, 70, 100].map(|n| rate.after(at(n * 1000), &lost(n)).is_some());
         assert_eq!(goes_on, [true, true, true, false]);
     }
@@ -161,7 +162,7 @@ mod tests {
     #[test]
     fn numbers_make_no_other_failure_but_workers_do() {
         for (text, expected) in [("write part-", 10), ("send rows to worker w", 20)] {
-            let mut restarts = Restarts::new(RestartStrategy::default());
+            let mut restarts = RestartPolicy::new(RestartStrategy::default());
             let goes_on = |n: &i64| {
                 restarts.after(at(*n), &failure(ErrorKind::Retry, &format!("{text}{n}"))).is_some()
             };
@@ -172,7 +173,7 @@ mod tests {
     #[test]
     fn what_is_excused_may_last() {
         let full = failure(ErrorKind::Retry, "disk is full");
-        let mut restarts = Restarts::new(RestartStrategy::default());
+        let mut restarts = RestartPolicy::new(RestartStrategy::default());
         for now in 0..20 {
             restarts.excuse();
             assert!(restarts.after(at(now), &full).is_some());

@@ -10,17 +10,20 @@ use rainstorm_engine::task::TaskId;
 use super::message::{Homes, WorkerId};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};
 
-/// Deals the splits of each source out over its subtasks, whatever their number was when a
-/// checkpoint was taken. Open and finished splits are dealt apart, so that no subtask gets only
-/// finished ones while others have several open ones. In each round a subtask gets one, if possible one that lies
-/// on its worker: locality costs neither balance nor the order of files.
-pub(crate) fn deal_splits(
+/// Assigns the splits of each source to its subtasks, regardless of the parallelism at the
+/// checkpoint.
+///
+/// Unfinished and finished splits are assigned separately, so that no subtask gets only finished
+/// splits while others have several unfinished ones. Each subtask gets one split per round,
+/// preferably one that is stored on its worker. Locality therefore affects neither the balance nor
+/// the order of files.
+pub(crate) fn assign_splits(
     graph: &JobGraph,
     by_stage: &BTreeMap<StageId, Vec<SplitState>>,
     placement: &BTreeMap<TaskId, WorkerId>,
     homes: &Homes,
 ) -> BTreeMap<TaskId, Vec<SplitState>> {
-    let mut dealt = BTreeMap::new();
+    let mut assigned = BTreeMap::new();
     for stage in graph.stages.iter().filter(|stage| stage.source.is_some()) {
         let splits = by_stage.get(&stage.id).map_or(&[][..], Vec::as_slice);
         let mut subtasks = vec![Vec::new(); stage.parallelism];
@@ -38,10 +41,10 @@ pub(crate) fn deal_splits(
             }
         }
         for (subtask, splits) in subtasks.into_iter().enumerate() {
-            dealt.insert(TaskId { stage: stage.id, subtask }, splits);
+            assigned.insert(TaskId { stage: stage.id, subtask }, splits);
         }
     }
-    dealt
+    assigned
 }
 
 /// Returns the splits of a checkpoint by the stage that reads them now.
@@ -76,13 +79,13 @@ mod tests {
     fn open_splits_are_spread_apart_from_finished_ones() {
         let graph = simulated_graph::graph(2);
         let splits = ["a", "b", "c", "d"].map(|id| split(id, id == "a" || id == "c"));
-        let dealt = deal_splits(
+        let assigned = assign_splits(
             &graph,
             &[(StageId(0), splits.to_vec())].into(),
             &BTreeMap::new(),
             &Homes::new(),
         );
-        let names: Vec<Vec<_>> = dealt
+        let names: Vec<Vec<_>> = assigned
             .values()
             .map(|splits| splits.iter().map(|state| state.split.id.as_str()).collect())
             .collect();
@@ -95,12 +98,12 @@ mod tests {
         let placement = [(0, "far"), (1, "near")]
             .map(|(subtask, name)| (TaskId { stage: StageId(0), subtask }, WorkerId::new(name)));
         let homes = ["a", "c", "d"].map(|id| (id.to_owned(), vec![WorkerId::new("near")]));
-        let dealt = deal_splits(
+        let assigned = assign_splits(
             &simulated_graph::graph(2),
             &splits.into(),
             &placement.into(),
             &homes.into(),
         );
-        assert!(dealt.values().flatten().map(|state| &state.split.id).eq(["b", "d", "a", "c"]));
+        assert!(assigned.values().flatten().map(|state| &state.split.id).eq(["b", "d", "a", "c"]));
     }
 }

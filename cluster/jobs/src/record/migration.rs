@@ -15,6 +15,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
+use rainstorm_base::format::Format;
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::client::{ExecuteRequest, Job};
 use serde::Deserialize;
@@ -24,7 +25,7 @@ use super::{DesiredState, JobRecord, LastRun, Submission};
 use crate::json;
 
 /// The only format that these files had.
-const FORMAT: u16 = 1;
+const FORMAT: Format = Format::new("job record", 1);
 
 #[derive(Deserialize)]
 struct SubmittedFile {

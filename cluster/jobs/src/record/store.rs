@@ -6,12 +6,15 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
+use rainstorm_base::format::Format;
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::client::Job;
 use rainstorm_proto::state::JobState;
 
 use super::{DesiredState, FORMAT, JobRecord, migration};
 use crate::json;
+
+const RECORD_FORMAT: Format = Format::new("job record", FORMAT as u32);
 
 /// The file name of a record. The underscore keeps it apart from tables below `/jobs`.
 const RECORD: &str = "_record";
@@ -44,12 +47,12 @@ impl JobRecords {
     /// Returns no version if the record is empty or comes from the files of an earlier release.
     async fn read_versioned(&self, name: &str) -> Result<(JobRecord, Option<UpdateVersion>)> {
         let path = directory(name).join(RECORD);
-        if let Some((record, version)) = json::read(&*self.files, &path, FORMAT).await? {
+        if let Some((record, version)) = json::read(&*self.files, &path, RECORD_FORMAT).await? {
             return Ok((record, Some(version)));
         }
         let migrated = migration::read(&*self.files, name).await;
         // A concurrent migration deletes the old files, but only after it has written the record.
-        match json::read(&*self.files, &path, FORMAT).await? {
+        match json::read(&*self.files, &path, RECORD_FORMAT).await? {
             Some((record, version)) => Ok((record, Some(version))),
             None => Ok((migrated?, None)),
         }
@@ -174,10 +177,9 @@ impl JobRecords {
 /// Returns the status of a job under a new leader. A job without a final state has lost its leader,
 /// and restarts if its script `resumes`.
 fn orphaned(job: Job, resumes: bool) -> Job {
-    let ends = [JobState::Cancelled, JobState::Finished, JobState::Failed];
-    if ends.iter().any(|end| end.name() == job.state) {
+    if matches!(job.state(), Some(JobState::Cancelled | JobState::Finished | JobState::Failed)) {
         return job;
     }
     let state = if resumes { JobState::Restarting } else { JobState::Failed };
-    Job { state: state.name().to_owned(), error: "its master has ended".to_owned(), ..job }
+    Job { state: state.into(), error: "its master stopped while it was running".to_owned(), ..job }
 }

@@ -1,4 +1,4 @@
-//! For the simulation: a job that copies numbered rows of splits into a sink.
+//! The simulated job, which copies numbered rows from splits into a sink.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! The job manager against workers and a store that are slow, fail and die: one seed, one run.
+//! A seeded simulation of the job manager, with workers and a store that are slow, fail and crash.
 //!
-//! The job copies numbered rows of splits into a sink. Every run restores from where the one
-//! before ended, or was abandoned with its effects still under way, sometimes from a checkpoint
-//! before that, until the job is finished; then every row has been published exactly once. A job
-//! that overwrites its table sometimes starts anew instead, and what it holds back for its end is
-//! kept by rules that are those of the filesystem's committer. Tasks that outlive their master are adopted.
+//! The job copies numbered rows from splits into a sink. Each run restores from where the previous
+//! one ended or was abandoned with effects in flight, and sometimes from an earlier checkpoint.
+//! When the job finishes, every row must have been published exactly once. A job that overwrites
+//! its table sometimes restarts from the beginning instead; its staged output follows the rules of
+//! the filesystem committer. Tasks that outlive their master are adopted.
 
 pub(crate) mod graph;
 pub(crate) mod satisfied;
@@ -91,7 +91,7 @@ impl Simulation {
             lanes: BTreeMap::new(),
             workers: BTreeMap::new(),
             head: Head {
-                format: manifest::HEAD_FORMAT,
+                format: checkpoint::manifest::HEAD_FORMAT,
                 generation: 0,
                 leader_epoch: 1,
                 last_epoch: 0,
@@ -143,7 +143,8 @@ impl Simulation {
         self.after(&format!("{worker}>"), What::Deliver(message));
     }
 
-    /// Hands effects over: those for a worker in its lane, some twice, those for the store in any order.
+    /// Hands effects over: those for a worker in its lane, some twice, those for the store in any
+    /// order.
     fn perform_later(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             let _ = writeln!(self.trace, "{} {effect:?}", self.now);
@@ -286,7 +287,8 @@ impl Simulation {
         }
     }
 
-    /// Has something happen to the job while it runs: workers go, return and join, it is to move or is cancelled.
+    /// Has something happen to the job while it runs: workers go, return and join, it is to move or
+    /// is cancelled.
     fn interfere(&mut self) {
         let rescaled = graph(self.random.random_range(1..5));
         let messages = [
@@ -373,7 +375,8 @@ impl Simulation {
         assert_eq!((job.state(), effects), (end, vec![]), "nothing happens after the end");
     }
 
-    /// Checks that the table, with what a checkpoint is to add, has just the rows that were read until then.
+    /// Checks that the table, with what a checkpoint is to add, has just the rows that were read
+    /// until then.
     fn check_nothing_is_lost(&self, manifest: &Manifest) {
         let splits = manifest.sources.values().flat_map(|source| &source.splits);
         let read: usize =

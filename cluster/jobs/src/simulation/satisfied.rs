@@ -1,3 +1,5 @@
+//! Tests that sources are ended once no downstream task needs more rows.
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! For the simulation: what a sink publishes, by the rules of the filesystem's committer.
+//! The simulated sink, which publishes by the rules of the filesystem committer.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ impl SimulatedSink {
         self.held.retain(|(generation, _), _| *generation > id.generation);
     }
 
-    /// Tells whether the job has gone back to a checkpoint before this one.
+    /// Returns whether the job has gone back to a checkpoint before this one.
     fn is_undone(&self, generation: u64, epoch: u64) -> bool {
         let mut roll_backs = self.roll_backs.iter();
         roll_backs.any(|(later, earlier)| *later > generation && *earlier < epoch)

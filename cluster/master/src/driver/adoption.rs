@@ -1,7 +1,8 @@
-//! Takes over the tasks that the last leader has left running.
+//! Adopts the tasks that the previous leader left running.
 //!
-//! Workers are asked first, and obey the last leader no longer; then `head` is written, and it commits no
-//! more. Whatever it did before is in their answers or in `head`.
+//! The workers are asked first, which makes them refuse the previous leader's commands. Then `head`
+//! is rewritten, which fences its commits. Everything that it did before is visible in the workers'
+//! replies or in `head`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +19,10 @@ use super::JobRunner;
 use crate::convert;
 use crate::driver::attempts::{AttemptRecord, LastAttempt};
 
-/// How long workers may take to say what they run.
+/// How long workers may take to report their tasks.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adopts the last attempt of a job; `None` where not all of it runs any more.
+/// Adopts the last attempt of a job. Returns `None` if some of its tasks no longer run.
 ///
 /// # Errors
 /// `Storage`.
@@ -43,7 +44,7 @@ pub(super) async fn adopt(
     let Some(mut held) = store.adopt(head, runner.jobs.leader_epoch()).await? else {
         return Ok(None);
     };
-    held.anew = record.anew;
+    held.anew = record.fresh;
     Ok(Some((held, adopted)))
 }
 
@@ -70,7 +71,7 @@ async fn find_tasks(
     Some(Adopted { attempt: Attempt(attempt), placement, triggered, counts })
 }
 
-/// Returns what a worker has of an attempt, if anything.
+/// Returns a worker's tasks of an attempt, if it has any.
 async fn ask(
     runner: &JobRunner,
     worker: WorkerId,

@@ -1,4 +1,4 @@
-//! What is written down of each attempt of a submitted job, for the master that leads next.
+//! The record of each attempt of a submitted job, from which the next leader adopts or resumes it.
 
 use std::sync::Arc;
 
@@ -15,21 +15,23 @@ use crate::context::Context;
 use crate::convert::SharedGraph;
 use crate::registry::scale::Scale;
 
-/// An attempt, as it is in the store before any of its tasks is deployed.
+/// The record of an attempt. It is stored before any of its tasks is deployed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct AttemptRecord {
     #[serde(default = "json::first_format")]
     pub(crate) format: u16,
-    /// The submission that it is of: others under the same name may have other texts.
+    /// The id of its submission. Other submissions under the same name may have different SQL.
     pub(crate) submission: String,
     pub(crate) run: u64,
     pub(crate) generation: u64,
     pub(crate) attempt: u32,
-    /// Whether the generation did without the checkpoints of those before it.
-    pub(crate) anew: bool,
-    /// What earlier attempts of the generation had counted.
+    /// Whether the generation started from the beginning, ignoring earlier checkpoints.
+    #[serde(rename = "anew")]
+    pub(crate) fresh: bool,
+    /// The row counts of the generation's earlier attempts.
     #[serde(with = "CountsRecord")]
     pub(crate) counts: Counts,
+    /// What determines the job's parallelism.
     pub scale: Scale,
     pub(crate) graph: StoredGraph,
 }
@@ -50,7 +52,7 @@ struct CountsRecord {
     crowded_keys: u64,
 }
 
-/// A graph with its settings, which only the version of the program reads that wrote it.
+/// An encoded graph with its settings. Only the release that wrote it decodes it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct StoredGraph {
     version: String,
@@ -66,28 +68,35 @@ impl StoredGraph {
 
     fn decode(&self, node: &Context) -> Result<JobGraph> {
         if self.version != node.caller.version() {
-            return Err(Error::Invalid(format!("its graph is of version {}", self.version)));
+            return Err(Error::Invalid(format!(
+                "its stored graph was written by version {}",
+                self.version
+            )));
         }
         let message = rainstorm_proto::graph::JobGraph::decode(self.message.clone());
-        let message = message.map_err(|error| Error::Invalid(format!("its graph: {error}")))?;
+        let message = message
+            .map_err(|error| Error::Invalid(format!("its stored graph is malformed: {error}")))?;
         decode_graph(&message, &codec::functions(&node.clock))
     }
 }
 
-/// The attempt that an earlier master deployed last. It may still run.
+/// The last attempt that an earlier leader deployed. It may still be running.
 #[derive(Debug, Clone)]
 pub struct LastAttempt {
+    /// The job's `head` when the record was read.
     pub head: Head,
+    /// The record that `head` names.
     pub record: AttemptRecord,
-    /// `None` where the job has to be planned anew.
+    /// The stored graph, or `None` if the job must be planned again.
     pub graph: Option<SharedGraph>,
 }
 
 impl LastAttempt {
-    /// Reads that of a submission; `None` where it has not come to this job.
+    /// Reads the last attempt of a submission. Returns `None` if the submission has not reached
+    /// this job.
     ///
     /// # Errors
-    /// `Storage`, or `Restore` where an object is damaged.
+    /// `Storage`, or `Restore` if an object is damaged.
     pub async fn read(
         node: &Context,
         store: &CheckpointStore,
@@ -97,13 +106,13 @@ impl LastAttempt {
         let record = store.attempt::<AttemptRecord>(&head).await?;
         let Some(record) = record.filter(|it| it.submission == submission) else { return Ok(None) };
         let graph = record.graph.decode(node);
-        let graph = graph.inspect_err(|error| tracing::info!(%error, "a job is planned anew"));
+        let graph = graph.inspect_err(|error| tracing::info!(%error, "a job is planned again"));
         Ok(Some(Self { head, record, graph: graph.ok().map(Arc::new) }))
     }
 
-    /// Tells whether all checkpoints of `head` are of runs that the attempt does not go on from.
+    /// Returns whether `head` has no checkpoint that this attempt descends from or has taken.
     pub fn has_no_checkpoint(&self, head: &Head) -> bool {
-        let AttemptRecord { anew, generation, .. } = self.record;
-        head.checkpoints.last().is_none_or(|last| anew && last.generation < generation)
+        let AttemptRecord { fresh, generation, .. } = self.record;
+        head.checkpoints.last().is_none_or(|last| fresh && last.generation < generation)
     }
 }

@@ -1,4 +1,4 @@
-//! How the sinks of a job publish.
+//! Publishes and rolls back the output of a job's sinks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,9 +9,9 @@ use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef, TableSna
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
 use rainstorm_engine::{ErrorKind, Generation, JobId, OperatorId, Result};
 
-/// How often a commit that failed is repeated before the job fails.
+/// How many times a failed commit is retried before the job fails.
 const COMMIT_RETRIES_MAX: u32 = 3;
-/// How much longer each pause before that is than the one before.
+/// The delay before each retry grows by this much.
 const COMMIT_PAUSE: Duration = Duration::from_millis(200);
 /// How often the sources are listed if a table that the job overwrites changes meanwhile.
 const LISTINGS_MAX: u32 = 8;
@@ -19,16 +19,16 @@ const LISTINGS_MAX: u32 = 8;
 /// The snapshots of the tables that a job overwrites, by sink.
 type Snapshots = BTreeMap<OperatorId, TableSnapshot>;
 
-/// The sinks of a job that are tables. They remember from one commit to the next what they know of
-/// their table.
-pub(super) struct Tables {
+/// Commits to the sinks of a job that write tables. The sinks are kept between commits, because
+/// they cache the state of their tables.
+pub(super) struct Committer {
     connectors: ConnectorContext,
     sinks: Mutex<BTreeMap<OperatorId, SinkRef>>,
     /// The snapshots from before and after the sources were listed, until the sinks get them.
     snapshots: Mutex<(Snapshots, Snapshots)>,
 }
 
-impl Tables {
+impl Committer {
     pub(super) fn new(connectors: ConnectorContext) -> Self {
         Self { connectors, sinks: Mutex::default(), snapshots: Mutex::default() }
     }
@@ -43,8 +43,8 @@ impl Tables {
         Ok(sink)
     }
 
-    /// Lists the splits of a new job's sources, and takes snapshots of the tables that it overwrites
-    /// as they are during that listing.
+    /// Lists the splits of a new job's sources, and takes snapshots of the tables that it
+    /// overwrites as they are during that listing.
     pub(super) async fn snapshot_during<T, F: Future<Output = Result<T>>>(
         &self,
         graph: &JobGraph,
@@ -93,7 +93,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Returns what the sinks have to tell the user about their commits since the last call.
+    /// Returns the sinks' warnings since the last call.
     pub(super) async fn take_warnings(&self, graph: &JobGraph) -> Result<Vec<String>> {
         let mut warnings = Vec::new();
         for spec in tables(graph) {
@@ -102,37 +102,31 @@ impl Tables {
         Ok(warnings)
     }
 
-    /// Has the sinks publish what they made ready: all of them where the commit is the last.
+    /// Has the sinks publish their committables. The final commit goes to every sink.
     pub(super) async fn publish(
         &self,
-
         graph: &JobGraph,
         id: &CommitId,
         committables: &BTreeMap<OperatorId, Vec<Committable>>,
     ) -> Result<()> {
         for spec in tables(graph) {
-            let made_ready = committables.get(&spec.id);
-            if id.last || made_ready.is_some() {
+            let staged = committables.get(&spec.id);
+            if id.last || staged.is_some() {
                 let sink = self.get(spec)?;
-                self.commit(&sink, id, made_ready.map_or(&[], Vec::as_slice)).await?;
+                self.commit(&sink, id, staged.map_or(&[], Vec::as_slice)).await?;
             }
         }
         Ok(())
     }
 
-    /// Publishes, and tries again where that may help: committing is idempotent.
-    async fn commit(
-        &self,
-        sink: &SinkRef,
-        id: &CommitId,
-        made_ready: &[Committable],
-    ) -> Result<()> {
+    /// Commits, and retries transient errors. Commits are idempotent.
+    async fn commit(&self, sink: &SinkRef, id: &CommitId, staged: &[Committable]) -> Result<()> {
         let mut retries = 0;
         loop {
-            match sink.commit(id, made_ready).await {
+            match sink.commit(id, staged).await {
                 Err(error) if error.kind() == ErrorKind::Retry && retries < COMMIT_RETRIES_MAX => {
                     retries += 1;
-                    tracing::warn!(job_id = %id.job, epoch = id.epoch.0, %error, "commit is repeated");
+                    tracing::warn!(job_id = %id.job, epoch = id.epoch.0, %error, "a commit failed; retrying");
                     self.connectors.clock.sleep(retries * COMMIT_PAUSE).await;
                 }
                 result => return result,
@@ -140,7 +134,7 @@ impl Tables {
         }
     }
 
-    /// Has the sinks take back what they published after a commit.
+    /// Has the sinks roll back what they published after a commit.
     pub(super) async fn roll_back(&self, graph: &JobGraph, id: &CommitId) -> Result<()> {
         for spec in tables(graph) {
             self.get(spec)?.roll_back(id).await?;

@@ -1,4 +1,10 @@
-//! Performs what a job manager wants done, and tells it what came of it.
+//! Performs the effects of a [`JobManager`], and feeds their outcomes back to it.
+//!
+//! - `preparation`, `adoption`: find where a job starts, or take over its running tasks
+//! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
+//! - `worker_channel`: sends the commands for one worker in order
+//! - `store_effects`: writes manifests and `head`
+//! - `committer`: publishes and rolls back the output of sinks
 
 mod adoption;
 pub mod attempts;
@@ -30,36 +36,38 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::attempts::LastAttempt;
-use self::committer::Tables;
-use self::store_effects::Stored;
-use self::worker_channel::{Command, Lane};
+use self::committer::Committer;
+use self::store_effects::StoreResult;
+use self::worker_channel::{Command, WorkerChannel};
 use crate::context::Context;
 use crate::convert::{SharedGraph, deploy_request};
-use crate::nodes::failover::Losses;
+use crate::nodes::failover::LossWatcher;
 use crate::nodes::workers::Workers;
 use crate::registry::job::Job;
 use crate::registry::jobs::Jobs;
 
-/// Time between two tries to write how a job has ended.
-const KEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval between attempts to save the final status of a job.
+const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What a job runs, and where its rows and checkpoints go.
+/// Everything that a driver needs to run a job.
 pub struct JobRun {
+    /// The job graph.
     pub graph: SharedGraph,
+    /// The configuration of its job manager.
     pub config: JobConfig,
-    /// Where its checkpoints are.
+    /// Its checkpoint store.
     pub store: CheckpointStore,
-    /// Checkpoints that are garbage once it has one of its own.
+    /// Other checkpoint stores, whose checkpoints are discarded when this job commits its first.
     pub supersedes: Vec<CheckpointStore>,
     /// Where the rows for a client go.
     pub results: Option<mpsc::Sender<Bytes>>,
-    /// Whether it can be found again under its name, and is to be listed by the next master.
+    /// Whether it has a user-given name, so that its status is saved for the next leader.
     pub is_named: bool,
-    /// The submission that it is of, if it outlives its master.
+    /// The id of its submission, if the next leader is to resume it.
     pub submission: Option<String>,
     /// Whether it was submitted to an earlier leader.
     pub resumes: bool,
-    /// What an earlier master deployed of it.
+    /// The last attempt that an earlier leader deployed.
     pub last_attempt: Option<LastAttempt>,
 }
 
@@ -69,17 +77,17 @@ struct Driver {
     run: JobRun,
     store: CheckpointStore,
     held: Option<HeldHead>,
-    tables: Arc<Tables>,
-    /// Where the last checkpoint is, if it is a savepoint.
+    tables: Arc<Committer>,
+    /// The path of the last checkpoint, if it is a savepoint.
     savepoint: Option<String>,
-    lanes: BTreeMap<WorkerId, mpsc::UnboundedSender<Command>>,
-    /// Tells the lanes of workers that are gone, which would wait for answers otherwise.
+    channels: BTreeMap<WorkerId, mpsc::UnboundedSender<Command>>,
+    /// Cancels the channels to lost workers, which would otherwise wait for replies.
     losses: BTreeMap<WorkerId, CancellationToken>,
-    /// Where the workers of the job are, or were.
+    /// The last known addresses of the job's workers.
     addresses: BTreeMap<WorkerId, String>,
-    lane_tasks: JoinSet<Result<(), Failure>>,
-    /// The operation on the store that is under way. It does not outlive the driver.
-    storing: JoinSet<Stored>,
+    channel_tasks: JoinSet<Result<(), Failure>>,
+    /// The store effect in progress. It is aborted with the driver.
+    store_effect: JoinSet<StoreResult>,
     /// Whether this driver has committed a checkpoint.
     has_checkpointed: bool,
     end: Option<(JobState, Option<Failure>)>,
@@ -95,19 +103,17 @@ pub struct JobRunner {
 }
 
 impl JobRunner {
-    /// # Errors
-    /// Those of [`Context::connectors`].
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
         Self { connectors: node.connectors.clone(), node, workers, jobs }
     }
 
-    /// Tells whether anybody takes tasks now.
+    /// Returns whether any worker accepts tasks.
     pub fn has_workers(&self) -> bool {
         self.workers.total_slots() > 0
     }
 
-    /// Drives a job to its end, or until it is left to the next master.
+    /// Drives a job until it ends or is left to the next leader.
     pub async fn drive(
         self,
         job: Arc<Job>,
@@ -117,7 +123,7 @@ impl JobRunner {
         let adoptable = run.config.adoptable;
         tokio::select! {
             biased;
-            // Without a word to workers or store.
+            // The next leader adopts the job, so neither the workers nor the store are told.
             () = self.jobs.resigned(), if adoptable => {
                 job.enter(JobState::Cancelled, None, self.node.clock.now_ms());
             }
@@ -132,25 +138,25 @@ async fn drive_to_end(
     run: JobRun,
     mut messages: mpsc::UnboundedReceiver<Message>,
 ) {
-    let mut losses = Losses::watch(&runner.workers);
+    let mut losses = LossWatcher::watch(&runner.workers);
     let clock = Arc::clone(&runner.node.clock);
     let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
     let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects);
     let mut driver = Driver {
-        tables: Arc::new(Tables::new(runner.connectors.clone())),
+        tables: Arc::new(Committer::new(runner.connectors.clone())),
         runner,
         job,
         run,
         store,
         held: None,
         savepoint: None,
-        lanes: BTreeMap::new(),
+        channels: BTreeMap::new(),
         losses: BTreeMap::new(),
         addresses: BTreeMap::new(),
-        lane_tasks: JoinSet::new(),
-        storing: JoinSet::new(),
+        channel_tasks: JoinSet::new(),
+        store_effect: JoinSet::new(),
         has_checkpointed: false,
         end: None,
     };
@@ -165,7 +171,7 @@ async fn drive_to_end(
             Some(message) = messages.recv() => {
                 manager.handle_message(clock.instant(), message, &mut effects);
             }
-            Some(done) = driver.storing.join_next() => {
+            Some(done) = driver.store_effect.join_next() => {
                 let message = driver.stored(done);
                 manager.handle_message(clock.instant(), message, &mut effects);
             }
@@ -199,8 +205,8 @@ async fn sleep_until(clock: &dyn Clock, deadline: Option<Instant>) {
 }
 
 impl Driver {
-    /// Tells the manager which workers there are: those that have failed the job only where there are no
-    /// others.
+    /// Tells the manager which workers are available. Workers that have failed this job are offered
+    /// only if there are no others.
     fn offer_workers(&self, manager: &mut JobManager, effects: &mut Vec<Effect>) {
         let mut workers = self.runner.workers.slots(&self.runner.jobs.used_slots());
         let lost = self.job.lost_workers();
@@ -215,7 +221,7 @@ impl Driver {
         );
     }
 
-    /// Tells the manager that workers are gone, and which there are now.
+    /// Tells the manager which workers are lost, and which are available now.
     fn lose(
         &self,
         workers: impl IntoIterator<Item = WorkerId>,
@@ -223,22 +229,22 @@ impl Driver {
         effects: &mut Vec<Effect>,
     ) {
         for worker in workers {
-            self.give_up(&worker);
+            self.abandon_worker(&worker);
             let message = Message::WorkerLost(worker);
             manager.handle_message(self.runner.node.clock.instant(), message, effects);
         }
         self.offer_workers(manager, effects);
     }
 
-    fn give_up(&self, worker: &WorkerId) {
+    fn abandon_worker(&self, worker: &WorkerId) {
         self.job.lost(worker.clone());
         if let Some(loss) = self.losses.get(worker) {
             loss.cancel();
         }
     }
 
-    /// Performs effects. Their order is kept for each worker; operations on the store are never
-    /// under way together, as the manager promises.
+    /// Performs effects, in order for each worker. The manager guarantees that store effects do not
+    /// overlap.
     fn perform(&mut self, effects: &mut Vec<Effect>) {
         for effect in effects.drain(..) {
             match effect {
@@ -278,7 +284,8 @@ impl Driver {
                     log_state(&self.job, state, failure.as_ref());
                     self.job.enter(state, failure, now);
                     if self.run.is_named && state == JobState::Running {
-                        self.lane_tasks.spawn(self.keep(self.job.describe()).map(|_| Ok(())));
+                        self.channel_tasks
+                            .spawn(self.save_status(self.job.describe()).map(|_| Ok(())));
                     }
                 }
             }
@@ -286,9 +293,9 @@ impl Driver {
     }
 
     fn command(&self, worker: &WorkerId, command: Command) {
-        if let Some(lane) = self.lanes.get(worker) {
-            // A lane ends only after its sender is gone.
-            let _ = lane.send(command);
+        if let Some(channel) = self.channels.get(worker) {
+            // A channel ends only after its sender has been dropped.
+            let _ = channel.send(command);
         }
     }
 
@@ -296,9 +303,9 @@ impl Driver {
         let attempt = (deployment.generation, deployment.attempt);
         let (job_id, peer, attempt_number) = (&self.job.id, &worker, deployment.attempt.0);
         tracing::info!(target: EVENTS, %job_id, %peer, attempt = attempt_number, "tasks deployed");
-        self.job.runs_as(Arc::clone(&deployment.graph.0));
+        self.job.set_graph(Arc::clone(&deployment.graph.0));
         self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
-        self.open_lane(&worker, deployment.generation, deployment.attempt);
+        self.open_channel(&worker, deployment.generation, deployment.attempt);
         let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
         let mut peers = self.runner.workers.addresses();
         peers.retain(|worker, _| members.contains(worker));
@@ -332,15 +339,15 @@ impl Driver {
         tracing::info!(target: EVENTS, job_id = %self.job.id, attempt = attempt.0, "tasks adopted");
         let slots = slots_of(placement);
         for worker in slots.keys() {
-            self.open_lane(worker, generation, *attempt);
+            self.open_channel(worker, generation, *attempt);
         }
         self.addresses = self.runner.workers.addresses();
-        self.job.runs_as(Arc::clone(&self.run.graph));
+        self.job.set_graph(Arc::clone(&self.run.graph));
         self.job.placed(slots, (generation, *attempt), *counts);
     }
 
-    fn open_lane(&mut self, worker: &WorkerId, generation: Generation, attempt: Attempt) {
-        let lane = Lane {
+    fn open_channel(&mut self, worker: &WorkerId, generation: Generation, attempt: Attempt) {
+        let channel = WorkerChannel {
             job: Arc::clone(&self.job),
             worker: worker.clone(),
             generation,
@@ -349,38 +356,41 @@ impl Driver {
             results: self.run.results.clone(),
             lost: CancellationToken::new(),
         };
-        self.losses.insert(worker.clone(), lane.lost.clone());
+        self.losses.insert(worker.clone(), channel.lost.clone());
         let (sender, commands) = mpsc::unbounded_channel();
-        self.lane_tasks.spawn(lane.run(commands));
-        self.lanes.insert(worker.clone(), sender);
+        self.channel_tasks.spawn(channel.run(commands));
+        self.channels.insert(worker.clone(), sender);
     }
 
-    /// Lets the lanes finish, rows that are on their way to the client first, and then makes the
-    /// end known. Where the job was stopped, workers that have not answered by now are not waited
-    /// for: they find out when they report.
-    async fn finish(mut self, mut losses: Losses) {
-        self.lanes.clear();
+    /// Waits for the channels to deliver the client's remaining rows, then publishes the final
+    /// state. If the job was stopped, it does not wait for workers that have not replied: they
+    /// learn of the end when their next report is refused.
+    async fn finish(mut self, mut losses: LossWatcher) {
+        self.channels.clear();
         self.run.results = None;
         if !matches!(self.end, Some((JobState::Finished, _))) {
-            self.lane_tasks.shutdown().await;
+            self.channel_tasks.shutdown().await;
         }
         let mut lost_rows = None;
         let clock = Arc::clone(&self.runner.node.clock);
         loop {
-            let lane = tokio::select! {
-                lane = self.lane_tasks.join_next() => lane,
+            let channel = tokio::select! {
+                channel = self.channel_tasks.join_next() => channel,
                 lost = losses.next(&*clock) => {
                     for worker in lost {
-                        self.give_up(&worker);
+                        self.abandon_worker(&worker);
                     }
                     continue;
                 }
             };
-            let Some(lane) = lane else { break };
-            let lane = lane.unwrap_or_else(|error| {
-                Err(Failure::new(ErrorKind::Bug, format!("the rows' way to the client: {error}")))
+            let Some(channel) = channel else { break };
+            let channel = channel.unwrap_or_else(|error| {
+                Err(Failure::new(
+                    ErrorKind::Bug,
+                    format!("cannot forward rows to the client: {error}"),
+                ))
             });
-            lost_rows = lost_rows.or(lane.err());
+            lost_rows = lost_rows.or(channel.err());
         }
         let (state, failure) = match (self.end.take(), lost_rows) {
             (Some((JobState::Finished, _)), Some(lost)) => (JobState::Failed, Some(lost)),
@@ -393,44 +403,45 @@ impl Driver {
         log_state(&self.job, state, failure.as_ref());
         let now = self.runner.node.clock.now_ms();
         if self.run.is_named {
-            // Before anybody hears of the end: the master may end with its last job.
+            // Saved before the end is published, because the process may exit with its last job.
             let error = failure.clone().map(Failure::text).unwrap_or_default();
-            let state = state.name().to_owned();
-            let told = client::Job { state, error, ended_ms: now, ..self.job.describe() };
-            if !self.keep(told).await {
-                tokio::spawn(keep_later(self.runner.clone(), Arc::clone(&self.job)));
+            let state = state.into();
+            let status = client::Job { state, error, ended_ms: now, ..self.job.describe() };
+            if !self.save_status(status).await {
+                tokio::spawn(retry_save_status(self.runner.clone(), Arc::clone(&self.job)));
             }
         }
         self.job.enter(state, failure, now);
     }
 
-    /// Tells whether a failure means that an inherited job cannot resume: it comes before the first new checkpoint, and
-    /// neither from the rows nor from a lost worker.
+    /// Returns whether a failure means that an inherited job cannot resume. Such a failure precedes
+    /// the first new checkpoint, and is caused neither by the data nor by a lost worker.
     fn cannot_resume(&self, failure: Option<&Failure>) -> bool {
         self.run.resumes
             && !self.has_checkpointed
             && failure.is_some_and(|it| matches!(it.kind, ErrorKind::Invalid | ErrorKind::Bug))
     }
 
-    /// Keeps what is told of the job for the next master, and tells whether it could.
-    fn keep(&self, told: client::Job) -> impl Future<Output = bool> + Send + 'static {
+    /// Saves the job's status for the next leader, and returns whether that succeeded.
+    fn save_status(&self, status: client::Job) -> impl Future<Output = bool> + Send + 'static {
         let records = self.runner.node.job_records();
         async move {
-            let kept = records.save_status(&told).await;
+            let kept = records.save_status(&status).await;
             if let Err(error) = &kept {
-                tracing::warn!(job_id = told.id, %error, "the next master may not list the job");
+                tracing::warn!(job_id = status.id, %error, "cannot save the job's status; the next leader may not list it");
             }
             kept.is_ok()
         }
     }
 }
 
-/// Tries to keep how a job has ended until it is removed or runs anew: the store may be why it has.
-async fn keep_later(runner: JobRunner, job: Arc<Job>) {
+/// Retries saving a job's final status until the job is removed or started again. An outage of the
+/// store may be the reason why the job ended.
+async fn retry_save_status(runner: JobRunner, job: Arc<Job>) {
     loop {
         tokio::select! {
             () = runner.jobs.resigned() => return,
-            () = runner.node.clock.sleep(KEEP_INTERVAL) => {}
+            () = runner.node.clock.sleep(SAVE_RETRY_INTERVAL) => {}
         }
         let is_newest = runner.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
         if !is_newest || runner.node.job_records().save_status(&job.describe()).await.is_ok() {
@@ -439,7 +450,7 @@ async fn keep_later(runner: JobRunner, job: Arc<Job>) {
     }
 }
 
-/// Logs what has become of a job.
+/// Logs a change of a job's state.
 fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
     let (job_id, error) = (&job.id, failure.cloned().map(Failure::text));
     match (state, state.name(), error) {
@@ -447,7 +458,7 @@ fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
             let error = error.unwrap_or_default();
             tracing::error!(target: EVENTS, %job_id, state, error, "job ended");
         }
-        // Later states tell of it, too.
+        // Later states carry the same failure, so it is logged only here.
         (JobState::Restarting | JobState::Cancelling, state, Some(error)) => {
             tracing::warn!(target: EVENTS, %job_id, state, error, "job changed");
         }
@@ -458,7 +469,8 @@ fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
     }
 }
 
-/// Returns how many slots an attempt takes on each worker: the most subtasks of one stage.
+/// Returns the slots that an attempt uses on each worker: the largest number of subtasks of one
+/// stage.
 fn slots_of(placement: &BTreeMap<TaskId, WorkerId>) -> BTreeMap<WorkerId, usize> {
     let mut by_stage: BTreeMap<(&WorkerId, StageId), usize> = BTreeMap::new();
     for (task, worker) in placement {

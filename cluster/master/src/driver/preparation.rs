@@ -1,4 +1,4 @@
-//! What is done to a job's checkpoints and tables before it runs.
+//! Prepares a job's checkpoints and tables before it runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,24 +14,25 @@ use rainstorm_jobs::{
 
 use super::JobRunner;
 use super::adoption::adopt;
-use super::committer::Tables;
+use super::committer::Committer;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
 
-/// With so many splits for each subtask, workers get about the same without cutting any.
+/// With this many splits per subtask, the load is even without subdividing any.
 const SPLITS_PER_SUBTASK: usize = 4;
 
 /// A job that is about to run.
 pub(super) struct Preparation {
     pub(super) runner: JobRunner,
-    pub(super) tables: Arc<Tables>,
+    pub(super) tables: Arc<Committer>,
     pub(super) store: CheckpointStore,
     pub(super) graph: SharedGraph,
     pub(super) config: JobConfig,
 }
 
 impl Preparation {
-    /// Adopts or claims a job and finds out where it starts; see [`Effect::Prepare`](rainstorm_jobs::Effect::Prepare).
+    /// Adopts or claims a job, and determines where it starts. See
+    /// [`Effect::Prepare`](rainstorm_jobs::Effect::Prepare).
     pub(super) async fn prepare(
         &self,
         last: Option<&LastAttempt>,
@@ -43,42 +44,43 @@ impl Preparation {
         {
             let start = match held.head.checkpoints.last() {
                 Some(latest) if !last.has_no_checkpoint(&held.head) => {
-                    at(self.store.manifest(latest).await?)
+                    from_checkpoint(self.store.manifest(latest).await?)
                 }
                 _ => self.beginning().await?,
             };
-            return Ok(under(held, Prepared { adopted: Some(adopted), ..start }));
+            return Ok(with_head(held, Prepared { adopted: Some(adopted), ..start }));
         }
         if !self.config.durable {
             let start = self.beginning().await?;
             let generation = Generation(timeline_start(self.runner.jobs.leader_epoch()) + 1);
             return Ok((None, Prepared { generation, ..start }));
         }
-        // Before the claim: a job that cannot even find its files does not take the place of the
+        // Done before the claim, so that a job that cannot list its input does not replace the
         // checkpoints of its last run.
-        let anew = match self.config.restore {
+        let fresh = match self.config.restore {
             None => Some(self.beginning().await?),
             Some(_) => None,
         };
         let (held, restored) = self.claim().await?;
-        let start = match anew.or(restored.map(at)) {
+        let start = match fresh.or(restored.map(from_checkpoint)) {
             Some(start) => start,
             None => self.beginning().await?,
         };
-        Ok(under(held, start))
+        Ok(with_head(held, start))
     }
 
-    /// Returns where a job starts that has no checkpoint: at a savepoint, or with the first rows.
+    /// Returns the start of a job without a checkpoint: a savepoint, or the beginning of its
+    /// sources.
     async fn beginning(&self) -> Result<Prepared> {
         if let Some(path) = &self.config.from {
             let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
-            return Ok(at(restore::savepoint(&self.graph, path, saved)?));
+            return Ok(from_checkpoint(restore::savepoint(&self.graph, path, saved)?));
         }
         let splits = self.tables.snapshot_during(&self.graph, || self.list_splits()).await?;
         Ok(Prepared { splits, ..Prepared::default() })
     }
 
-    /// Claims a generation, and leaves the tables as they were at the checkpoint that it goes on from.
+    /// Claims a generation, and rolls the tables back to the checkpoint that it restores.
     async fn claim(&self) -> Result<(HeldHead, Option<Manifest>)> {
         let last = match self.config.restore {
             Some(RestorePoint::Epoch(_)) => self.latest().await?,
@@ -89,13 +91,13 @@ impl Preparation {
             self.store.claim(self.runner.jobs.leader_epoch(), self.config.restore, fits).await?;
         let Some(manifest) = manifest else { return Ok((held, None)) };
         if let Some(last) = last.filter(|last| last.checkpoint != manifest.checkpoint) {
-            // What the last run had begun to publish is finished, so that all of it can be taken back:
-            // files that no commit names would stay.
+            // Completes the last run's commit, so that all of it can be rolled back. Files that no
+            // commit names would otherwise remain.
             let job = held.head.writes_as(&self.config.job);
             let (id, committables) = (last.commit_id(&job), last.committables());
             if let Err(error) = self.tables.publish(&self.graph, &id, &committables).await {
-                // As where the table has been emptied: nothing is there to be taken back.
-                tracing::warn!(job_id = %self.config.job, %error, "an unfinished commit stays as it is");
+                // For example, the table has been emptied, so there is nothing to roll back.
+                tracing::warn!(job_id = %self.config.job, %error, "cannot complete the last run's unfinished commit");
             }
         }
         self.roll_back(&held.head, &manifest).await?;
@@ -111,7 +113,7 @@ impl Preparation {
         }
     }
 
-    /// Has the sinks take back what was published after the checkpoint that the job goes back to.
+    /// Has the sinks roll back what they published after the restored checkpoint.
     async fn roll_back(&self, head: &Head, manifest: &Manifest) -> Result<()> {
         let epoch = manifest.checkpoint.epoch;
         if head.last_epoch == epoch && !self.is_before_recovery(manifest.checkpoint.generation) {
@@ -123,12 +125,13 @@ impl Preparation {
         self.tables.roll_back(&self.graph, &id).await
     }
 
-    /// Tells whether the masters were recovered since a generation began: it may have got further than `head` says.
+    /// Returns whether the masters were recovered after a generation began. That generation may
+    /// have progressed further than `head` shows.
     fn is_before_recovery(&self, generation: u64) -> bool {
         generation < timeline_start(self.runner.jobs.leader_epoch())
     }
 
-    /// Finds the workers that have those splits of a start on their disks which are files of the cluster.
+    /// Finds the workers whose disks store each unfinished split that is an SDFS file.
     pub(super) fn homes(&self, start: &Prepared) -> Homes {
         let Some(records) = &self.runner.node.records else { return Homes::new() };
         let members = self.runner.node.members.members().into_iter();
@@ -146,14 +149,15 @@ impl Preparation {
     }
 
     async fn list_splits(&self) -> Result<BTreeMap<StageId, Vec<SplitState>>> {
-        // Lists hold none of it.
+        // Listing splits reserves none of this budget.
         let memory = Arc::new(MemoryBudget::new(self.graph.settings.memory_budget_bytes));
         let mut splits = BTreeMap::new();
         for stage in &self.graph.stages {
             let Some(spec) = &stage.source else { continue };
             let source = source_of(spec, &self.runner.connectors, &memory)?;
             let mut found = source.splits(stage.parallelism).await?;
-            // Under a watermark the rows of a later part would wait in state for all that is before it.
+            // With a watermark, the rows of a later part would wait in state until all earlier
+            // parts are read.
             let is_ordered = spec.watermark.is_some() || self.graph.shows_order(stage.id);
             let are_few = found.len() < SPLITS_PER_SUBTASK * stage.parallelism;
             if are_few && !is_ordered && self.runner.workers.staying().len() > 1 {
@@ -166,13 +170,13 @@ impl Preparation {
     }
 }
 
-/// Returns the start at a checkpoint.
-fn at(checkpoint: Manifest) -> Prepared {
+/// Returns a start from a checkpoint.
+fn from_checkpoint(checkpoint: Manifest) -> Prepared {
     Prepared { restored: Some(Arc::new(checkpoint)), ..Prepared::default() }
 }
 
-/// Completes a start by what `head` says.
-fn under(held: HeldHead, start: Prepared) -> (Option<HeldHead>, Prepared) {
+/// Adds the generation and the last checkpoint number of `head` to a start.
+fn with_head(held: HeldHead, start: Prepared) -> (Option<HeldHead>, Prepared) {
     let (generation, committed) = (Generation(held.head.generation), Epoch(held.head.last_epoch));
     (Some(held), Prepared { generation, committed, ..start })
 }

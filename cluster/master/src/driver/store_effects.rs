@@ -1,4 +1,4 @@
-//! The effects on the store.
+//! Performs the effects that write to the store or to sinks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use super::preparation::Preparation;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::{AttemptRecord, StoredGraph};
 
-/// What came of one: `head` as it is now, where it was written, and the answer.
-pub(super) type Stored = Result<(Option<HeldHead>, Message)>;
+/// The outcome of an effect: the new `head` if it was written, and the message for the manager.
+pub(super) type StoreResult = Result<(Option<HeldHead>, Message)>;
 
 impl Driver {
     pub(super) fn prepare(&mut self) {
@@ -29,7 +29,7 @@ impl Driver {
             config: self.run.config.clone(),
         };
         let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
-        self.storing.spawn(async move {
+        self.store_effect.spawn(async move {
             let (held, mut prepared) = preparation.prepare(last.as_ref()).await?;
             if prepared.restored.is_none() {
                 let name = &preparation.config.job;
@@ -39,12 +39,12 @@ impl Driver {
             prepared.homes = preparation.homes(&prepared);
             let runner = preparation.runner;
             if last.is_some()
-                && let Some(told) = runner.jobs.inherited(job.id.as_str())
+                && let Some(status) = runner.jobs.inherited(job.id.as_str())
             {
-                job.inherits(told);
+                job.inherit(status);
             }
             if let Some(last) = last.filter(|_| prepared.adopted.is_some()) {
-                job.adopts(last.record.run);
+                job.adopt(last.record.run);
             }
             if let Some(manifest) = &prepared.restored {
                 job.committed(manifest.checkpoint.epoch, runner.node.clock.now_ms());
@@ -57,7 +57,7 @@ impl Driver {
         let (node, job) = (self.runner.node.clone(), Arc::clone(&self.job));
         let (store, held) = (self.store.clone(), self.held.clone());
         let submission = self.run.submission.clone().unwrap_or_default();
-        self.storing.spawn(async move {
+        self.store_effect.spawn(async move {
             let held = held.ok_or_else(without_head)?;
             let record = AttemptRecord {
                 format: ATTEMPT_FORMAT,
@@ -65,9 +65,9 @@ impl Driver {
                 run: job.run(),
                 generation: held.head.generation,
                 attempt: attempt.0,
-                anew: held.anew,
+                fresh: held.anew,
                 counts,
-                scale: job.scales().map(|scalable| scalable.scale).unwrap_or_default(),
+                scale: job.scalable().map(|scalable| scalable.scale).unwrap_or_default(),
                 graph: StoredGraph::new(&graph, &node)?,
             };
             let held = store.claim_attempt(&held, attempt, &record).await?;
@@ -79,7 +79,7 @@ impl Driver {
         let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
         self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
         let store = self.store.clone();
-        self.storing.spawn(async move {
+        self.store_effect.spawn(async move {
             store.write_manifest(&manifest).await?;
             Ok((None, Message::ManifestWritten))
         });
@@ -92,7 +92,7 @@ impl Driver {
         self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
         let leader_epoch = self.runner.jobs.leader_epoch();
         let clock = Arc::clone(&self.runner.node.clock);
-        self.storing.spawn(async move {
+        self.store_effect.spawn(async move {
             for other in superseded {
                 other.forget(leader_epoch).await?;
             }
@@ -116,14 +116,14 @@ impl Driver {
     ) {
         let id = CommitId { job: self.writes_as(), ..id };
         let (tables, graph) = (Arc::clone(&self.tables), Arc::clone(&self.run.graph));
-        // It may take another attempt, which repeats the commit.
+        // The path is kept, because a later attempt may have to repeat this commit.
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
-        self.storing.spawn(async move {
+        self.store_effect.spawn(async move {
             tables.publish(&graph, &id, &committables).await?;
             for warning in tables.take_warnings(&graph).await? {
                 job.warn_of_commit(warning);
             }
-            // Whoever starts from it need not publish anything.
+            // Announced only now, so that a job that starts from it has nothing to publish.
             if let Some(savepoint) = savepoint {
                 job.saved(savepoint);
             }
@@ -136,15 +136,16 @@ impl Driver {
         tokio::spawn(async move {
             let Some(held) = held else { return };
             if let Err(error) = store.collect_garbage(&held.head).await {
-                // What is left is collected with the next checkpoint.
-                tracing::warn!(job_id = %job.id, %error, "garbage of checkpoints stays for now");
+                // The remaining garbage is collected after the next checkpoint.
+                tracing::warn!(job_id = %job.id, %error, "cannot delete old checkpoint files; retrying after the next checkpoint");
             }
         });
     }
 
-    /// Takes what came of an effect and returns what the manager is to hear.
-    pub(super) fn stored(&mut self, done: Result<Stored, JoinError>) -> Message {
-        let panicked = |error| Err(Error::Internal(format!("write a job's objects: {error}")));
+    /// Records the outcome of an effect, and returns the message for the manager.
+    pub(super) fn stored(&mut self, done: Result<StoreResult, JoinError>) -> Message {
+        let panicked =
+            |error| Err(Error::Internal(format!("write a job's checkpoint metadata: {error}")));
         match done.unwrap_or_else(panicked) {
             Ok((held, message)) => {
                 self.held = held.or(self.held.take());
@@ -156,5 +157,5 @@ impl Driver {
 }
 
 fn without_head() -> Error {
-    Error::Internal("a job without a head".to_owned())
+    Error::Internal("the job has not claimed its head".to_owned())
 }

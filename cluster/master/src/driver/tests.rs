@@ -1,3 +1,5 @@
+//! Tests of the driver, with fake workers and an in-memory store.
+
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
@@ -108,7 +110,8 @@ impl Test {
         self.makes_ready(worker, attempt, epoch, &[], None);
     }
 
-    /// Has a worker answer one with something that its sink has made ready, and why its state is not stored.
+    /// Has a worker answer one with something that its sink has made ready, and why its state is
+    /// not stored.
     fn makes_ready(
         &self,
         worker: &str,

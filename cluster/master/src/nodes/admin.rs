@@ -1,7 +1,7 @@
-//! What people have asked of nodes: that they are drained, or that their silence is borne for a while.
+//! The administrative states of nodes: draining and maintenance.
 //!
 //! ```text
-//! members/admin-states   who gets nothing new, as the next master reads it
+//! members/admin-states   the drained and maintained nodes, for the next leader
 //! ```
 
 use std::collections::BTreeMap;
@@ -16,6 +16,7 @@ use rainstorm_engine::Result;
 use rainstorm_jobs::{Message, WorkerId, json};
 use rainstorm_membership::boot_of;
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::state::AdminState;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -23,24 +24,24 @@ use super::workers::Workers;
 use crate::context::Context;
 use crate::registry::jobs::Jobs;
 
-/// The version of the layout.
+/// The format version.
 const VERSION: u32 = 1;
 const FORMAT: Format = Format::new("admin states", VERSION);
-/// How long a worker that leaves waits for its tasks to move.
+/// How long a drain waits for the tasks to move.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time between two looks whether they have.
+/// The interval at which a drain checks its progress.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Nodes that get nothing new.
+/// The stored form of the nodes that accept no new tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AdminStates {
     #[serde(default)]
     format: u32,
-    /// Which start of each node is drained: the next one takes tasks again.
+    /// The drained incarnation of each node. A node accepts tasks again after it restarts.
     drained: BTreeMap<String, u64>,
-    /// Until when the silence of each node is borne, by the wall clock: no other lasts from one master to the
-    /// next.
+    /// The end of each node's maintenance, by the wall clock, because monotonic time does not carry
+    /// over to another leader.
     maintained: BTreeMap<String, TimestampMs>,
 }
 
@@ -53,7 +54,8 @@ struct Versioned {
 
 /// Refuses stored states that a newer release wrote.
 async fn check_version(store: &dyn ObjectStore) -> Result<(), NewerFormat> {
-    match json::read::<Versioned>(store, &path(), u16::MAX).await {
+    const ANY_VERSION: Format = Format::new("admin states", u32::MAX);
+    match json::read::<Versioned>(store, &path(), ANY_VERSION).await {
         Ok(Some((Versioned { format }, _))) => FORMAT.check(format),
         _ => Ok(()),
     }
@@ -64,25 +66,25 @@ fn path() -> Path {
 }
 
 impl AdminStates {
-    /// Reads what the last master has written. What cannot be understood is named in the log and left out: it
-    /// must not keep a master from leading.
+    /// Reads the states that the previous leader stored. An unreadable file is logged and ignored,
+    /// because it must not prevent a master from leading.
     ///
     /// # Errors
     /// `Storage` if not even the file's metadata can be read.
     async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
         let error = match check_version(&**store).await {
             Err(newer) => newer.to_string(),
-            Ok(()) => match json::read::<Self>(&**store, &path(), u16::MAX).await {
+            Ok(()) => match json::read::<Self>(&**store, &path(), FORMAT).await {
                 Ok(states) => return Ok(states.map(|(states, _)| states)),
                 Err(error) if store.head(&path()).await.is_err() => return Err(error),
                 Err(error) => error.to_string(),
             },
         };
-        tracing::error!(path = %path(), error, "nodes that were drained get tasks again");
+        tracing::error!(path = %path(), error, "cannot read the admin states; drained nodes accept tasks again");
         Ok(None)
     }
 
-    /// Returns what is asked of the workers now, of those that `boots` has with their last start.
+    /// Captures the current states of the workers. `boots` has the latest incarnation of each.
     fn of(workers: &Workers, boots: &BTreeMap<WorkerId, u64>, clock: &dyn Clock) -> Self {
         let (now, now_ms) = (clock.instant(), clock.now_ms());
         let name = |node: &WorkerId| node.as_str().to_owned();
@@ -97,7 +99,7 @@ impl AdminStates {
         }
     }
 
-    /// Asks the same of the workers.
+    /// Applies the states to the workers.
     fn apply(self, workers: &Workers, clock: &dyn Clock) {
         let (now, now_ms) = (clock.instant(), clock.now_ms());
         workers.leave(self.drained.into_iter().map(|(name, boot)| (WorkerId::new(&name), boot)));
@@ -108,26 +110,26 @@ impl AdminStates {
     }
 }
 
-/// Takes nodes out of service.
+/// Drains nodes and puts them into maintenance.
 pub struct Admin {
     node: Context,
     workers: Workers,
     jobs: Arc<Jobs>,
     /// Held while the states are written.
-    keeping: Mutex<()>,
+    saving: Mutex<()>,
 }
 
 impl Admin {
-    /// Asks of the workers what the last master has asked of them.
+    /// Restores the states that the previous leader stored.
     ///
     /// # Errors
     /// `Storage`.
     pub(crate) async fn open(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Result<Self> {
-        if let Some(asked) = AdminStates::read(&node.files).await? {
-            asked.apply(workers, &*node.clock);
+        if let Some(stored) = AdminStates::read(&node.files).await? {
+            stored.apply(workers, &*node.clock);
         }
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        Ok(Self { node, workers, jobs, keeping: Mutex::default() })
+        Ok(Self { node, workers, jobs, saving: Mutex::default() })
     }
 
     /// Tells whether another worker could take the tasks of this one.
@@ -135,8 +137,8 @@ impl Admin {
         self.workers.slots(&BTreeMap::new()).iter().any(|other| other.worker != *worker)
     }
 
-    /// Has the jobs on a worker go on with others, gives it nothing new, and returns the names of those that
-    /// are still there after a while.
+    /// Moves a worker's jobs to other workers, and places no new tasks on it. Returns the ids of
+    /// the jobs that are still on it after the timeout.
     pub async fn drain(&self, worker: &WorkerId) -> Vec<String> {
         self.workers.leaves(worker);
         for job in self.jobs.on(worker) {
@@ -149,42 +151,42 @@ impl Admin {
                 clock.sleep(DRAIN_INTERVAL).await;
             }
         };
-        tokio::join!(move_away, self.keep());
+        tokio::join!(move_away, self.save());
         self.jobs.on(worker).iter().map(|job| job.id.as_str().to_owned()).collect()
     }
 
-    /// Bears a node's silence for a while, and gives it nothing new meanwhile.
+    /// Suspends failover for a node, and places no new tasks on it, for `duration`.
     pub async fn maintain(&self, node: WorkerId, duration: Duration) {
         self.workers.maintain(node, self.node.clock.instant() + duration);
-        self.keep().await;
+        self.save().await;
     }
 
-    /// Lists all nodes, with what people have asked of each.
+    /// Lists all nodes with their administrative states.
     pub fn members(&self) -> Vec<MemberStatus> {
         let mut members = self.node.members.list();
         for member in &mut members {
-            member.admin_state = self.admin_state(member).to_owned();
+            member.admin_state = self.admin_state(member).into();
         }
         members
     }
 
-    fn admin_state(&self, member: &MemberStatus) -> &'static str {
+    fn admin_state(&self, member: &MemberStatus) -> AdminState {
         let node = WorkerId::new(&member.name);
         if self.workers.is_maintained(&node) {
-            "maintenance"
+            AdminState::Maintenance
         } else if !self.workers.is_leaving(&node, boot_of(member.incarnation)) {
-            "in-service"
+            AdminState::InService
         } else if self.jobs.on(&node).is_empty() {
-            "drained"
+            AdminState::Drained
         } else {
-            "draining"
+            AdminState::Draining
         }
     }
 
-    /// Writes down what is asked of nodes, for the next master.
-    async fn keep(&self) {
-        // What is written last is what is asked last.
-        let _one_at_a_time = self.keeping.lock().await;
+    /// Stores the states for the next leader.
+    async fn save(&self) {
+        // The lock ensures that the newest states are written last.
+        let _one_at_a_time = self.saving.lock().await;
         let members = self.node.members.list().into_iter();
         let boots = members.map(|it| (WorkerId::new(&it.name), boot_of(it.incarnation))).collect();
         let states = AdminStates::of(&self.workers, &boots, &*self.node.clock);
@@ -194,7 +196,10 @@ impl Admin {
             Err(newer) => Err(newer.to_string()),
         };
         if let Err(error) = written {
-            tracing::warn!(error, "the next master will not know which nodes get nothing new");
+            tracing::warn!(
+                error,
+                "cannot store the admin states; the next leader will not know them"
+            );
         }
     }
 }
@@ -220,7 +225,7 @@ mod tests {
             let states = admin.members().into_iter().map(|it| it.admin_state);
             assert_eq!(states.collect::<Vec<_>>(), ["drained", "maintenance", "in-service"]);
         }
-        // One that starts anew is another one.
+        // A restart ends the drain.
         members.die("drained");
         members.join("drained", 4, "127.0.0.1:1");
         assert_eq!(master(&members, &files).await.admin.members()[2].admin_state, "in-service");

@@ -1,4 +1,4 @@
-//! When a worker that does not answer is lost to a job.
+//! Decides when a job treats an unresponsive worker as lost.
 
 use std::collections::BTreeMap;
 
@@ -9,50 +9,51 @@ use tokio::sync::{mpsc, watch};
 
 use super::workers::{Maintained, Workers};
 
-/// Watches the members for a job.
+/// Watches the membership for workers that a job loses.
 #[derive(Debug)]
-pub(crate) struct Losses {
+pub(crate) struct LossWatcher {
     events: mpsc::UnboundedReceiver<Event>,
     maintained: watch::Receiver<Maintained>,
-    absence: Absence,
+    timers: FailoverTimers,
 }
 
-impl Losses {
-    /// Watches from now on.
+impl LossWatcher {
+    /// Starts watching.
     pub(crate) fn watch(workers: &Workers) -> Self {
         let (members, events) = workers.membership().subscribe();
         let boots = members.into_iter().map(|(member, _)| (member.id, member.incarnation));
-        let absence = Absence { boots: boots.collect(), due: BTreeMap::new() };
-        Self { events, absence, maintained: workers.watch_maintained() }
+        let timers = FailoverTimers { boots: boots.collect(), due: BTreeMap::new() };
+        Self { events, timers, maintained: workers.watch_maintained() }
     }
 
-    /// Returns at the next change of the membership, with the workers that are lost by it.
+    /// Waits for the next change of the membership or of a maintenance window, and returns the
+    /// workers lost by it.
     pub(crate) async fn next(&mut self, clock: &dyn Clock) -> Vec<WorkerId> {
-        let due = self.absence.next(&self.maintained.borrow_and_update());
+        let due = self.timers.next(&self.maintained.borrow_and_update());
         tokio::select! {
-            // What is borne may not be any more, or for longer.
+            // A maintenance window may have ended or been extended.
             Ok(()) = self.maintained.changed() => Vec::new(),
             Some(event) = self.events.recv() => {
-                self.absence.hear(clock.instant(), &event).into_iter().collect()
+                self.timers.handle(clock.instant(), &event).into_iter().collect()
             }
             () = clock.sleep_until(due.unwrap_or(Instant::MAX)) => {
-                self.absence.take_lost(clock.instant(), &self.maintained.borrow())
+                self.timers.take_lost(clock.instant(), &self.maintained.borrow())
             }
         }
     }
 }
 
-/// Workers that do not answer, and when each is lost.
+/// The unresponsive workers, each with the time at which it counts as lost.
 #[derive(Debug, Default)]
-struct Absence {
+struct FailoverTimers {
     due: BTreeMap<WorkerId, Instant>,
-    /// Which start of each node is known.
+    /// The known incarnation of each node.
     boots: BTreeMap<WorkerId, u64>,
 }
 
-impl Absence {
-    /// Takes a change of the membership, and returns the worker of which it says that what ran there is gone.
-    fn hear(&mut self, now: Instant, event: &Event) -> Option<WorkerId> {
+impl FailoverTimers {
+    /// Handles a membership event. Returns the worker if the event implies that its tasks are gone.
+    fn handle(&mut self, now: Instant, event: &Event) -> Option<WorkerId> {
         match event {
             Event::Unreachable(id) => {
                 self.due.insert(id.clone(), now + GRACE);
@@ -71,28 +72,28 @@ impl Absence {
                 Some(id.clone())
             }
             Event::Joined(member) => {
-                let was_borne = self.due.remove(&member.id).is_some();
+                let was_pending = self.due.remove(&member.id).is_some();
                 let before = self.boots.insert(member.id.clone(), member.incarnation);
-                // One that has started anew runs nothing of what it ran before.
-                let goes_on = was_borne && before == Some(member.incarnation);
-                (!goes_on).then(|| member.id.clone())
+                // A node that has restarted has lost its tasks.
+                let keeps_tasks = was_pending && before == Some(member.incarnation);
+                (!keeps_tasks).then(|| member.id.clone())
             }
         }
     }
 
-    /// Returns when somebody is lost next.
+    /// Returns when the next timer expires.
     fn next(&self, maintained: &Maintained) -> Option<Instant> {
         self.due.iter().map(|(worker, due)| lost_at(worker, *due, maintained)).min()
     }
 
-    /// Takes out those who are lost by now.
+    /// Removes and returns the workers whose timers have expired.
     fn take_lost(&mut self, now: Instant, maintained: &Maintained) -> Vec<WorkerId> {
         let lost = self.due.extract_if(.., |worker, due| lost_at(worker, *due, maintained) <= now);
         lost.map(|(worker, _)| worker).collect()
     }
 }
 
-/// Returns when a worker is lost that would be at some time, unless its silence is borne for longer.
+/// Returns when a worker counts as lost: at `due`, or when its maintenance ends if that is later.
 fn lost_at(worker: &WorkerId, due: Instant, maintained: &Maintained) -> Instant {
     maintained.get(worker).map_or(due, |until| due.max(*until))
 }
@@ -105,29 +106,29 @@ mod tests {
     fn a_worker_is_lost_once_it_has_not_answered_for_a_while() {
         let at = Instant::from_millis;
         let worker = || WorkerId::new("w1");
-        let nobody = &Maintained::new();
-        let mut absence = Absence::default();
-        assert_eq!(absence.hear(at(0), &Event::Unreachable(worker())), None);
-        assert_eq!(absence.hear(at(1), &Event::Reachable(worker())), None);
-        assert_eq!(absence.next(nobody), None);
-        assert_eq!(absence.hear(at(10), &Event::Unreachable(worker())), None);
-        assert_eq!(absence.next(nobody), Some(at(2010)));
-        assert_eq!(absence.take_lost(at(2009), nobody), []);
-        assert_eq!(absence.take_lost(at(2010), nobody), [worker()]);
-        assert_eq!(absence.hear(at(3000), &Event::Dead(worker())), None);
-        assert_eq!(absence.take_lost(at(3000), nobody), [worker()]);
+        let none = &Maintained::new();
+        let mut timers = FailoverTimers::default();
+        assert_eq!(timers.handle(at(0), &Event::Unreachable(worker())), None);
+        assert_eq!(timers.handle(at(1), &Event::Reachable(worker())), None);
+        assert_eq!(timers.next(none), None);
+        assert_eq!(timers.handle(at(10), &Event::Unreachable(worker())), None);
+        assert_eq!(timers.next(none), Some(at(2010)));
+        assert_eq!(timers.take_lost(at(2009), none), []);
+        assert_eq!(timers.take_lost(at(2010), none), [worker()]);
+        assert_eq!(timers.handle(at(3000), &Event::Dead(worker())), None);
+        assert_eq!(timers.take_lost(at(3000), none), [worker()]);
     }
 
     #[test]
-    fn the_silence_of_a_worker_under_maintenance_is_borne() {
+    fn failover_is_suspended_during_maintenance() {
         let at = Instant::from_millis;
         let worker = || WorkerId::new("w1");
         let maintained = &Maintained::from([(worker(), at(60_000))]);
-        let mut absence = Absence::default();
-        absence.hear(at(0), &Event::Dead(worker()));
-        assert_eq!(absence.take_lost(at(0), maintained), []);
-        assert_eq!(absence.next(maintained), Some(at(60_000)));
-        assert_eq!(absence.take_lost(at(60_000), maintained), [worker()]);
+        let mut timers = FailoverTimers::default();
+        timers.handle(at(0), &Event::Dead(worker()));
+        assert_eq!(timers.take_lost(at(0), maintained), []);
+        assert_eq!(timers.next(maintained), Some(at(60_000)));
+        assert_eq!(timers.take_lost(at(60_000), maintained), [worker()]);
     }
 
     #[test]
@@ -135,11 +136,11 @@ mod tests {
         let at = Instant::from_millis;
         let worker = || WorkerId::new("w1");
         let mut maintained = Maintained::from([(worker(), at(60_000))]);
-        let mut absence = Absence::default();
-        absence.hear(at(0), &Event::Dead(worker()));
-        assert_eq!(absence.take_lost(at(0), &maintained), []);
+        let mut timers = FailoverTimers::default();
+        timers.handle(at(0), &Event::Dead(worker()));
+        assert_eq!(timers.take_lost(at(0), &maintained), []);
         maintained.insert(worker(), at(5));
-        assert_eq!(absence.next(&maintained), Some(at(5)));
-        assert_eq!(absence.take_lost(at(5), &maintained), [worker()]);
+        assert_eq!(timers.next(&maintained), Some(at(5)));
+        assert_eq!(timers.take_lost(at(5), &maintained), [worker()]);
     }
 }

@@ -1,4 +1,4 @@
-//! The workers as the master reaches them.
+//! The workers that the master can place tasks on, and its connections to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,15 +14,16 @@ use tokio::sync::watch;
 
 use crate::context::Context;
 
-/// Workers whose silence is borne, and until when. They get nothing new.
+/// The end of each worker's maintenance. Until then, failover is suspended and it gets no new
+/// tasks.
 pub(crate) type Maintained = BTreeMap<WorkerId, Instant>;
 
-/// Knows which workers there are and keeps one connection to each.
+/// Tracks the workers and keeps one connection to each. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Workers {
     membership: MembershipRef,
     channels: Arc<Mutex<BTreeMap<String, Connection>>>,
-    /// Workers that are about to leave: they get nothing new. A name belongs to one start of a node.
+    /// The incarnations of workers that are being drained, and get no new tasks.
     leaving: Arc<Mutex<BTreeSet<(WorkerId, u64)>>>,
     maintained: watch::Sender<Maintained>,
     caller: Caller,
@@ -45,7 +46,7 @@ impl Workers {
         self.membership.as_ref()
     }
 
-    /// Lists the workers that take tasks now; `used` tells how many slots jobs use on each.
+    /// Lists the workers that accept tasks. `used` has the number of slots in use on each.
     pub fn slots(&self, used: &BTreeMap<WorkerId, usize>) -> Vec<WorkerSlots> {
         let alive = self.alive();
         alive
@@ -57,55 +58,55 @@ impl Workers {
             .collect()
     }
 
-    /// Lists the workers that keep the tasks which they have.
+    /// Lists the workers that are not being drained.
     pub(crate) fn staying(&self) -> Vec<WorkerId> {
         let members = self.membership.members().into_iter().map(|(member, _)| member);
         let workers = members.filter(|member| member.roles.contains(&Role::Worker));
         workers.filter(|it| !self.is_leaving(&it.id, it.incarnation)).map(|it| it.id).collect()
     }
 
-    /// Gives nothing new to a worker from now on.
+    /// Places no more tasks on the current incarnation of a worker.
     pub(crate) fn leaves(&self, worker: &WorkerId) {
         let members = self.membership.members().into_iter().map(|(member, _)| member);
         let of_worker = members.filter(|member| member.id.as_str() == worker.as_str());
         self.leave(of_worker.map(|member| (worker.clone(), member.incarnation)));
     }
 
-    /// Gives nothing new to these starts of workers from now on.
+    /// Places no more tasks on these incarnations of workers.
     pub(crate) fn leave(&self, starts: impl Iterator<Item = (WorkerId, u64)>) {
         self.leaving.lock().unwrap_or_else(PoisonError::into_inner).extend(starts);
     }
 
-    /// Tells whether this start of a worker gets nothing new.
+    /// Returns whether this incarnation of a worker is being drained.
     pub(crate) fn is_leaving(&self, worker: &WorkerId, boot: u64) -> bool {
         let leaving = self.leaving.lock().unwrap_or_else(PoisonError::into_inner);
         leaving.contains(&(worker.clone(), boot))
     }
 
-    /// Does nothing about a worker's silence until then.
+    /// Suspends failover for a worker until `until`.
     pub(crate) fn maintain(&self, worker: WorkerId, until: Instant) {
         self.maintained.send_modify(|maintained| {
             maintained.insert(worker, until);
         });
     }
 
-    /// Tells whether a worker's silence is borne now.
+    /// Returns whether a worker is in maintenance.
     pub(crate) fn is_maintained(&self, worker: &WorkerId) -> bool {
         let now = self.clock.instant();
         self.maintained.borrow().get(worker).is_some_and(|until| *until > now)
     }
 
-    /// Returns whose silence is borne, or was.
+    /// Returns all maintenance windows, including expired ones.
     pub(crate) fn maintained(&self) -> Maintained {
         self.maintained.borrow().clone()
     }
 
-    /// Returns whose silence is borne, now and after each change.
+    /// Subscribes to changes of the maintenance windows.
     pub(crate) fn watch_maintained(&self) -> watch::Receiver<Maintained> {
         self.maintained.subscribe()
     }
 
-    /// Returns the number of slots of all workers that take tasks now.
+    /// Returns the total slots of the workers that accept tasks.
     pub fn total_slots(&self) -> usize {
         self.alive().map(|member| member.slots).sum()
     }
@@ -119,7 +120,7 @@ impl Workers {
     /// Returns a client of a worker, which connects when it is first used.
     ///
     /// # Errors
-    /// A message where the worker is not known or its address is none.
+    /// A message if the worker is unknown or its address is malformed.
     pub fn client(&self, worker: &WorkerId) -> Result<WorkerClient<Connection>, String> {
         let address = self.addresses().remove(worker);
         let address = address.ok_or_else(|| format!("worker {worker} is not in the cluster"))?;
@@ -128,7 +129,7 @@ impl Workers {
             channel.clone()
         } else {
             let channel = dial::connection(&address, &self.caller)
-                .map_err(|_| format!("worker {worker} has no address but '{address}'"))?;
+                .map_err(|_| format!("worker {worker} has the invalid address '{address}'"))?;
             channels.insert(address, channel.clone());
             channel
         };

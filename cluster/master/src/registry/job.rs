@@ -1,4 +1,4 @@
-//! One job that runs, and what is told of it.
+//! The status of one job: its state, progress, checkpoints and restarts.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,7 +7,7 @@ use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Instant, TimestampMs};
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
-use rainstorm_jobs::{Failure, JobState, Message, WorkerId};
+use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
 use rainstorm_proto::master::{Progress, SnapshotReport};
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::{client, worker as wire};
@@ -17,76 +17,79 @@ use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use crate::convert::{self, SharedGraph};
 
-/// Checkpoints of a job that are told of.
+/// How many recent checkpoints are listed.
 const REMEMBERED_CHECKPOINTS: usize = 10;
-/// Restarts whose causes are remembered.
+/// How many recent restart causes are listed.
 const REMEMBERED_RESTARTS: usize = 5;
-/// What is said of a checkpoint that was under way when tasks were stopped.
+/// The error of a checkpoint that was in progress when the tasks were stopped.
 const INTERRUPTED: &str = "interrupted";
 
-/// One run of a job graph.
+/// One run of a job graph, shared by its driver and by everything that reports on it.
 #[derive(Debug)]
 pub struct Job {
+    /// The job's id.
     pub id: JobId,
     /// The term of its master.
     leader_epoch: u64,
-    /// The name of the script whose step it is.
+    /// The name of the script that it is a step of.
     pub script: String,
-    /// Whether it keeps checkpoints under the name.
+    /// Whether it takes checkpoints.
     pub durable: bool,
     messages: mpsc::UnboundedSender<Message>,
     state: watch::Sender<(JobState, Option<Failure>)>,
-    /// Where the last savepoint is.
+    /// The path of the last savepoint.
     savepoint: watch::Sender<String>,
-    seen: Mutex<Seen>,
-    /// How it is planned for other numbers of tasks, and as what it runs.
-    scales: Mutex<Option<Scalable>>,
+    status: Mutex<JobStatus>,
+    /// Its current graph, and the means to plan it for another parallelism.
+    scalable: Mutex<Option<Scalable>>,
 }
 
-/// What was reported of a job.
+/// The mutable status of a job.
 #[derive(Debug, Default)]
-struct Seen {
-    /// Greater than that of any job before, of this master or another. An adopted job keeps its own.
+struct JobStatus {
+    /// Greater than that of any earlier job, under this leader or another. An adopted job keeps its
+    /// number.
     run: u64,
     started_ms: TimestampMs,
     progress: BTreeMap<WorkerId, Progress>,
-    /// What the attempt runs.
+    /// The graph of the current attempt.
     graph: Option<SharedGraph>,
     /// By stage and subtask.
     tasks: BTreeMap<(u32, u32), TaskMeasures>,
     ended_ms: TimestampMs,
     epoch: u64,
     slots: BTreeMap<WorkerId, usize>,
-    /// What attempts before the one that runs have counted.
+    /// The row counts of earlier attempts.
     counts: Counts,
-    /// What was deployed last; reports of earlier attempts do not count.
+    /// The current attempt. Reports of earlier attempts are refused.
     attempt: Option<(Generation, Attempt)>,
-    /// Workers that are gone or could not be reached, with tasks of the job.
+    /// The workers that were lost or unreachable while they had tasks of the job.
     lost: BTreeSet<WorkerId>,
-    /// Workers that others could not send rows to since the last checkpoint, although they may be alive.
+    /// Workers that others could not send rows to since the last checkpoint, although they may be
+    /// alive.
     cut_off: BTreeSet<WorkerId>,
-    /// Whether there is no worker that it could run on.
+    /// Whether no worker is available.
     lacks_workers: bool,
     /// Warnings of its commits that the client has not been sent.
     commit_warnings: Vec<String>,
-    /// How often it was started again.
+    /// The number of restarts.
     restarts: usize,
-    /// Why the last times, oldest first.
+    /// The causes of the last restarts, oldest first.
     restart_causes: VecDeque<String>,
     /// The last checkpoints, oldest first.
     checkpoints: VecDeque<client::Checkpoint>,
     late_row_warnings: LateRowWarnings,
 }
 
-impl Seen {
-    /// Tells whether nothing happens to a job in this state until a worker comes.
+impl JobStatus {
+    /// Returns whether a job in this state is waiting for a worker.
     fn waits(&self, state: JobState) -> bool {
         self.lacks_workers && matches!(state, JobState::Scheduling | JobState::Restoring)
     }
 }
 
 impl Job {
-    /// Makes a job that has not begun, and returns with it what is said to it.
+    /// Creates a job in the state `Created`, and the receiver of its driver's messages.
     pub(crate) fn new(
         id: JobId,
         leader_epoch: u64,
@@ -104,35 +107,36 @@ impl Job {
             messages,
             state: watch::Sender::new((JobState::Created, None)),
             savepoint: watch::Sender::default(),
-            seen: Mutex::new(Seen { run, started_ms: now, ..Seen::default() }),
-            scales: Mutex::default(),
+            status: Mutex::new(JobStatus { run, started_ms: now, ..JobStatus::default() }),
+            scalable: Mutex::default(),
         };
         (job, receiver)
     }
 
+    /// Returns the number that orders this start of the job among all starts of jobs.
     pub fn run(&self) -> u64 {
-        self.seen().run
+        self.status().run
     }
 
-    /// Goes on as the job that another master has started.
-    pub(crate) fn adopts(&self, run: u64) {
-        self.seen().run = run;
+    /// Takes over the run number of the adopted attempt.
+    pub(crate) fn adopt(&self, run: u64) {
+        self.status().run = run;
     }
 
-    /// Takes over its history from what an earlier master told of it.
-    pub(crate) fn inherits(&self, told: client::Job) {
-        let mut seen = self.seen();
-        seen.started_ms = told.started_ms;
-        seen.restarts = told.restarts as usize;
-        seen.restart_causes = told.restart_causes.into();
+    /// Takes over the history that an earlier leader saved.
+    pub(crate) fn inherit(&self, previous: client::Job) {
+        let mut status = self.status();
+        status.started_ms = previous.started_ms;
+        status.restarts = previous.restarts as usize;
+        status.restart_causes = previous.restart_causes.into();
     }
 
-    /// Tells whether its first attempt is still to be deployed, or adopted.
+    /// Returns whether its first attempt has yet to be deployed or adopted.
     pub(crate) fn is_unplaced(&self) -> bool {
-        !self.state().is_end() && self.seen().attempt.is_none()
+        !self.state().is_end() && self.status().attempt.is_none()
     }
 
-    /// Writes one of its attempts.
+    /// Encodes one of its attempts.
     pub(crate) fn wire_attempt(&self, generation: Generation, attempt: Attempt) -> wire::Attempt {
         wire::Attempt {
             job_id: self.id.as_str().to_owned(),
@@ -143,26 +147,27 @@ impl Job {
         }
     }
 
-    /// Notes whether there is no worker that it could run on.
+    /// Records whether no worker is available.
     pub(crate) fn lacks_workers(&self, lacks: bool) {
-        self.seen().lacks_workers = lacks;
+        self.status().lacks_workers = lacks;
     }
 
     /// Returns how many slots it uses on each worker.
     pub fn slots(&self) -> BTreeMap<WorkerId, usize> {
-        self.seen().slots.clone()
+        self.status().slots.clone()
     }
 
-    /// Hands a message to the job's driver. One that has ended needs none.
+    /// Sends a message to the job's driver. It is dropped if the job has ended.
     pub fn send(&self, message: Message) {
         let _ = self.messages.send(message);
     }
 
+    /// Returns the job's state.
     pub fn state(&self) -> JobState {
         self.state.borrow().0
     }
 
-    /// Waits for the job's end and returns it.
+    /// Waits until the job has ended, and returns its final state and failure.
     pub async fn ended(&self) -> (JobState, Option<Failure>) {
         let mut state = self.state.subscribe();
         // The sender lives in `self`.
@@ -172,55 +177,58 @@ impl Job {
         }
     }
 
+    /// Sets the job's state, and updates its history of restarts and checkpoints.
     pub fn enter(&self, state: JobState, failure: Option<Failure>, now: TimestampMs) {
-        let mut seen = self.seen();
+        let mut status = self.status();
         if state == JobState::Restarting || state.is_end() {
-            let committed = seen.epoch;
+            let committed = status.epoch;
             let open = |it: &&mut client::Checkpoint| it.epoch > committed && it.error.is_empty();
-            if let Some(checkpoint) = seen.checkpoints.back_mut().filter(open) {
+            if let Some(checkpoint) = status.checkpoints.back_mut().filter(open) {
                 INTERRUPTED.clone_into(&mut checkpoint.error);
             }
         }
         match (state, &failure) {
             (JobState::Restarting, Some(failure)) => {
-                seen.restarts += 1;
-                if seen.restart_causes.len() == REMEMBERED_RESTARTS {
-                    seen.restart_causes.pop_front();
+                status.restarts += 1;
+                if status.restart_causes.len() == REMEMBERED_RESTARTS {
+                    status.restart_causes.pop_front();
                 }
-                seen.restart_causes.push_back(failure.clone().text());
+                status.restart_causes.push_back(failure.clone().text());
             }
-            (JobState::Running, _) => seen.lost.clear(),
-            _ if state.is_end() => seen.ended_ms = now,
+            (JobState::Running, _) => status.lost.clear(),
+            _ if state.is_end() => status.ended_ms = now,
             _ => {}
         }
-        drop(seen);
+        drop(status);
         self.state.send_replace((state, failure));
     }
 
-    /// Notes that a checkpoint has been committed, or is gone on from.
+    /// Records that a checkpoint has been committed or restored.
     pub(crate) fn committed(&self, epoch: u64, now: TimestampMs) {
-        self.seen().epoch = epoch;
-        self.seen().cut_off.clear();
+        self.status().epoch = epoch;
+        self.status().cut_off.clear();
         self.checkpoint(epoch, |checkpoint| {
             checkpoint.error.clear();
             let duration_ms = now.saturating_sub(checkpoint.triggered_ms);
             checkpoint.duration_ms = u64::try_from(duration_ms).unwrap_or(0);
-            let (job_id, bytes, elapsed_ms) = (&self.id, checkpoint.state_bytes, checkpoint.duration_ms);
-            tracing::debug!(target: EVENTS, %job_id, epoch, bytes, elapsed_ms, "checkpoint committed");
+            let (bytes, elapsed_ms) = (checkpoint.state_bytes, checkpoint.duration_ms);
+            tracing::debug!(
+                target: EVENTS, job_id = %self.id, epoch, bytes, elapsed_ms, "checkpoint committed"
+            );
         });
     }
 
-    /// Takes a savepoint and returns where it is.
+    /// Takes a savepoint and returns its path.
     ///
     /// # Errors
-    /// `Invalid` where the job keeps no checkpoints or ends before.
+    /// `Invalid` if the job takes no checkpoints, is waiting for a worker, or ends first.
     pub async fn save(&self) -> Result<String> {
         let refused = |why: &str| Error::Invalid(format!("job {} {why}", self.id));
         if !self.durable {
             return Err(refused("is a query and keeps no checkpoints"));
         }
         let state = self.state();
-        if self.seen().waits(state) {
+        if self.status().waits(state) {
             return Err(refused("is waiting for a worker"));
         }
         let mut saved = self.savepoint.subscribe();
@@ -236,22 +244,22 @@ impl Job {
     /// Logs a warning of a commit and keeps it for the client.
     pub(crate) fn warn_of_commit(&self, warning: String) {
         tracing::info!(target: EVENTS, job_id = %self.id, warning, "commit has a warning");
-        self.seen().commit_warnings.push(warning);
+        self.status().commit_warnings.push(warning);
     }
 
     /// Returns the warnings of commits since the last call.
     pub fn take_commit_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.seen().commit_warnings)
+        std::mem::take(&mut self.status().commit_warnings)
     }
 
-    /// Makes known where a savepoint is.
+    /// Announces the path of a completed savepoint.
     pub(crate) fn saved(&self, path: String) {
         self.savepoint.send_replace(path);
     }
 
-    /// Notes that a checkpoint has been begun.
+    /// Records that a checkpoint has been triggered.
     pub(crate) fn checkpoint_triggered(&self, epoch: Epoch, now: TimestampMs) {
-        let checkpoints = &mut self.seen().checkpoints;
+        let checkpoints = &mut self.status().checkpoints;
         if checkpoints.back().is_some_and(|last| last.epoch == epoch.0) {
             return;
         }
@@ -259,16 +267,16 @@ impl Job {
             checkpoints.pop_front();
         }
         let (epoch, triggered_ms) = (epoch.0, now);
-        let begun = client::Checkpoint { epoch, triggered_ms, ..client::Checkpoint::default() };
-        checkpoints.push_back(begun);
+        let started = client::Checkpoint { epoch, triggered_ms, ..client::Checkpoint::default() };
+        checkpoints.push_back(started);
     }
 
-    /// Notes how large the state of a checkpoint is.
+    /// Records the size of a checkpoint's state.
     pub(crate) fn checkpoint_written(&self, epoch: u64, state_bytes: u64) {
         self.checkpoint(epoch, |checkpoint| checkpoint.state_bytes = state_bytes);
     }
 
-    /// Notes how long a worker's tasks waited for the barriers of a checkpoint, and what they wrote.
+    /// Records a worker's alignment time and written bytes for a checkpoint.
     pub(crate) fn checkpoint_reported(&self, report: &SnapshotReport) {
         self.checkpoint(report.epoch, |checkpoint| {
             checkpoint.alignment_ms = checkpoint.alignment_ms.max(report.alignment_ms);
@@ -276,122 +284,127 @@ impl Job {
         });
     }
 
-    /// Notes that a checkpoint was given up.
+    /// Records that a checkpoint was aborted.
     pub(crate) fn checkpoint_failed(&self, epoch: Epoch, error: &str) {
         self.checkpoint(epoch.0, |checkpoint| error.clone_into(&mut checkpoint.error));
     }
 
     fn checkpoint(&self, epoch: u64, change: impl FnOnce(&mut client::Checkpoint)) {
-        let checkpoints = &mut self.seen().checkpoints;
+        let checkpoints = &mut self.status().checkpoints;
         if let Some(checkpoint) = checkpoints.iter_mut().rev().find(|it| it.epoch == epoch) {
             change(checkpoint);
         }
     }
 
-    /// Notes where an attempt runs, and what those before it have counted that it goes on from.
+    /// Records the slots of an attempt, and the row counts that it starts from.
     pub(crate) fn placed(
         &self,
         slots: BTreeMap<WorkerId, usize>,
         attempt: (Generation, Attempt),
         counts: Counts,
     ) {
-        let mut seen = self.seen();
-        (seen.slots, seen.counts) = (slots, counts);
-        if seen.attempt.replace(attempt) != Some(attempt) {
-            seen.progress.clear();
-            seen.tasks.clear();
+        let mut status = self.status();
+        (status.slots, status.counts) = (slots, counts);
+        if status.attempt.replace(attempt) != Some(attempt) {
+            status.progress.clear();
+            status.tasks.clear();
         }
     }
 
-    /// Tells whether an attempt is the one that runs.
+    /// Returns whether `attempt` is the current one.
     pub(crate) fn runs(&self, attempt: (Generation, Attempt)) -> bool {
-        !self.state().is_end() && self.seen().attempt == Some(attempt)
+        !self.state().is_end() && self.status().attempt == Some(attempt)
     }
 
-    /// Returns how often it was started again, and why the last time.
+    /// Returns the number of restarts and the cause of the last one.
     pub fn restarts(&self) -> (usize, String) {
-        let seen = self.seen();
-        (seen.restarts, seen.restart_causes.back().cloned().unwrap_or_default())
+        let status = self.status();
+        (status.restarts, status.restart_causes.back().cloned().unwrap_or_default())
     }
 
-    /// Returns the workers that the job had better do without.
+    /// Returns the workers that the job should avoid.
     pub(crate) fn lost_workers(&self) -> BTreeSet<WorkerId> {
-        let seen = self.seen();
-        &seen.lost | &seen.cut_off
+        let status = self.status();
+        &status.lost | &status.cut_off
     }
 
-    /// Notes that a worker has no way to another one. Of two that say so of each other, the first stays.
+    /// Records that `worker` cannot reach `peer`. If two workers report each other, the job avoids
+    /// only the one that was reported first.
     pub(crate) fn cut_off(&self, worker: &WorkerId, peer: WorkerId) {
-        let cut_off = &mut self.seen().cut_off;
+        let cut_off = &mut self.status().cut_off;
         if !cut_off.contains(worker) {
             cut_off.insert(peer);
         }
     }
 
-    /// Notes that a worker which runs tasks of the job is gone.
+    /// Records the loss of a worker, if it runs tasks of the job.
     pub(crate) fn lost(&self, worker: WorkerId) {
-        let mut seen = self.seen();
-        if seen.slots.contains_key(&worker) {
-            seen.lost.insert(worker);
+        let mut status = self.status();
+        if status.slots.contains_key(&worker) {
+            status.lost.insert(worker);
         }
     }
 
-    /// Puts the loss of a worker before what other workers complain about because of it.
+    /// Makes a lost worker the headline of a transient failure, which probably follows from the
+    /// loss.
     pub(crate) fn explain(
         &self,
         failure: Failure,
         addresses: &BTreeMap<WorkerId, String>,
     ) -> Failure {
-        let lost = self.seen().lost.first().cloned();
+        let lost = self.status().lost.first().cloned();
         let may_follow = matches!(failure.kind, ErrorKind::Retry | ErrorKind::Unavailable);
         let Some(worker) = lost.filter(|_| may_follow) else { return failure };
-        let place = addresses.get(&worker).map(|at| format!(" at {at}")).unwrap_or_default();
-        let message = format!("worker {worker}{place} is gone, and with it tasks of the job");
+        let is_repetition = worker_loss::reports(&failure, &worker);
         let mut causes = failure.causes;
-        if !failure.message.starts_with(&format!("worker {worker} is gone")) {
+        if !is_repetition {
             causes.insert(0, failure.message);
         }
-        Failure { message, causes, kind: ErrorKind::Unavailable }
+        let address = addresses.get(&worker).map(String::as_str);
+        Failure { causes, ..worker_loss::tasks_lost(&worker, address) }
     }
 
-    pub fn progressed(&self, worker: WorkerId, progress: Progress) {
-        self.seen().progress.insert(worker, progress);
+    /// Records the latest progress of a worker.
+    pub fn record_progress(&self, worker: WorkerId, progress: Progress) {
+        self.status().progress.insert(worker, progress);
     }
 
-    pub(crate) fn runs_as(&self, graph: SharedGraph) {
-        self.seen().graph = Some(graph);
+    pub(crate) fn set_graph(&self, graph: SharedGraph) {
+        self.status().graph = Some(graph);
     }
 
-    /// Returns what was deployed last.
+    /// Returns the graph that was deployed last.
     pub fn graph(&self) -> Option<SharedGraph> {
-        self.seen().graph.clone()
+        self.status().graph.clone()
     }
 
-    pub(crate) fn measured(&self, tasks: Vec<TaskMeasures>) {
-        self.seen().tasks.extend(tasks.into_iter().map(|task| ((task.stage, task.subtask), task)));
+    pub(crate) fn record_measures(&self, tasks: Vec<TaskMeasures>) {
+        self.status()
+            .tasks
+            .extend(tasks.into_iter().map(|task| ((task.stage, task.subtask), task)));
     }
 
     /// Logs a warning if more rows were dropped for being late, unless it has just done so.
     pub(crate) fn warn_of_late_rows(&self, now: Instant) {
         let late_rows = self.progress().late_rows;
-        let mut seen = self.seen();
-        if seen.late_row_warnings.is_due(late_rows, now) {
+        let mut status = self.status();
+        if status.late_row_warnings.is_due(late_rows, now) {
             let mut text = vec!["late rows are dropped".to_owned()];
-            text.extend(late_rows::explain(&late_rows::by_table(seen.tasks.values())));
+            text.extend(late_rows::explain(&late_rows::by_table(status.tasks.values())));
             tracing::warn!(job_id = %self.id, late_rows, "{}", text.join("; "));
         }
     }
 
-    /// Returns what was last reported of each task.
+    /// Returns the latest metrics of each task.
     pub fn tasks(&self) -> Vec<TaskMeasures> {
-        self.seen().tasks.values().cloned().collect()
+        self.status().tasks.values().cloned().collect()
     }
 
-    /// Adds up what the workers last reported.
+    /// Sums the latest progress of all workers.
     pub fn progress(&self) -> client::Progress {
-        let seen = self.seen();
-        let mut counts = seen.counts;
-        seen.progress.values().for_each(|progress| counts += convert::counts(progress));
+        let status = self.status();
+        let mut counts = status.counts;
+        status.progress.values().for_each(|progress| counts += convert::counts(progress));
         client::Progress {
             job_id: self.id.as_str().to_owned(),
             rows_in: counts.rows_in,
@@ -402,36 +415,40 @@ impl Job {
             unmatched_retractions: counts.unmatched_retractions,
             expired_retractions: counts.expired_retractions,
             crowded_keys: counts.crowded_keys,
-            watermark_ms: seen.progress.values().filter_map(|progress| progress.watermark_ms).min(),
-            epoch: seen.epoch,
-            state_bytes: seen.progress.values().map(|progress| progress.state_bytes).sum(),
+            watermark_ms: status
+                .progress
+                .values()
+                .filter_map(|progress| progress.watermark_ms)
+                .min(),
+            epoch: status.epoch,
+            state_bytes: status.progress.values().map(|progress| progress.state_bytes).sum(),
         }
     }
 
-    /// Notes how it is planned for other numbers of tasks, and what runs.
-    pub fn scales_by(&self, planned: Scalable) {
-        *self.scales.lock().unwrap_or_else(PoisonError::into_inner) = Some(planned);
+    /// Sets the job's current graph, and the means to plan it for another parallelism.
+    pub fn set_scalable(&self, planned: Scalable) {
+        *self.scalable.lock().unwrap_or_else(PoisonError::into_inner) = Some(planned);
     }
 
-    /// Returns what was noted last.
-    pub fn scales(&self) -> Option<Scalable> {
-        self.scales.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns the value of the last [`set_scalable`](Self::set_scalable).
+    pub fn scalable(&self) -> Option<Scalable> {
+        self.scalable.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns the largest number of tasks of an operator, as they are placed.
+    /// Returns the parallelism of the widest operator, as it is deployed.
     pub fn parallelism(&self) -> usize {
-        self.seen().slots.values().sum()
+        self.status().slots.values().sum()
     }
 
     pub(crate) fn describe(&self) -> client::Job {
         let (progress, parallelism) = (self.progress(), self.parallelism() as u32);
         let (state, failure) = self.state.borrow().clone();
-        let seen = self.seen();
-        let failed = seen.checkpoints.back().filter(|last| !last.error.is_empty());
+        let status = self.status();
+        let failed = status.checkpoints.back().filter(|last| !last.error.is_empty());
         let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
-        let waits = seen.waits(state).then(|| "waiting for a worker".to_owned());
-        let mut watermarks = late_rows::by_table(seen.tasks.values());
+        let waits = status.waits(state).then(|| "waiting for a worker".to_owned());
+        let mut watermarks = late_rows::by_table(status.tasks.values());
         if state.is_end() {
             for watermark in &mut watermarks {
                 watermark.held_by = None;
@@ -442,26 +459,26 @@ impl Job {
             watermarks,
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),
-            state: state.name().to_owned(),
-            started_ms: seen.started_ms,
-            ended_ms: seen.ended_ms,
+            state: state.into(),
+            started_ms: status.started_ms,
+            ended_ms: status.ended_ms,
             rows_in: progress.rows_in,
             rows_out: progress.rows_out,
             epoch: progress.epoch,
             error: waits.or(failure.map(Failure::text)).or(failed).unwrap_or_default(),
-            restarts: seen.restarts as u32,
-            restart_causes: seen.restart_causes.iter().cloned().collect(),
-            checkpoints: seen.checkpoints.iter().cloned().collect(),
+            restarts: status.restarts as u32,
+            restart_causes: status.restart_causes.iter().cloned().collect(),
+            checkpoints: status.checkpoints.iter().cloned().collect(),
             parallelism,
             tasks: Vec::new(),
-            generation: seen.attempt.map_or(0, |(generation, _)| generation.0),
-            attempt: seen.attempt.map_or(0, |(_, attempt)| attempt.0),
+            generation: status.attempt.map_or(0, |(generation, _)| generation.0),
+            attempt: status.attempt.map_or(0, |(_, attempt)| attempt.0),
         }
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
+    fn status(&self) -> MutexGuard<'_, JobStatus> {
         // Nothing panics while the lock is held.
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -476,7 +493,7 @@ mod tests {
         assert!(!job.runs(old));
         job.placed(BTreeMap::new(), old, Counts::default());
         assert!(job.runs(old));
-        job.progressed(WorkerId::new("w"), Progress { rows_in: 7, ..Progress::default() });
+        job.record_progress(WorkerId::new("w"), Progress { rows_in: 7, ..Progress::default() });
         job.placed(BTreeMap::new(), new, Counts { rows_in: 3, ..Counts::default() });
         assert!(!job.runs(old) && job.runs(new));
         assert_eq!(job.progress().rows_in, 3);
@@ -494,9 +511,12 @@ mod tests {
         job.lost(two);
         assert_eq!(job.explain(broken.clone(), &addresses), broken);
         job.lost(one);
-        let told = job.explain(broken, &addresses);
-        assert_eq!(told.message, "worker w1 at 127.0.0.1:7 is gone, and with it tasks of the job");
-        assert_eq!(told.causes, ["receive rows from worker w1"]);
+        let previous = job.explain(broken, &addresses);
+        assert_eq!(
+            previous.message,
+            "worker w1 at 127.0.0.1:7 is gone, and with it tasks of the job"
+        );
+        assert_eq!(previous.causes, ["receive rows from worker w1"]);
         let data = Failure::new(ErrorKind::Data, "a.csv:3");
         assert_eq!(job.explain(data.clone(), &addresses), data);
     }

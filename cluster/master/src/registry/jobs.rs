@@ -1,4 +1,4 @@
-//! The jobs that run, and those that ran lately.
+//! The list of running and recent jobs, and the claims on script names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -15,24 +15,24 @@ use tokio_util::sync::CancellationToken;
 
 use super::job::Job;
 
-/// Ended jobs that are remembered for `SHOW JOBS`.
+/// How many jobs are kept for `SHOW JOBS`.
 const REMEMBERED_JOBS: usize = 1000;
 
-/// All jobs of this master, and what was told of those before. Cheap to clone.
+/// The jobs of this leader, and the saved status of those of earlier leaders. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Jobs {
     all: Arc<Mutex<Vec<Arc<Job>>>>,
-    /// The jobs of other masters, the newest last.
+    /// The jobs of earlier leaders, newest last.
     past: Arc<Mutex<Vec<client::Job>>>,
-    /// Names of the scripts that run, also between their steps.
+    /// The names of the running scripts. A script holds its name between steps too.
     scripts: Arc<watch::Sender<BTreeSet<String>>>,
-    /// Whether jobs end because the master does.
-    suspended: Arc<AtomicBool>,
-    /// Set when another master is to go on with the tasks of submitted scripts.
+    /// Whether jobs are being stopped because this master is stepping down.
+    stepping_down: Arc<AtomicBool>,
+    /// Cancelled when the tasks of submitted scripts are left to the next leader.
     resigned: CancellationToken,
     /// The term in which the master leads.
     leader_epoch: u64,
-    /// The last start of a job: the master's own number, then how many it has started.
+    /// The last run number: the term in the upper 32 bits, and a counter in the lower.
     run: Arc<AtomicU64>,
 }
 
@@ -50,7 +50,7 @@ impl Drop for NameClaim {
 }
 
 impl Jobs {
-    /// Makes the jobs of a master that comes after others, all of which had lower numbers.
+    /// Creates the list for the leader of a new term. `past` has the jobs of earlier leaders.
     pub(crate) fn after(past: Vec<client::Job>, leader_epoch: u64) -> Self {
         let run = Arc::new(AtomicU64::new((leader_epoch - timeline_start(leader_epoch)) << 32));
         Self { past: Arc::new(Mutex::new(past)), run, leader_epoch, ..Self::default() }
@@ -61,51 +61,53 @@ impl Jobs {
         self.leader_epoch
     }
 
-    /// Returns what the last master told of a job that is to go on here.
+    /// Returns the saved status of a job that this leader is to resume.
     pub(crate) fn inherited(&self, id: &str) -> Option<client::Job> {
         self.past().iter().find(|job| job.id == id && is_inherited(job)).cloned()
     }
 
-    /// Tells whether an earlier master has seen a job finish.
+    /// Returns whether a job finished under an earlier leader.
     pub fn had_finished(&self, id: &str) -> bool {
-        self.past().iter().any(|job| job.id == id && job.state == JobState::Finished.name())
+        self.past().iter().any(|job| job.id == id && job.is(JobState::Finished))
     }
 
-    /// Notes that what is left of a script of the last master does not go on, and why.
-    pub fn set_aside(&self, script: &str, error: &str) {
+    /// Marks the inherited jobs of a script as failed, because they will not be resumed.
+    pub fn fail_inherited(&self, script: &str, error: &str) {
         for job in self.past().iter_mut().filter(|job| job.name == script && is_inherited(job)) {
-            (job.state, job.error) = (JobState::Failed.name().to_owned(), error.to_owned());
+            (job.state, job.error) = (JobState::Failed.into(), error.to_owned());
         }
     }
 
-    /// Marks the inherited jobs of a script as suspended. A script that never came to a job is listed by its name.
+    /// Marks the inherited jobs of a script as suspended. A script that never came to a job is
+    /// listed by its name.
     pub fn suspend(&self, script: &str, error: &str) {
-        let (state, error) = (JobState::Suspended.name().to_owned(), error.to_owned());
+        let state = JobState::Suspended;
         let is_listed_here = self.lock().iter().any(|job| job.script == script);
         let mut past = self.past();
-        let waits = |job: &client::Job| is_inherited(job) || job.state == state;
+        let waits = |job: &client::Job| is_inherited(job) || job.is(state);
         if !is_listed_here && !past.iter().any(|job| job.name == script && waits(job)) {
             past.retain(|job| job.id != script);
             let (id, name) = (script.to_owned(), script.to_owned());
-            past.push(client::Job { id, name, state: state.clone(), ..client::Job::default() });
+            past.push(client::Job { id, name, state: state.into(), ..client::Job::default() });
         }
         for job in past.iter_mut().filter(|job| job.name == script && waits(job)) {
-            (job.state, job.error) = (state.clone(), error.clone());
+            (job.state, job.error) = (state.into(), error.to_owned());
         }
     }
 
-    /// Lists the suspended jobs with this id or of the script of this name, unless it has been started again since.
+    /// Lists the suspended jobs with this id or of the script of this name, unless it has been
+    /// started again since.
     pub fn suspended_of(&self, name: &str) -> Vec<client::Job> {
         if !self.running_inserts(name).is_empty() {
             return Vec::new();
         }
         let (mut jobs, mut seen) = (self.list(), BTreeSet::new());
         jobs.retain(|job| (job.id == name || job.name == name) && seen.insert(job.id.clone()));
-        jobs.retain(|job| job.state == JobState::Suspended.name());
+        jobs.retain(|job| job.is(JobState::Suspended));
         jobs
     }
 
-    /// Lists a suspended job as `cancelled` describes it.
+    /// Replaces the status of a suspended job with `cancelled`.
     pub fn cancel_suspended(&self, cancelled: client::Job) {
         if let Some(job) = self.find(&cancelled.id) {
             job.enter(JobState::Cancelled, None, cancelled.ended_ms);
@@ -114,27 +116,27 @@ impl Jobs {
         }
     }
 
-    /// Tells whether a job of a script has failed under this leader.
+    /// Returns whether a job of a script has failed under this leader.
     pub fn has_failed(&self, script: &str) -> bool {
         self.lock().iter().any(|job| job.script == script && job.state() == JobState::Failed)
     }
 
-    /// Tells whether tasks of a job that this master has not deployed may still be adopted, here or elsewhere.
+    /// Returns whether this leader or a later one may still adopt the tasks of a job.
     pub(crate) fn may_be_adopted(&self, id: &str) -> bool {
         let here = self.find(id).map(|job| job.is_unplaced());
         self.resigned.is_cancelled() || here.unwrap_or_else(|| self.inherited(id).is_some())
     }
 
-    /// Forgets the jobs of a name, and tells whether there were any.
+    /// Removes the jobs of a script from the list, and returns whether there were any.
     ///
     /// # Errors
-    /// `Invalid` where one of them runs.
+    /// `Invalid` if one of them runs.
     pub fn remove(&self, name: &str) -> Result<bool> {
         let mut jobs = self.lock();
         let is_named = |job: &Arc<Job>| job.script == name;
         if let Some(running) = jobs.iter().find(|job| is_named(job) && !job.state().is_end()) {
             let id = running.id.as_str();
-            return Err(Error::Invalid(format!("job {id} is running: cancel it before")));
+            return Err(Error::Invalid(format!("job {id} is running: cancel it first")));
         }
         let mut past = self.past();
         let before = jobs.len() + past.len();
@@ -143,18 +145,18 @@ impl Jobs {
         Ok(jobs.len() + past.len() < before)
     }
 
-    /// Takes a name for a script with jobs of these ids. A script whose jobs have all ended may
-    /// take until `patience` is over to give the name free.
+    /// Claims a name for a script whose jobs have these ids. If the previous holder is being
+    /// cancelled or has no running job, waits for it until `timeout` completes.
     ///
     /// # Errors
-    /// `Invalid` where a script of the name or a job of the ids runs.
+    /// `Invalid` if a script with this name or a job with one of these ids is running.
     pub async fn claim(
         &self,
         name: &str,
         ids: &[JobId],
-        patience: impl Future<Output = ()>,
+        timeout: impl Future<Output = ()>,
     ) -> Result<NameClaim> {
-        let mut patience = pin!(patience);
+        let mut timeout = pin!(timeout);
         let mut names = self.scripts.subscribe();
         loop {
             if let Some(running) = self.running(name, ids) {
@@ -164,7 +166,7 @@ impl Jobs {
                 }
                 tokio::select! {
                     _ = running.ended() => continue,
-                    () = &mut patience => return refused,
+                    () = &mut timeout => return refused,
                 }
             }
             if self.scripts.send_if_modified(|names| names.insert(name.to_owned())) {
@@ -173,12 +175,13 @@ impl Jobs {
             tokio::select! {
                 // The sender lives in `self`.
                 _ = names.wait_for(|names| !names.contains(name)) => {}
-                () = &mut patience => return Err(is_running(name)),
+                () = &mut timeout => return Err(is_running(name)),
             }
         }
     }
 
-    /// Finds a job that keeps others from a name: queries do not, which keep nothing under it.
+    /// Finds a running job that conflicts with the name or the ids. Queries do not hold their name,
+    /// because they store nothing under it.
     fn running(&self, name: &str, ids: &[JobId]) -> Option<Arc<Job>> {
         let jobs = self.lock();
         let mut running = jobs.iter().filter(|job| !job.state().is_end());
@@ -186,10 +189,10 @@ impl Jobs {
         running.find(|job| takes_name(job) || ids.contains(&job.id)).cloned()
     }
 
-    /// Makes a job known; refused while another of the same name runs.
+    /// Registers a job, and returns it with the receiver of its driver's messages.
     ///
     /// # Errors
-    /// `Invalid` where one runs.
+    /// `Invalid` if a job with this id is running.
     pub fn add(
         &self,
         id: JobId,
@@ -220,12 +223,13 @@ impl Jobs {
         self.lock().retain(|listed| !Arc::ptr_eq(listed, job));
     }
 
-    /// Finds the newest job of a name.
+    /// Finds the newest job with this id.
     pub fn find(&self, id: &str) -> Option<Arc<Job>> {
         self.lock().iter().rev().find(|job| job.id.as_str() == id).cloned()
     }
 
-    /// Finds the newest job with this id or else of a script of this name; one that runs, if any does.
+    /// Finds the newest job with this id or else of a script of this name; one that runs, if any
+    /// does.
     pub fn find_by_name(&self, name: &str) -> Option<Arc<Job>> {
         let jobs = self.lock();
         let found = jobs.iter().filter(|job| job.id.as_str() == name || job.script == name);
@@ -233,7 +237,7 @@ impl Jobs {
         found.max_by_key(rank).cloned()
     }
 
-    /// Returns the jobs of INSERTs that run with this id or side by side for the script of this name.
+    /// Returns the running INSERT jobs that have this id or belong to the script with this name.
     pub fn running_inserts(&self, name: &str) -> Vec<Arc<Job>> {
         let jobs = self.lock();
         let is_named = |job: &&Arc<Job>| job.id.as_str() == name || job.script == name;
@@ -246,7 +250,7 @@ impl Jobs {
         self.list_by(Job::describe)
     }
 
-    /// Lists them with the measures of their tasks.
+    /// Lists all jobs with the metrics of their tasks, newest first.
     pub fn list_with_tasks(&self) -> Vec<client::Job> {
         self.list_by(|job| client::Job { tasks: job.tasks(), ..job.describe() })
     }
@@ -254,7 +258,7 @@ impl Jobs {
     fn list_by(&self, describe: fn(&Job) -> client::Job) -> Vec<client::Job> {
         let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| describe(job)).collect();
         let past = self.past();
-        // One that goes on here is not told of twice.
+        // A job that was resumed here is listed only once.
         let gone: Vec<_> = past
             .iter()
             .rev()
@@ -283,21 +287,22 @@ impl Jobs {
         jobs.iter().filter(|job| !job.state().is_end()).filter(is_there).cloned().collect()
     }
 
-    /// Tells whether jobs end because the master does, so that the next one has to go on with them.
-    pub fn are_suspended(&self) -> bool {
-        self.suspended.load(Ordering::Relaxed)
+    /// Returns whether jobs are being stopped because this master is stepping down. The next leader
+    /// resumes the submitted ones.
+    pub fn is_stepping_down(&self) -> bool {
+        self.stepping_down.load(Ordering::Relaxed)
     }
 
-    /// Stops all jobs, for as long as there is no master, and returns when they have.
+    /// Stops all jobs until the next leader resumes them, and waits until they have stopped.
     pub async fn suspend_all(&self) {
-        self.suspended.store(true, Ordering::Relaxed);
+        self.stepping_down.store(true, Ordering::Relaxed);
         self.cancel_all();
         self.all_ended().await;
     }
 
-    /// Stops all jobs but for the tasks of those that the next master can adopt.
+    /// Stops all jobs, but leaves the tasks running that the next leader can adopt.
     pub fn resign(&self) {
-        self.suspended.store(true, Ordering::Relaxed);
+        self.stepping_down.store(true, Ordering::Relaxed);
         self.resigned.cancel();
         self.cancel_all();
     }
@@ -330,7 +335,7 @@ impl Jobs {
 }
 
 fn is_inherited(past: &client::Job) -> bool {
-    past.state == JobState::Restarting.name()
+    past.is(JobState::Restarting)
 }
 
 fn is_running(id: &str) -> Error {

@@ -17,7 +17,7 @@ pub(crate) struct LateRowWarnings {
 }
 
 impl LateRowWarnings {
-    /// Tells whether to warn now that the job has dropped so many rows in all.
+    /// Returns whether to warn now, given the total number of late rows.
     pub(crate) fn is_due(&mut self, late_rows: u64, now: Instant) -> bool {
         let is_due = match self.last {
             None => late_rows > 0,

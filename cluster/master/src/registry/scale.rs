@@ -1,4 +1,4 @@
-//! How many tasks a job has, and why.
+//! The parallelism of a job, and what determines it.
 
 use std::sync::Arc;
 
@@ -14,13 +14,14 @@ pub trait Replan: Send + Sync {
     async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed>;
 }
 
-/// One of a script's jobs, as it can be planned for other numbers of tasks.
+/// A job of a script that can be planned again for another parallelism.
 #[derive(Clone)]
 pub struct Scalable {
     /// Plans it for another parallelism.
     pub replanner: Arc<dyn Replan>,
-    /// What runs, or is about to.
+    /// The graph that is running or about to run.
     pub graph: Arc<JobGraph>,
+    /// What determines its parallelism.
     pub scale: Scale,
 }
 
@@ -30,12 +31,12 @@ impl std::fmt::Debug for Scalable {
     }
 }
 
-/// What the number of a job's tasks follows from.
+/// What determines a job's parallelism.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Scale {
-    /// The parallelism that somebody has asked for.
+    /// The parallelism that the user requested, if any.
     pub asked: Option<usize>,
-    /// The number of slots when it was planned last.
+    /// The number of slots when the job was last planned.
     pub slots: usize,
 }
 
@@ -46,6 +47,7 @@ impl Scale {
     }
 }
 
+/// Returns the parallelism of each stage.
 pub fn widths(graph: &JobGraph) -> impl Iterator<Item = usize> {
     graph.stages.iter().map(|stage| stage.parallelism)
 }

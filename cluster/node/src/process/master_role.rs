@@ -107,7 +107,7 @@ impl MasterRole {
 async fn open(context: &Context, term: u64, resumes_jobs: bool) -> Result<Arc<Master>> {
     let master = Arc::new(Master::open(context.for_master()?, term).await?);
     if resumes_jobs {
-        master.take_up_submitted();
+        master.resume_submitted();
     }
     Ok(master)
 }

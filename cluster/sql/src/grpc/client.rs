@@ -1,4 +1,4 @@
-//! What clients ask of the master.
+//! The gRPC service that runs SQL and administers jobs and nodes.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,15 +21,15 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Current, leading};
+use super::{Current, leader};
 
-/// Events that wait for a client.
+/// The capacity of the queue of events for a client.
 const QUEUED_EVENTS: usize = 16;
 
-/// Bytes of the jobs in one answer: what has failed may have much to tell.
+/// The size limit for the jobs in one reply. Failed jobs can have long errors.
 const JOBS_BYTES: usize = 16 << 20;
 
-/// Leaves the last of some jobs out that do not fit into so many bytes, and returns how many those are.
+/// Truncates `jobs` to `bytes_max` encoded bytes, and returns how many were dropped.
 fn leave_out(jobs: &mut Vec<Job>, bytes_max: usize) -> u64 {
     let mut bytes = 0;
     let fits = |job: &&Job| {
@@ -44,30 +44,33 @@ fn no_job(name: &str) -> Status {
     Status::not_found(format!("there is no job {name}"))
 }
 
-/// Takes the path of a savepoint apart: the directory of its job's checkpoints, and its name there.
+/// Splits the path of a savepoint into the directory of its checkpoint store and its file name.
 fn savepoint_of(path: &str) -> Option<(Path, String)> {
     let (directory, name) = path.rsplit_once("/manifests/")?;
     let directory = Path::parse(directory).ok()?;
     directory.as_ref().starts_with("jobs/").then(|| (directory, name.to_owned()))
 }
 
-/// Runs statements and looks after jobs.
-pub struct ClientFacing(pub(crate) Current);
+/// Implements the `Client` service on the leader.
+pub struct ClientApi(pub(crate) Current);
 
-impl ClientFacing {
-    /// Finds a node by its name, also one that was given up.
+impl ClientApi {
+    /// Finds a node by its name, even if it is dead.
     fn node(&self, name: &str) -> Result<WorkerId, Status> {
-        let members = leading(&self.0)?.coordinator.node.members.list();
+        let members = leader(&self.0)?.coordinator.node.members.list();
         if members.iter().any(|member| member.name == name) {
             return Ok(WorkerId::new(name));
         }
         let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
-        Err(Status::not_found(format!("there is no node {name}; there are {}", names.join(", "))))
+        Err(Status::not_found(format!(
+            "there is no node {name}; the nodes are {}",
+            names.join(", ")
+        )))
     }
 }
 
 #[tonic::async_trait]
-impl ClientService for ClientFacing {
+impl ClientService for ClientApi {
     type ExecuteStream = Pin<Box<dyn Stream<Item = Result<ExecuteEvent, Status>> + Send>>;
 
     async fn execute(
@@ -75,7 +78,7 @@ impl ClientService for ClientFacing {
         request: Request<ExecuteRequest>,
     ) -> Result<Response<Self::ExecuteStream>, Status> {
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
-        let scripts = Arc::clone(&leading(&self.0)?.scripts);
+        let scripts = Arc::clone(&leader(&self.0)?.scripts);
         tokio::spawn(scripts.execute(request.into_inner(), None, events));
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
@@ -85,7 +88,7 @@ impl ClientService for ClientFacing {
         request: Request<ListJobsRequest>,
     ) -> Result<Response<ListJobsReply>, Status> {
         let ListJobsRequest { name, with_tasks } = request.into_inner();
-        let all = &leading(&self.0)?.coordinator.jobs;
+        let all = &leader(&self.0)?.coordinator.jobs;
         let mut jobs = if with_tasks { all.list_with_tasks() } else { all.list() };
         jobs.retain(|job| name.is_empty() || job.id == name || job.name == name);
         let left_out = leave_out(&mut jobs, JOBS_BYTES);
@@ -97,18 +100,18 @@ impl ClientService for ClientFacing {
         request: Request<CancelJobRequest>,
     ) -> Result<Response<CancelJobReply>, Status> {
         let CancelJobRequest { job_id } = request.into_inner();
-        let cancelled = leading(&self.0)?.scripts.cancel_suspended(&job_id).await;
+        let cancelled = leader(&self.0)?.scripts.cancel_suspended(&job_id).await;
         if cancelled.map_err(|error| Status::unavailable(error.to_string()))? {
             return Ok(Response::new(CancelJobReply {}));
         }
-        let job = leading(&self.0)?.coordinator.jobs.find_by_name(&job_id);
+        let job = leader(&self.0)?.coordinator.jobs.find_by_name(&job_id);
         let job = job.ok_or_else(|| no_job(&job_id))?;
         if job.state().is_end() {
             let verb = if job.state() == JobState::Cancelled { "was" } else { "has" };
             let text = format!("job {job_id} {verb} {} already", job.state().name());
             return Err(Status::failed_precondition(text));
         }
-        let mut running = leading(&self.0)?.coordinator.jobs.running_inserts(&job_id);
+        let mut running = leader(&self.0)?.coordinator.jobs.running_inserts(&job_id);
         if running.is_empty() {
             running.push(job);
         }
@@ -126,7 +129,7 @@ impl ClientService for ClientFacing {
         request: Request<SavepointRequest>,
     ) -> Result<Response<SavepointReply>, Status> {
         let SavepointRequest { job_id } = request.into_inner();
-        let job = leading(&self.0)?
+        let job = leader(&self.0)?
             .coordinator
             .jobs
             .find_by_name(&job_id)
@@ -143,7 +146,7 @@ impl ClientService for ClientFacing {
         let RemoveSavepointRequest { path } = request.into_inner();
         let missing = || Status::not_found(format!("there is no savepoint {path}"));
         let (directory, name) = savepoint_of(&path).ok_or_else(missing)?;
-        let node = &leading(&self.0)?.coordinator.node;
+        let node = &leader(&self.0)?.coordinator.node;
         let store = CheckpointStore::new(Arc::clone(&node.files), directory, &node.writer);
         let removed = store.remove_savepoint(&name).await;
         let removed = removed.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -156,16 +159,16 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<DrainMemberReply>, Status> {
         let DrainMemberRequest { name } = request.into_inner();
         let node = self.node(&name)?;
-        let members = leading(&self.0)?.coordinator.node.members.members();
+        let members = leader(&self.0)?.coordinator.node.members.members();
         let works = |member: &Member| member.id == node && member.roles.contains(&Role::Worker);
         if !members.iter().any(|(member, _)| works(member)) {
             return Err(Status::failed_precondition(format!("node {name} runs no tasks")));
         }
-        if !leading(&self.0)?.coordinator.admin.can_spare(&node) {
+        if !leader(&self.0)?.coordinator.admin.can_spare(&node) {
             let text = format!("there is no other worker for the tasks of {name}");
             return Err(Status::failed_precondition(text));
         }
-        let remaining = leading(&self.0)?.coordinator.admin.drain(&node).await;
+        let remaining = leader(&self.0)?.coordinator.admin.drain(&node).await;
         Ok(Response::new(DrainMemberReply { remaining }))
     }
 
@@ -175,11 +178,7 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<MaintainMemberReply>, Status> {
         let MaintainMemberRequest { name, duration_ms } = request.into_inner();
         let node = self.node(&name)?;
-        leading(&self.0)?
-            .coordinator
-            .admin
-            .maintain(node, Duration::from_millis(duration_ms))
-            .await;
+        leader(&self.0)?.coordinator.admin.maintain(node, Duration::from_millis(duration_ms)).await;
         Ok(Response::new(MaintainMemberReply {}))
     }
 
@@ -187,7 +186,7 @@ impl ClientService for ClientFacing {
         &self,
         _request: Request<ListAdminStatesRequest>,
     ) -> Result<Response<ListAdminStatesReply>, Status> {
-        let members = leading(&self.0)?.members().into_iter();
+        let members = leader(&self.0)?.members().into_iter();
         let states = members.map(|member| (member.name, member.admin_state)).collect();
         Ok(Response::new(ListAdminStatesReply { states }))
     }
@@ -198,11 +197,11 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<RemoveJobsReply>, Status> {
         let RemoveJobsRequest { name } = request.into_inner();
         if name.is_empty() {
-            return Err(Status::invalid_argument("a job has a name"));
+            return Err(Status::invalid_argument("the job name must not be empty"));
         }
-        let removed = leading(&self.0)?.coordinator.jobs.remove(&name);
+        let removed = leader(&self.0)?.coordinator.jobs.remove(&name);
         let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        let files = leading(&self.0)?.coordinator.node.job_records().remove(&name).await;
+        let files = leader(&self.0)?.coordinator.node.job_records().remove(&name).await;
         let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
         if files == 0 && !were_known {
             return Err(no_job(&name));

@@ -8,21 +8,21 @@ use rainstorm_proto::session::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{Current, leading};
+use super::{Current, leader};
 use crate::planning_threads;
 use crate::session::state::SessionState;
 
 /// Serves the sessions of the leader.
-pub struct SessionFacing(pub(crate) Current);
+pub struct SessionApi(pub(crate) Current);
 
 #[tonic::async_trait]
-impl SessionsService for SessionFacing {
+impl SessionsService for SessionApi {
     async fn open_session(
         &self,
         request: Request<OpenSessionRequest>,
     ) -> Result<Response<OpenSessionReply>, Status> {
         let OpenSessionRequest { session, state } = request.into_inner();
-        let master = leading(&self.0)?;
+        let master = leader(&self.0)?;
         let planner = &master.scripts.planner;
         if planner.sessions.get(&session).is_some() {
             return Ok(Response::new(OpenSessionReply::default()));
@@ -37,7 +37,7 @@ impl SessionsService for SessionFacing {
         request: Request<GetSessionRequest>,
     ) -> Result<Response<proto::SessionState>, Status> {
         let GetSessionRequest { session } = request.into_inner();
-        let state = leading(&self.0)?.scripts.planner.sessions.get(&session);
+        let state = leader(&self.0)?.scripts.planner.sessions.get(&session);
         let state =
             state.ok_or_else(|| Status::not_found(format!("there is no session {session}")))?;
         let settings = state.settings.changed();
@@ -51,7 +51,7 @@ impl SessionsService for SessionFacing {
         &self,
         request: Request<CloseSessionRequest>,
     ) -> Result<Response<CloseSessionReply>, Status> {
-        leading(&self.0)?.scripts.planner.sessions.close(&request.into_inner().session);
+        leader(&self.0)?.scripts.planner.sessions.close(&request.into_inner().session);
         Ok(Response::new(CloseSessionReply {}))
     }
 }

@@ -1,5 +1,5 @@
-//! What a script has to pass before anything of it starts: there is something to run, its name is
-//! free, and what it is to go on from is there.
+//! The checks before any step of a script starts: it has something to run, its name is free, and
+//! the checkpoints that it restores exist and fit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use crate::events::Stop;
 use crate::job_names;
 use crate::planning::is_durable;
 
-/// How long the last run of a name may take to tidy up after its jobs.
-const CLAIM_PATIENCE: Duration = Duration::from_secs(1);
-/// Jobs that a message names.
+/// How long to wait for the previous run of a name to clean up after its jobs.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many job names an error message lists.
 const NAMED_MAX: usize = 10;
 
 impl ScriptRun {
-    /// Takes the name and finds the checkpoints, or refuses the script.
+    /// Claims the name and finds the checkpoints, or refuses the script.
     pub(crate) async fn admit(&mut self, steps: &[Step]) -> Result<(), Stop> {
         let plans: Vec<_> = steps
             .iter()
@@ -35,17 +35,17 @@ impl ScriptRun {
             return Err(invalid("nothing to submit: the script has no INSERT".to_owned()));
         }
         if (self.fresh || self.from.is_some()) && self.restore.is_some() {
-            return Err(invalid("a job is either restored or started anew".to_owned()));
+            return Err(invalid("--restore cannot be combined with --fresh or --from".to_owned()));
         }
         let own = |plan: &&JobPlan| plan.name.clone().filter(|_| self.given_name.is_none());
         let names: Vec<_> = plans.iter().map(own).collect();
         let names: Vec<_> = names.iter().map(Option::as_deref).collect();
         names.iter().flatten().try_for_each(|name| job_names::check(name))?;
         self.job_ids = job_names::ids(&self.name, &names);
-        // Queries keep nothing under their name, so that any number of them may run under it.
+        // Queries store nothing under their name, so any number of them may share it.
         if plans.iter().any(|plan| is_durable(plan)) {
-            let patience = self.scripts.node.clock.sleep(CLAIM_PATIENCE);
-            self.claim = Some(self.scripts.jobs.claim(&self.name, &self.job_ids, patience).await?);
+            let timeout = self.scripts.node.clock.sleep(CLAIM_TIMEOUT);
+            self.claim = Some(self.scripts.jobs.claim(&self.name, &self.job_ids, timeout).await?);
         }
         self.find_restore_points(&plans).await?;
         if self.claim.is_some() && self.named && !self.detached {
@@ -55,9 +55,8 @@ impl ScriptRun {
         Ok(())
     }
 
-    /// Decides where each step's job starts from. A step that had finished only repeats its last
-    /// commit; those that were interrupted go on; those that were never begun start from the
-    /// beginning.
+    /// Decides where each step's job starts. A finished step only repeats its last commit, an
+    /// interrupted one resumes, and one that never started runs from the beginning.
     async fn find_restore_points(&mut self, plans: &[&JobPlan]) -> Result<(), Stop> {
         let jobs = plans.iter().zip(1..).filter(|(plan, _)| is_durable(plan));
         let steps: Vec<_> = jobs.map(|(plan, number)| (number, plan.bounded)).collect();
@@ -79,13 +78,13 @@ impl ScriptRun {
         match self.restore {
             Some(restore) => {
                 self.check_restorable(&numbers).await?;
-                self.restore_points = self.begun_steps(restore, &steps).await?;
+                self.restore_points = self.started_steps(restore, &steps).await?;
             }
             None if self.fresh || self.from.is_some() => {
                 for number in &numbers {
                     let latest = self.checkpoint_at(*number, RestorePoint::Latest).await?;
                     let unfinished = latest.filter(|checkpoint| !checkpoint.last);
-                    self.given_up.extend(unfinished.map(|checkpoint| (*number, checkpoint)));
+                    self.abandoned.extend(unfinished.map(|checkpoint| (*number, checkpoint)));
                 }
             }
             None => self.check_finished(&numbers, kept.as_ref()).await?,
@@ -93,7 +92,7 @@ impl ScriptRun {
         for (number, point) in self.restore_points.clone() {
             if let Some(checkpoint) = self.checkpoint_at(number, point).await? {
                 // A resumed job may run with its stored graph, so it is checked when it starts.
-                if !self.is_taken_up {
+                if !self.is_resumed {
                     self.check_fit(number, plans[number - 1], &checkpoint).await?;
                 }
                 self.restored.insert(number, checkpoint);
@@ -103,13 +102,14 @@ impl ScriptRun {
             record.last_run.get_or_insert_default().settings.clone_from(&self.settings);
         };
         records.update(&self.name, remember_settings).await?;
-        self.first_to_end = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
+        self.first_bounded = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
         self.durable_steps = numbers;
         Ok(())
     }
 
-    /// Returns the epoch of the savepoint to start from, where the script is restored to it as to a checkpoint.
-    /// One of several steps knows no other way: the savepoint says nothing of the others.
+    /// Returns the number of the savepoint to start from, if the script restores it like one of its
+    /// own checkpoints. A script with several jobs can use a savepoint only in this way, because a
+    /// savepoint covers one job.
     async fn savepoint_as_checkpoint(
         &self,
         plans: &[&JobPlan],
@@ -124,18 +124,18 @@ impl ScriptRun {
         if let Some(number) = steps.iter().map(|(number, _)| *number).find(is_of)
             && let Some(epoch) = self.own_savepoint(path, number, plans[number - 1]).await?
             && let point = RestorePoint::Epoch(epoch)
-            && self.begun_steps(point, steps).await?.get(&number) == Some(&point)
+            && self.started_steps(point, steps).await?.get(&number) == Some(&point)
         {
             return Ok(Some(epoch));
         }
         Err(invalid(format!(
-            "a savepoint is of one job, and the script has {} INSERTs apart: \
-             it goes on only under its own name, from one of the step at which it stopped",
+            "a savepoint covers one job, but the script has {} separate INSERTs: it can resume \
+             only under its own name, from a savepoint of the step at which it stopped",
             steps.len()
         )))
     }
 
-    /// Refuses a checkpoint of a step from which its job cannot go on.
+    /// Refuses a checkpoint that does not fit the step's job.
     async fn check_fit(
         &self,
         number: usize,
@@ -148,8 +148,8 @@ impl ScriptRun {
         restore::check(&restore::with_stored_ids(&plan.graph, &manifest), &held.head, &manifest)
     }
 
-    /// Refuses a savepoint that does not fit. Returns its epoch where the job is restored to it as to any
-    /// checkpoint of its own, which takes back what it has written since.
+    /// Refuses a savepoint that does not fit. Returns its number if the job restores it like one of
+    /// its own checkpoints, which rolls back what the job has written since.
     async fn own_savepoint(
         &self,
         path: &str,
@@ -162,16 +162,16 @@ impl ScriptRun {
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
-        restore::check_not_taken_back(&graph, &held.head, saved.epoch)?;
+        restore::check_not_rolled_back(&graph, &held.head, saved.epoch)?;
         let fits = restore::check(&graph, &held.head, &manifest).is_ok();
         // A resumed job passed this check when it was submitted.
-        if !fits && !self.is_taken_up {
+        if !fits && !self.is_resumed {
             restore::check_nothing_repeats(&graph, &held.head, &manifest)?;
         }
         Ok(fits.then_some(Epoch(saved.epoch)))
     }
 
-    /// Refuses to start from the beginning where the last run came to a checkpoint and no further.
+    /// Refuses to start from the beginning if the last run took a checkpoint but did not finish.
     async fn check_finished(
         &self,
         numbers: &[usize],
@@ -181,7 +181,7 @@ impl ScriptRun {
         let mut finished = true;
         for number in numbers {
             let Some(checkpoint) = self.checkpoint_at(*number, RestorePoint::Latest).await? else {
-                // A step of a run that ended before it, or a step that is new.
+                // Either the last run ended before this step, or the step is new.
                 finished &= latest.is_none() || record.is_some();
                 continue;
             };
@@ -194,7 +194,7 @@ impl ScriptRun {
         let Some(epoch) = latest.filter(|_| !finished) else { return Ok(()) };
         Err(invalid(format!(
             "job '{}' did not finish and has checkpoint {epoch}: \
-             go on from it with --restore, or start anew with --fresh",
+             resume from it with --restore, or start over with --fresh",
             self.name
         )))
     }
@@ -214,9 +214,9 @@ impl ScriptRun {
         }
     }
 
-    /// Notes that all steps have finished, so that the next run under the name starts anew without
-    /// asking.
-    pub(crate) async fn note_finished(&self) -> Result<(), Stop> {
+    /// Records that all steps have finished, so that the next run under this name needs no
+    /// `--fresh`.
+    pub(crate) async fn record_finished(&self) -> Result<(), Stop> {
         if self.durable_steps.is_empty() {
             return Ok(());
         }
@@ -231,20 +231,20 @@ impl ScriptRun {
         Ok(records.update(&self.name, |record| record.last_run = Some(run.clone())).await?)
     }
 
-    /// Returns the steps that the last run had begun, and where they go on: up to the first one that
-    /// was interrupted and would have ended, for those that never end run beside what follows.
-    /// `steps` tells of each whether it ends.
-    async fn begun_steps(
+    /// Returns the steps that the last run had started, with their restore points. The list ends at
+    /// the first interrupted step that is bounded, because unbounded steps run concurrently with
+    /// later ones. `steps` says for each step whether it is bounded.
+    async fn started_steps(
         &self,
         restore: RestorePoint,
         steps: &[(usize, bool)],
     ) -> Result<BTreeMap<usize, RestorePoint>, Stop> {
-        let mut begun = BTreeMap::new();
+        let mut started = BTreeMap::new();
         let mut interrupted = Vec::new();
-        let mut last_begun = 0;
+        let mut last_started = 0;
         for (number, bounded) in steps {
-            begun.insert(*number, RestorePoint::Latest);
-            last_begun = *number;
+            started.insert(*number, RestorePoint::Latest);
+            last_started = *number;
             let last = self.checkpoint_at(*number, RestorePoint::Latest).await?;
             if !last.is_some_and(|checkpoint| checkpoint.last) {
                 interrupted.push(*number);
@@ -256,19 +256,20 @@ impl ScriptRun {
         if let RestorePoint::Epoch(epoch) = restore {
             if let [one, other, ..] = interrupted.as_slice() {
                 return Err(invalid(format!(
-                    "jobs {} and {} ran side by side, checkpoint {} may be that of either: \
-                     go on from the latest of each with --restore alone",
+                    "jobs {} and {} ran concurrently, so checkpoint {} is ambiguous: use \
+                     --restore without a number to resume each from its latest checkpoint",
                     self.job_ids[one - 1],
                     self.job_ids[other - 1],
                     epoch.0,
                 )));
             }
-            begun.insert(interrupted.first().copied().unwrap_or(last_begun), restore);
+            started.insert(interrupted.first().copied().unwrap_or(last_started), restore);
         }
-        Ok(begun)
+        Ok(started)
     }
 
-    /// Refuses to restore where no step has a checkpoint: a fresh directory, or a mistyped name.
+    /// Refuses to restore if no step has a checkpoint, as with a new data directory or a mistyped
+    /// name.
     async fn check_restorable(&self, numbers: &[usize]) -> Result<(), Stop> {
         for number in numbers {
             if has_checkpoint(&self.checkpoints(*number)).await? {
@@ -278,14 +279,14 @@ impl ScriptRun {
         let found = self.restorable().await?;
         let there_are = match found.as_slice() {
             [] => "no job has one".to_owned(),
-            [one] => format!("there is one of '{one}'"),
-            several => format!("there are some of '{}'", several.join("', '")),
+            [one] => format!("job '{one}' has one"),
+            several => format!("these jobs have one: '{}'", several.join("', '")),
         };
         let text = format!("job '{}' has no checkpoint to restore; {there_are}", self.name);
         Err(invalid(text))
     }
 
-    /// Returns names under which there are checkpoints.
+    /// Returns some names of jobs that have checkpoints.
     async fn restorable(&self) -> Result<Vec<String>, Stop> {
         let failed = |error| Error::storage("list checkpoints", error);
         let store = &self.scripts.node.files;

@@ -1,4 +1,4 @@
-//! Work of a script while jobs of it run beside it.
+//! Runs a step of a script while its unbounded jobs run in the background.
 
 use std::pin::pin;
 
@@ -6,16 +6,17 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 
 use crate::events::Stop;
 
-/// Does something while jobs run beside it, unless one of these does not come to its end.
-pub(crate) async fn alongside<T>(
-    beside: &mut FuturesUnordered<impl Future<Output = Result<(), Stop>>>,
+/// Awaits `work` while polling the background jobs. Fails as soon as one of them stops without
+/// finishing.
+pub(crate) async fn with_background<T>(
+    background: &mut FuturesUnordered<impl Future<Output = Result<(), Stop>>>,
     work: impl Future<Output = Result<T, Stop>>,
 ) -> Result<T, Stop> {
     let mut work = pin!(work);
     loop {
         tokio::select! {
             biased;
-            Some(ended) = beside.next() => ended?,
+            Some(ended) = background.next() => ended?,
             done = &mut work => return done,
         }
     }

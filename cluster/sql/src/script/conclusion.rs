@@ -20,22 +20,22 @@ impl ScriptRun {
     pub(crate) async fn conclude(&self, result: Result<(), Stop>) {
         let (jobs, name) = (&self.scripts.jobs, self.name.as_str());
         match result {
-            Err(Stop::Failed(failed)) if self.is_taken_up && !jobs.has_failed(name) => {
+            Err(Stop::Failed(failed)) if self.is_resumed && !jobs.has_failed(name) => {
                 tracing::error!(job_id = name, error = failed.message, "script suspended");
                 return jobs.suspend(name, &failed.message);
             }
             Err(Stop::Failed(failed)) => {
                 tracing::error!(job_id = name, error = failed.message, "script failed");
-                jobs.set_aside(name, &failed.message);
+                jobs.fail_inherited(name, &failed.message);
             }
             Err(Stop::Cancelled(job)) => {
                 tracing::info!(job_id = %job, "script cancelled");
-                jobs.set_aside(name, &format!("job {job} was cancelled"));
+                jobs.fail_inherited(name, &format!("job {job} was cancelled"));
             }
-            Ok(()) | Err(Stop::Gone) => {}
+            Ok(()) | Err(Stop::Disconnected) => {}
         }
         if let Some(id) = &self.submission
-            && !jobs.are_suspended()
+            && !jobs.is_stepping_down()
             && let Err(error) = self.scripts.node.job_records().stop(name, Some(id)).await
         {
             tracing::warn!(job_id = name, %error, "cannot record that a script has stopped; retrying");
@@ -53,7 +53,7 @@ async fn retry_stop(scripts: Arc<Scripts>, name: String, id: String) {
             () = scripts.node.clock.sleep(RETRY_INTERVAL) => {}
         }
         let records = scripts.node.job_records();
-        if scripts.jobs.are_suspended() || records.stop(&name, Some(&id)).await.is_ok() {
+        if scripts.jobs.is_stepping_down() || records.stop(&name, Some(&id)).await.is_ok() {
             return;
         }
     }
@@ -67,7 +67,7 @@ impl Scripts {
         records.stop(&name, None).await?;
         let now = self.node.clock.now_ms();
         for job in self.jobs.suspended_of(&name) {
-            let state = JobState::Cancelled.name().to_owned();
+            let state = JobState::Cancelled.into();
             let job = Job { state, error: String::new(), ended_ms: now, ..job };
             records.save_status(&job).await?;
             self.jobs.cancel_suspended(job);

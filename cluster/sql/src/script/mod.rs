@@ -1,4 +1,9 @@
-//! Scripts: planned whole, then run step by step.
+//! Runs scripts. A script is planned as a whole and then run step by step.
+//!
+//! - [`plan`], [`admission`]: everything that can refuse a script before it starts
+//! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
+//! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
+//!   leader
 
 pub(crate) mod admission;
 pub(crate) mod background;
@@ -28,24 +33,24 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished};
 use tokio::sync::mpsc;
 
-use self::background::alongside;
+use self::background::with_background;
 use crate::batch::{BatchQueries, BatchStep};
 use crate::events::{Events, Stop, rows_started, send, show};
 use crate::job_names;
-use crate::planning::{Again, Planned, ScriptPlanner, is_durable};
+use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
 use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 use crate::statements::Statements;
 
-/// How often a client hears how its job is getting on.
+/// The interval between progress events.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a job may wait for workers before its client hears of it.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Batches of rows that wait for the client.
+/// How long a job waits for workers before its client is warned.
+const NO_WORKERS_WARNING_DELAY: Duration = Duration::from_secs(1);
+/// The capacity of the queue of result batches.
 const QUEUED_ROWS: usize = 4;
 
-/// Runs scripts: hands each step to the part whose business it is.
+/// Runs scripts, dispatching each step to the component that handles it.
 pub(crate) struct Scripts {
     pub(crate) node: Context,
     pub(crate) jobs: Arc<Jobs>,
@@ -58,40 +63,40 @@ pub(crate) struct Scripts {
 }
 
 impl Scripts {
-    /// Plans a request's script and runs it, telling `events`. `taken_up` is the submission that
-    /// goes on with it, where it is one of the last master.
+    /// Plans and runs a request's script, sending its events to `events`. `resumed_submission` is
+    /// the submission's id if the script is resumed from an earlier leader.
     pub(crate) async fn execute(
         self: Arc<Self>,
         request: ExecuteRequest,
-        taken_up: Option<String>,
+        resumed_submission: Option<String>,
         events: Events,
     ) {
-        let last = match self.run(request, taken_up, &events).await {
+        let last = match self.run(request, resumed_submission, &events).await {
             Ok(()) => Event::Finished(Finished {}),
             Err(Stop::Failed(failed)) => Event::Failed(failed),
             Err(Stop::Cancelled(job)) => {
                 let message = format!("job {job} was cancelled");
                 Event::Failed(Failed { message, ..Failed::default() })
             }
-            Err(Stop::Gone) => return,
+            Err(Stop::Disconnected) => return,
         };
-        // A client that is gone does not need to hear of the end.
+        // The client may have disconnected.
         let _ = send(&events, last).await;
     }
 
     async fn run(
         self: Arc<Self>,
         request: ExecuteRequest,
-        taken_up: Option<String>,
+        resumed_submission: Option<String>,
         events: &Events,
     ) -> Result<(), Stop> {
-        let planned = self.plan(&request, taken_up.is_some(), events).await?;
+        let planned = self.plan(&request, resumed_submission.is_some(), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
-        script.is_taken_up = taken_up.is_some();
+        script.is_resumed = resumed_submission.is_some();
         script.admit(&steps).await?;
         if request.detached {
-            let submission = taken_up.unwrap_or_else(|| unique_id().to_string());
+            let submission = resumed_submission.unwrap_or_else(|| unique_id().to_string());
             script.submission = script.named.then_some(submission);
             return script.detach(&request, steps, events).await;
         }
@@ -100,47 +105,48 @@ impl Scripts {
 }
 
 /// One run of a script.
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
-    /// Whether somebody chose the name, so that checkpoints are worth keeping after the end.
+    /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
     pub(crate) named: bool,
-    /// The name where it was given from outside, so that `pipeline.name` does not matter.
+    /// The name given in the request, which overrides `pipeline.name`.
     pub(crate) given_name: Option<String>,
-    /// Whether it runs on without its client, who then sees no rows.
+    /// Whether it continues without its client, which then receives no rows.
     pub(crate) detached: bool,
-    /// Tells it from other scripts of its name, where it outlives its master.
+    /// The id of its submission, if the next leader is to resume it.
     submission: Option<String>,
-    /// Whether it has outlived one.
-    pub(crate) is_taken_up: bool,
+    /// Whether it was submitted to an earlier leader.
+    pub(crate) is_resumed: bool,
     pub(crate) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(crate) fresh: bool,
     /// The savepoint that one of its jobs starts from.
     pub(crate) from: Option<String>,
-    /// The session that it is of, such as a prompt; empty for a script of its own.
+    /// The name of its session, or empty for a standalone script.
     pub(crate) session: String,
-    /// What was set before it.
+    /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
     /// The `statement-timeout` of each step; empty if the script runs without its client.
     timeouts: Vec<Option<Duration>>,
-    /// How its jobs are planned for another number of tasks.
-    again: Arc<Again>,
-    /// The steps whose checkpoints are kept, where the script has a name.
+    /// The inputs for planning its jobs at another parallelism.
+    replan_inputs: Arc<ReplanInputs>,
+    /// The steps that take checkpoints, if the script is named.
     pub(crate) durable_steps: Vec<usize>,
-    /// The first of them that ends. Those before it run beside it, those after it when it has ended.
-    pub(crate) first_to_end: Option<usize>,
+    /// The first of them that is bounded. Earlier steps run concurrently with it, and later ones
+    /// after it has finished.
+    pub(crate) first_bounded: Option<usize>,
     /// The ids of the steps' jobs.
     pub(crate) job_ids: Vec<JobId>,
-    /// Where the jobs of the steps start from; those left out start from the beginning.
+    /// The restore point of each step. Steps without one start from the beginning.
     pub(crate) restore_points: BTreeMap<usize, RestorePoint>,
-    /// Which checkpoints these are.
+    /// The checkpoints that the restore points resolve to.
     pub(crate) restored: BTreeMap<usize, CheckpointRef>,
-    /// The latest checkpoints of the run that this one takes the place of, by step. They stay until
-    /// there are new ones.
-    pub(crate) given_up: BTreeMap<usize, CheckpointRef>,
-    /// Keeps other scripts from the name.
+    /// The latest checkpoints of the run that this one replaces, by step. They are kept until this
+    /// run has its own.
+    pub(crate) abandoned: BTreeMap<usize, CheckpointRef>,
+    /// Prevents other scripts from using the name.
     pub(crate) claim: Option<NameClaim>,
 }
 
@@ -153,7 +159,7 @@ impl ScriptRun {
         let given_name = Some(request.job_name.clone()).filter(|name| !name.is_empty());
         let name = given_name.clone().or_else(|| planned.job_name.clone());
         let named = name.is_some();
-        let name = name.unwrap_or_else(job_names::made_up);
+        let name = name.unwrap_or_else(job_names::generate);
         job_names::check(&name)?;
         let restore = request.restore.as_ref().map(|restore| match restore.epoch {
             0 => RestorePoint::Latest,
@@ -166,31 +172,31 @@ impl ScriptRun {
             given_name,
             detached: request.detached,
             submission: None,
-            is_taken_up: false,
+            is_resumed: false,
             restore,
             fresh: request.fresh,
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
             session: request.session.clone(),
             settings: planned.settings.clone(),
             timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
-            again: Arc::clone(&planned.again),
+            replan_inputs: Arc::clone(&planned.replan_inputs),
             durable_steps: Vec::new(),
-            first_to_end: None,
+            first_bounded: None,
             job_ids: Vec::new(),
             restore_points: BTreeMap::new(),
             restored: BTreeMap::new(),
-            given_up: BTreeMap::new(),
+            abandoned: BTreeMap::new(),
             claim: None,
         })
     }
 
-    /// Returns where the checkpoints of a step's job are.
+    /// Returns the checkpoint store of a step's job.
     pub(crate) fn checkpoints(&self, number: usize) -> CheckpointStore {
         let store = Arc::clone(&self.scripts.node.files);
         CheckpointStore::new(store, self.directory(number), &self.scripts.node.writer)
     }
 
-    /// Starts the script and lets it run on without its client, and with the next master if need be.
+    /// Starts the script without its client. If it is named, later leaders resume it.
     async fn detach(
         self,
         request: &ExecuteRequest,
@@ -198,13 +204,13 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         if let Some(id) = &self.submission {
-            let given_up = self.given_up.iter();
-            let given_up = given_up.map(|(number, checkpoint)| (*number, checkpoint.epoch));
+            let abandoned = self.abandoned.iter();
+            let abandoned = abandoned.map(|(number, checkpoint)| (*number, checkpoint.epoch));
             let submission = Submission {
                 id: id.clone(),
                 desired_state: DesiredState::Running,
                 request: request.clone(),
-                abandoned_checkpoints: given_up.collect(),
+                abandoned_checkpoints: abandoned.collect(),
             };
             let records = self.scripts.node.job_records();
             records.update(&self.name, |it| it.submission = Some(submission.clone())).await?;
@@ -213,50 +219,50 @@ impl ScriptRun {
         let number = self.restored.keys().next_back().copied().unwrap_or(0);
         let job_id = self.name.clone();
         let started = JobStarted { job_id, bounded, ..self.job_started(number) };
-        let unseen = steps.iter().filter(|step| self.is_unseen(step)).count();
-        if unseen > 0 {
-            let plural = if unseen == 1 { "query is" } else { "queries are" };
-            let text = format!("{unseen} {plural} not run: a submitted script shows no rows");
+        let skipped = steps.iter().filter(|step| self.is_skipped(step)).count();
+        if skipped > 0 {
+            let plural = if skipped == 1 { "query is" } else { "queries are" };
+            let text = format!("{skipped} {plural} not run: a submitted script shows no rows");
             send(events, Event::Warning(text)).await?;
         }
-        // Nobody reads what the statements answer.
+        // The events of a detached script are discarded.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
         tokio::spawn(async move { while unread.recv().await.is_some() {} });
         tokio::spawn(async move { self.conclude(self.steps(steps, &sink).await).await });
         send(events, Event::JobStarted(started)).await
     }
 
-    /// Runs the steps one after the other, those that never end beside what follows. Their jobs are
-    /// numbered, from 1. When one of them does not come to its end, neither does the script.
+    /// Runs the steps in order, with unbounded INSERTs in the background. Jobs are numbered from 1.
+    /// If any job stops without finishing, the script stops.
     async fn steps(&self, steps: Vec<Step>, events: &Events) -> Result<(), Stop> {
-        let mut beside = FuturesUnordered::new();
+        let mut background = FuturesUnordered::new();
         let mut number = 0;
         for (index, step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
-            if self.is_unseen(&step) {
+            if self.is_skipped(&step) {
                 continue;
             }
             let step = match step {
-                Step::Job(plan) if plan.bounded && self.is_behind(number) => continue,
+                Step::Job(plan) if plan.bounded && self.has_already_finished(number) => continue,
                 Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
-                    let begun = self.begin(number, *plan, events);
-                    let begun = alongside(&mut beside, begun).await?;
-                    beside.push(self.finish(begun, events));
+                    let running = self.begin(number, *plan, events);
+                    let running = with_background(&mut background, running).await?;
+                    background.push(self.finish(running, events));
                     continue;
                 }
                 step => step,
             };
             let timeout = self.timeouts.get(index).copied().flatten();
-            alongside(&mut beside, self.step(number, step, timeout, events)).await?;
+            with_background(&mut background, self.step(number, step, timeout, events)).await?;
         }
-        while beside.try_next().await?.is_some() {}
-        self.note_finished().await
+        while background.try_next().await?.is_some() {}
+        self.record_finished().await
     }
 
-    /// Says where a step's job starts from; what it is called is still to be set.
+    /// Describes where a step's job starts from. The caller sets the job's id.
     fn job_started(&self, number: usize) -> JobStarted {
         let restored = self.restored.get(&number);
-        let kept = restored.or_else(|| self.given_up.get(&number));
+        let kept = restored.or_else(|| self.abandoned.get(&number));
         JobStarted {
             restorable: self.named && !self.durable_steps.is_empty(),
             restored_epoch: restored.map_or(0, |checkpoint| checkpoint.epoch),
@@ -266,15 +272,16 @@ impl ScriptRun {
         }
     }
 
-    /// Tells whether the last master has finished a step's job and got on: it stays listed as it ended.
-    fn is_behind(&self, number: usize) -> bool {
-        self.is_taken_up
+    /// Returns whether a step's job finished under an earlier leader, which then moved on to a
+    /// later step. Such a job keeps its saved status.
+    fn has_already_finished(&self, number: usize) -> bool {
+        self.is_resumed
             && self.restored.keys().any(|later| *later > number)
             && self.scripts.jobs.had_finished(self.job_ids[number - 1].as_str())
     }
 
-    /// Tells whether a step does nothing but show rows to nobody.
-    fn is_unseen(&self, step: &Step) -> bool {
+    /// Returns whether a step only returns rows, which a detached script discards.
+    fn is_skipped(&self, step: &Step) -> bool {
         self.detached
             && match step {
                 Step::Done { .. } | Step::Warning { .. } | Step::AlterJob { .. } => false,
@@ -332,12 +339,17 @@ impl ScriptRun {
     }
 
     async fn job(&self, number: usize, plan: JobPlan, events: &Events) -> Result<(), Stop> {
-        let begun = self.begin(number, plan, events).await?;
-        self.finish(begun, events).await
+        let running = self.begin(number, plan, events).await?;
+        self.finish(running, events).await
     }
 
-    /// Starts a job and says so.
-    async fn begin(&self, number: usize, plan: JobPlan, events: &Events) -> Result<Begun, Stop> {
+    /// Starts a job and announces it to the client.
+    async fn begin(
+        &self,
+        number: usize,
+        plan: JobPlan,
+        events: &Events,
+    ) -> Result<StartedJob, Stop> {
         for warning in &plan.warnings {
             send(events, Event::Warning(warning.clone())).await?;
         }
@@ -351,12 +363,12 @@ impl ScriptRun {
         if let Some(query) = plan.query.as_ref().filter(|_| !plan.analyzed) {
             send(events, rows_started(&query.schema, Some(query), plan.bounded)?).await?;
         }
-        Ok(Begun { number, plan, job, results })
+        Ok(StartedJob { number, plan, job, results })
     }
 
-    /// Hands on what comes of a job until it has ended.
-    async fn finish(&self, begun: Begun, events: &Events) -> Result<(), Stop> {
-        let Begun { number, plan, job, results } = begun;
+    /// Forwards a job's rows and progress until it ends, then reports the outcome.
+    async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
+        let StartedJob { number, plan, job, results } = running;
         let job = &*job.0;
         let (state, failure) = self.follow(job, &plan, results, events).await?;
         send(events, Event::Progress(job.progress())).await?;
@@ -382,7 +394,7 @@ impl ScriptRun {
         send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
     }
 
-    /// Hands rows and progress to the client until the job has ended.
+    /// Forwards rows and progress to the client until the job has ended.
     async fn follow(
         &self,
         job: &Job,
@@ -391,9 +403,9 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(JobState, Option<Failure>), Stop> {
         let mut rows_end = false;
-        let mut told_restarts = 0;
+        let mut reported_restarts = 0;
         let mut next_progress = self.scripts.node.clock.instant();
-        let mut complaint_due = Some(next_progress + PATIENCE);
+        let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
         loop {
             next_progress = next_progress + PROGRESS_INTERVAL;
             let step = async {
@@ -412,13 +424,13 @@ impl ScriptRun {
             };
             let step = tokio::select! {
                 step = step => step,
-                () = events.closed() => Err(Stop::Gone),
+                () = events.closed() => Err(Stop::Disconnected),
             };
             match step {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {
                     let (restarts, reason) = job.restarts();
-                    if std::mem::replace(&mut told_restarts, restarts) < restarts {
+                    if std::mem::replace(&mut reported_restarts, restarts) < restarts {
                         let text = format!("job {} failed and is started again: {reason}", job.id);
                         send(events, Event::Warning(text)).await?;
                     }
@@ -426,10 +438,10 @@ impl ScriptRun {
                 }
                 Err(stop) => return Err(stop),
             }
-            if complaint_due.is_some_and(|due| due <= next_progress)
+            if warning_due.is_some_and(|due| due <= next_progress)
                 && !self.scripts.runner.has_workers()
             {
-                complaint_due = None;
+                warning_due = None;
                 send(events, Event::Warning(self.no_workers(plan))).await?;
             }
         }
@@ -446,7 +458,7 @@ impl ScriptRun {
         Path::from("jobs").join(self.name.as_str()).join("steps").join(number.to_string())
     }
 
-    /// Deletes the checkpoints of a job that has finished and that nobody can name again.
+    /// Deletes the checkpoints of a finished job of an unnamed script, which can never be restored.
     async fn forget(&self, number: usize, id: &JobId) {
         if self.named {
             return;
@@ -454,13 +466,13 @@ impl ScriptRun {
         let store = &self.scripts.node.files;
         let files = store.list(Some(&self.directory(number))).map_ok(|file| file.location);
         if let Err(error) = store.delete_stream(Box::pin(files)).try_collect::<Vec<_>>().await {
-            tracing::warn!(job_id = %id, %error, "checkpoints of a finished job stay");
+            tracing::warn!(job_id = %id, %error, "cannot delete the checkpoints of a finished job");
         }
     }
 }
 
-/// A step's job that runs.
-struct Begun {
+/// A step's running job.
+struct StartedJob {
     number: usize,
     plan: JobPlan,
     job: CancelledWithScript,
@@ -468,7 +480,7 @@ struct Begun {
     results: mpsc::Receiver<Bytes>,
 }
 
-/// Stops the job when the script that waits for it stops, whyever that is; harmless after its end.
+/// Cancels the job when its script stops for any reason. Has no effect once the job has ended.
 struct CancelledWithScript(Arc<Job>);
 
 impl Drop for CancelledWithScript {

@@ -11,8 +11,8 @@ use crate::planning::{JOB_NAME, Planned};
 use crate::statements::{LISTING_DELAY, Listing};
 
 impl Scripts {
-    /// Plans a script and keeps what it defines. A client's script counts towards the limit and can be
-    /// cancelled while it is planned; a script that is `resumed` from an earlier master cannot.
+    /// Plans a script and keeps what it defines. A client's script counts towards the limit and can
+    /// be cancelled while it is planned; a script that is `resumed` from an earlier master cannot.
     pub(super) async fn plan(
         &self,
         request: &ExecuteRequest,

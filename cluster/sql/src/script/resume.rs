@@ -10,15 +10,16 @@ use tokio::sync::mpsc;
 
 use super::Scripts;
 
-/// How long a leader waits for the nodes that hold a script's checkpoint. One that has just started knows no nodes.
+/// How long a leader waits for the nodes that hold a script's checkpoint. One that has just started
+/// knows no nodes.
 const FILES_TIMEOUT: Duration = Duration::from_mins(10);
-/// The first pause between two tries.
+/// The initial delay between retries.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause between two tries to start a suspended script.
+/// The longest delay between attempts to start a suspended script.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// Resumes every submitted script. It keeps trying until the term ends.
-pub(crate) async fn take_up(scripts: Arc<Scripts>) {
+pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
     let mut pause = PAUSE;
     let names = loop {
         match scripts.node.job_records().names().await {
@@ -62,7 +63,7 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
         }
     };
     let Some((id, request)) = found else { return Ok(()) };
-    // The events end once the script has started. The list of jobs shows what becomes of it.
+    // The events end once the script has started. The list of jobs shows its further progress.
     let (events, mut unread) = mpsc::channel(1);
     tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
     while let Some(event) = unread.recv().await {
@@ -73,7 +74,7 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
             return Err(Error::Invalid(causes.collect::<Vec<_>>().join(": ")));
         }
     }
-    tracing::info!(job_id = name, "a submitted script goes on");
+    tracing::info!(job_id = name, "a submitted script has resumed");
     Ok(())
 }
 
@@ -108,7 +109,7 @@ mod tests {
         records.update("copy", |it| it.submission = Some(submission.clone())).await.unwrap();
         let master = master(&files).await;
         store.fails_listing.store(true, Ordering::Relaxed);
-        take_up(Arc::clone(&master.scripts)).await;
+        resume_submitted(Arc::clone(&master.scripts)).await;
         assert!(!store.fails_listing.load(Ordering::Relaxed));
         while master.coordinator.jobs.running_inserts("copy").is_empty() {
             tokio::task::yield_now().await;

@@ -20,7 +20,7 @@ use crate::job_names;
 use crate::planning::Replanner;
 
 impl ScriptRun {
-    /// Starts it as it is planned, or as the last master had it running.
+    /// Starts a step's job from its plan, or from the graph that the previous leader deployed.
     pub(super) async fn start(
         &self,
         number: usize,
@@ -28,7 +28,7 @@ impl ScriptRun {
         results: Option<mpsc::Sender<Bytes>>,
     ) -> Result<Arc<Job>, Stop> {
         let (scripts, store) = (&self.scripts, self.checkpoints(number));
-        let last_attempt = match self.submission.as_ref().filter(|_| self.is_taken_up) {
+        let last_attempt = match self.submission.as_ref().filter(|_| self.is_resumed) {
             Some(submission) => LastAttempt::read(&scripts.node, &store, submission).await?,
             None => None,
         };
@@ -39,9 +39,9 @@ impl ScriptRun {
             scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
         let graph = Arc::clone(&scalable.graph);
         if config.durable {
-            job.scales_by(scalable);
+            job.set_scalable(scalable);
         }
-        if config.durable && self.again.adapts {
+        if config.durable && self.replan_inputs.adapts {
             tokio::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
         }
         let run = JobRun {
@@ -52,7 +52,7 @@ impl ScriptRun {
             supersedes: self.superseded(number),
             results,
             submission: self.submission.clone(),
-            resumes: self.is_taken_up,
+            resumes: self.is_resumed,
             last_attempt,
         };
         tokio::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
@@ -70,14 +70,14 @@ impl ScriptRun {
 
     fn config(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> JobConfig {
         let (durable, default) = (is_durable(plan), JobConfig::new(self.job_id(number)));
-        // The script may have got on while this job has not.
-        let is_anew = last.is_some_and(|last| last.has_no_checkpoint(&last.head));
+        // The script may have progressed while this job has no checkpoint yet.
+        let is_fresh = last.is_some_and(|last| last.has_no_checkpoint(&last.head));
         JobConfig {
             durable,
             adoptable: durable && self.submission.is_some(),
-            restore: self.restore_points.get(&number).copied().filter(|_| !is_anew),
+            restore: self.restore_points.get(&number).copied().filter(|_| !is_fresh),
             from: self.from.clone().filter(|_| durable),
-            // Nobody waits for one that is detached.
+            // No client waits for a detached job, so it waits for workers indefinitely.
             scheduling_timeout: if self.detached {
                 Duration::MAX
             } else {
@@ -98,12 +98,14 @@ impl ScriptRun {
             (Arc::clone(graph), record.scale)
         } else {
             let graph = self.with_stored_ids(number, &plan.graph, config).await?;
-            let planned = self.again.scale_of(&plan.graph);
-            // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for from its default.
+            let planned = self.replan_inputs.scale_of(&plan.graph);
+            // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked
+            // for from its default.
             let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
             (Arc::new(graph), Scale { asked, ..planned })
         };
-        let (planner, script) = (Arc::clone(&self.scripts.planner), Arc::clone(&self.again));
+        let (planner, script) =
+            (Arc::clone(&self.scripts.planner), Arc::clone(&self.replan_inputs));
         Ok(Scalable { replanner: Arc::new(Replanner { planner, script, number }), graph, scale })
     }
 
@@ -122,10 +124,10 @@ impl ScriptRun {
         Ok(restore::with_stored_ids(graph, &manifest))
     }
 
-    /// Returns the checkpoints of other steps that are garbage once this step's job has one of its
-    /// own: where a run starts anew, what the one before left of the steps that begin after it.
+    /// Returns the checkpoint stores to discard when this step's job commits its first checkpoint.
+    /// On a fresh start, these are the stores of the steps that run after it.
     fn superseded(&self, number: usize) -> Vec<CheckpointStore> {
-        if self.restore.is_some() || self.first_to_end != Some(number) {
+        if self.restore.is_some() || self.first_bounded != Some(number) {
             return Vec::new();
         }
         let later = self.durable_steps.iter().filter(|later| **later > number);

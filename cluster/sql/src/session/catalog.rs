@@ -1,14 +1,14 @@
 //! The shared catalog: one object in SDFS, cached by the leader.
 //!
-//! It is read when a statement first needs it, so an unreadable catalog fails only those statements.
-//! Scripts are planned against a snapshot without a lock, and their changes are committed only if
-//! that snapshot is still current.
+//! It is read when a statement first needs it, so an unreadable catalog fails only those
+//! statements. Scripts are planned against a snapshot without a lock, and their changes are
+//! committed only if that snapshot is still current.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
-use rainstorm_engine::{Error, Result};
+use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::Catalog;
@@ -107,12 +107,17 @@ impl SharedCatalog {
     }
 }
 
+/// Describes a failed read. Replacing the catalog is advised only if a retry cannot help.
 fn unreadable(cause: Error) -> Error {
-    Error::Invalid(format!(
-        "cannot read the catalog (sdfs:///{PATH}): {}; if it is damaged, replace it with \
-         `rainstorm fs put --force`, or start with an empty one after `rainstorm fs rm --force`",
-        Failure::from(cause).text()
-    ))
+    let advice = match cause.kind() {
+        ErrorKind::Retry | ErrorKind::Unavailable => "try again later",
+        ErrorKind::Invalid | ErrorKind::Data | ErrorKind::Bug => {
+            "if it is damaged, replace it with `rainstorm fs put --force`, or start with an empty \
+             one after `rainstorm fs rm --force`"
+        }
+    };
+    let cause = Failure::from(cause).text();
+    Error::Invalid(format!("cannot read the catalog (sdfs:///{PATH}): {cause}; {advice}"))
 }
 
 #[cfg(test)]
@@ -138,6 +143,15 @@ mod tests {
         assert!(!catalog.commit(&base, &second).await.unwrap());
         let stored = shared(&store).snapshot().await.unwrap();
         assert_eq!(stored.catalog.to_script(), first.to_script());
+    }
+
+    #[test]
+    fn only_a_permanent_error_advises_a_repair() {
+        let timeout = object_store::Error::Generic { store: "SDFS", source: "timed out".into() };
+        let transient = unreadable(Error::storage("storage error", timeout)).to_string();
+        assert!(transient.ends_with("timed out; try again later"), "{transient}");
+        let damaged = unreadable(Error::Invalid("garbage".into())).to_string();
+        assert!(damaged.contains("rainstorm fs put --force"), "{damaged}");
     }
 
     #[tokio::test]

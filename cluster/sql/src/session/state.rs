@@ -1,7 +1,8 @@
 //! The temporary objects and settings of sessions, in the leader's memory.
 //!
-//! A client can keep a copy and restore it on another leader (see `session_service`). If there are
-//! too many sessions, the least recently used one is evicted, and its next statement fails saying so.
+//! A client can keep a copy and restore it on another leader, through the `Sessions` service. If
+//! there are too many sessions, the least recently used one is evicted, and its next statement
+//! fails with an explanation.
 
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,8 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::settings::Settings;
 
-/// Sessions that are kept. Those that are closed, or only ran statements without state, do not count.
+/// Sessions that are kept. Those that are closed, or only ran statements without state, do not
+/// count.
 const SESSIONS_MAX: NonZero<usize> = NonZero::new(10_000).expect("not zero");
 /// Names of evicted sessions that are remembered.
 const EVICTED_MAX: NonZero<usize> = NonZero::new(1_000_000).expect("not zero");

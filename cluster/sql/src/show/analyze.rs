@@ -1,4 +1,4 @@
-//! EXPLAIN ANALYZE: a plan, with what was measured while it ran.
+//! `EXPLAIN ANALYZE`: a plan annotated with the metrics of its execution.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
 use crate::events::{Events, Stop, show};
 
-/// Shows what the last attempt of a job has done so far.
+/// Shows the graph of a job's last attempt, with its metrics so far.
 pub(crate) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
     let unplaced = || Error::Invalid(format!("no task of job {} has run", job.id));
     let (graph, stages) = (job.graph().ok_or_else(unplaced)?, by_stage(&job.tasks()));

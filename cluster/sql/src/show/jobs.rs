@@ -9,7 +9,7 @@ use rainstorm_proto::client::Job;
 /// Returns a row per job.
 ///
 /// # Errors
-/// `Compute` where the columns do not fit together, which would be a bug.
+/// `Compute` if the columns are inconsistent, which would be a bug.
 pub(crate) fn rows(jobs: &[Job]) -> Result<RecordBatch> {
     let text = |get: fn(&Job) -> &str| -> ArrayRef {
         Arc::new(StringArray::from_iter_values(jobs.iter().map(get)))

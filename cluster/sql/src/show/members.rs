@@ -12,7 +12,7 @@ use rainstorm_proto::membership::MemberStatus;
 /// Returns a row per member.
 ///
 /// # Errors
-/// Columns that do not fit together, which would be a bug.
+/// If the columns are inconsistent, which would be a bug.
 pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
     let text = |of: fn(&MemberStatus) -> String| -> ArrayRef {
         Arc::new(StringArray::from_iter_values(members.iter().map(of)))
@@ -21,7 +21,8 @@ pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowEr
     let slots = members.iter().map(|member| member.slots);
     let round_trips = members.iter().map(|member| member.rtt_ms);
     let since = members.iter().map(|member| member.since_ms);
-    let asked = members.iter().map(|member| Some(&*member.admin_state).filter(|it| !it.is_empty()));
+    let admin_states =
+        members.iter().map(|member| Some(&*member.admin_state).filter(|it| !it.is_empty()));
     RecordBatch::try_from_iter([
         ("name", text(|member| member.name.clone())),
         ("state", text(|member| member.state.clone())),
@@ -34,6 +35,6 @@ pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowEr
         ("uuid", text(|member| member.uuid.clone())),
         ("version", text(|member| member.version.clone())),
         ("zone", text(|member| member.zone.clone())),
-        ("admin_state", Arc::new(asked.collect::<StringArray>())),
+        ("admin_state", Arc::new(admin_states.collect::<StringArray>())),
     ])
 }

@@ -1,4 +1,4 @@
-//! Puts what the tasks of an attempt keep at a checkpoint where it outlives the worker.
+//! Stores the combined snapshot of an attempt's local tasks, and builds its report.
 
 use std::sync::Arc;
 
@@ -12,31 +12,40 @@ use rainstorm_proto::worker::StateReference;
 use super::reporter::failed_report;
 use super::{Attempt, Shared};
 use crate::progress;
-use crate::snapshots::collector::Gathered;
+use crate::snapshots::collector::CombinedSnapshot;
 use crate::snapshots::delta_chain::DeltaChain;
 use crate::snapshots::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
 
-/// Stores what all tasks here keep at a checkpoint, and returns the report of it.
+/// Stores the snapshot of all local tasks for a checkpoint, and returns its report.
 ///
 /// # Errors
-/// Where the next checkpoint would fail as well.
+/// If the error is permanent, so that the next checkpoint would fail too.
 pub(crate) async fn report(
     attempt: &Attempt,
     shared: &Shared,
     chain: &mut DeltaChain,
     epoch: Epoch,
-    gathered: Gathered,
+    gathered: CombinedSnapshot,
 ) -> Result<SnapshotReport> {
-    let Gathered { tables, is_full, splits, committables, holds, held_bytes, counts, alignment } =
-        gathered;
-    // One part at a time is there twice more: block by block with narrow numbers, and as a file.
+    let CombinedSnapshot {
+        tables,
+        is_full,
+        splits,
+        committables,
+        holds,
+        held_bytes,
+        counts,
+        alignment,
+    } = gathered;
+    // Encoding makes two more copies of one part at a time: its blocks with narrowed integers, and
+    // the file.
     let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
     let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
     let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
     let (state, reserved, failure) = match write(chain, tables, is_full, &mut writer).await {
         Ok(state) => (state, chain.compact(held_bytes, &writer), None),
-        // Tasks can do without a checkpoint, and what sinks made ready belongs to the next one.
+        // The tasks continue without this checkpoint, and the next one covers their committables.
         Err(error) if error.kind() == ErrorKind::Retry => {
             (Vec::new(), None, Some(failed_report(None, &error)))
         }
@@ -64,7 +73,8 @@ pub(crate) async fn report(
     })
 }
 
-/// Writes the state of all tasks. Full tables have files of their own, which go with their checkpoint.
+/// Writes the state of all tasks. Full tables get their own files, which are deleted with their
+/// checkpoint.
 async fn write(
     chain: &mut DeltaChain,
     tables: StateTables,
@@ -82,7 +92,7 @@ async fn write(
     Ok(state)
 }
 
-/// Returns what the paths of a checkpoint's files begin with, and no others.
+/// Returns a path prefix that is unique to this worker's files of this checkpoint.
 fn prefix_of(attempt: &Attempt, worker: &str, epoch: Epoch) -> String {
     let id = attempt.id();
     let name = format!("{}-{}-{epoch}-{worker}+", id.generation, id.attempt);

@@ -1,4 +1,4 @@
-//! Builds the tasks and channels of an attempt that are placed here.
+//! Builds the local tasks and channels of an attempt.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -32,15 +32,15 @@ pub(crate) struct Deployment {
     pub(crate) id: AttemptId,
     pub(crate) leader_epoch: u64,
     pub(crate) graph: Arc<JobGraph>,
-    pub(crate) tasks: Vec<(Task, Download)>,
+    pub(crate) tasks: Vec<(Task, StateDownload)>,
     pub(crate) commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     pub(crate) metrics: BTreeMap<TaskId, Arc<TaskMetrics>>,
     pub(crate) memory: Arc<MemoryBudget>,
     /// Channels to other workers.
     pub(crate) outgoing: Vec<Outgoing>,
-    /// Channels from other workers, which will ask for them.
+    /// Channels from other workers, which connect to them later.
     pub(crate) incoming: HashMap<ChannelId, Sender>,
-    /// The rows of the client's sink, where it is here.
+    /// The result queue, if a task of the client sink runs here.
     pub(crate) results: Option<ResultQueue>,
     pub(crate) state_directory: Path,
 }
@@ -52,10 +52,10 @@ pub(crate) struct Outgoing {
     pub(crate) peer: Peer,
 }
 
-/// Builds what a request places on this worker.
+/// Builds the tasks that a request places on this worker.
 ///
 /// # Errors
-/// `Invalid` where the request does not hold together.
+/// `Invalid` if the request is inconsistent.
 pub(crate) fn build(
     id: AttemptId,
     request: proto::DeployRequest,
@@ -148,7 +148,7 @@ impl Placement {
             .collect();
         let mut peers = BTreeMap::new();
         for placed in &request.tasks {
-            let task = placed.task.as_ref().ok_or_else(|| invalid("a place for no task"))?;
+            let task = placed.task.as_ref().ok_or_else(|| invalid("a placement names no task"))?;
             let worker = workers
                 .get(placed.worker_id.as_str())
                 .ok_or_else(|| invalid(&format!("worker {} has no address", placed.worker_id)))?;
@@ -158,7 +158,7 @@ impl Placement {
             for subtask in 0..stage.parallelism {
                 if !peers.contains_key(&TaskId { stage: stage.id, subtask }) {
                     return Err(invalid(&format!(
-                        "stage {} subtask {subtask} has no place",
+                        "stage {} subtask {subtask} is not placed",
                         stage.id
                     )));
                 }
@@ -173,7 +173,7 @@ impl Placement {
 
     fn receiver_of(&self, graph: &JobGraph, channel: ChannelId) -> Peer {
         let task = TaskId { stage: graph.edges[channel.edge].to, subtask: channel.to };
-        // Every subtask has a place.
+        // `new` has checked that every subtask is placed.
         self.peers[&task].clone()
     }
 
@@ -195,16 +195,16 @@ fn splits_by_task(splits: &[proto::TaskSplits]) -> BTreeMap<TaskId, Vec<SplitSta
         .collect()
 }
 
-/// The state that the tasks here start from. They fetch it together once they are started, so that no deadline of
-/// a command bounds it.
-pub(crate) type Download = Shared<BoxFuture<'static, Result<Arc<StateTables>>>>;
+/// The state that the local tasks restore. They share one download, which begins when they start,
+/// so that it is not subject to the deadline of a command.
+pub(crate) type StateDownload = Shared<BoxFuture<'static, Result<Arc<StateTables>>>>;
 
 fn download(
     graph: &JobGraph,
     placement: &Placement,
     references: Vec<proto::StateReference>,
     config: &WorkerConfig,
-) -> Download {
+) -> StateDownload {
     let mut selection = Selection::default();
     for task in placement.tasks_here() {
         let Some(stage) = graph.stages.get(task.stage.index()) else { continue };
@@ -219,8 +219,9 @@ fn download(
         .shared()
 }
 
-/// Gives a task the tables of its operators. They may hold rows of other subtasks, which reading leaves out.
-pub(crate) fn give_state(task: &mut Task, tables: &StateTables) {
+/// Gives a task the state tables of its operators. They may contain rows of other subtasks, which
+/// the operators skip.
+pub(crate) fn assign_state(task: &mut Task, tables: &StateTables) {
     let chain = &task.graph.stage(task.id.stage).chain;
     for (operator, table) in tables {
         if chain.iter().any(|node| node.id == *operator) {
@@ -229,7 +230,7 @@ pub(crate) fn give_state(task: &mut Task, tables: &StateTables) {
     }
 }
 
-/// The queue of the client's rows, made when the first task needs it.
+/// The result queue, created when the first task needs it.
 #[derive(Default)]
 struct Results {
     queue: Option<ResultQueue>,

@@ -1,4 +1,8 @@
-//! What of one attempt is on this worker.
+//! The local tasks of one attempt of a job.
+//!
+//! - [`registry`] decides which attempt of a job is current.
+//! - [`deploy`] builds its tasks and channels, and [`Attempt`] starts and stops them.
+//! - [`reporter`] turns their events into reports, using [`checkpoint`] to store their snapshots.
 
 mod checkpoint;
 pub(crate) mod deploy;
@@ -32,9 +36,9 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::Instrument as _;
 
-use self::deploy::{Deployment, Download, Outgoing, give_state};
+use self::deploy::{Deployment, Outgoing, StateDownload, assign_state};
 pub(crate) use self::registry::Shared;
-use crate::exchange::{Encoder, is_cut, send_channel};
+use crate::exchange::{Encoder, is_unreachable, send_channel};
 use crate::identity::{self, AttemptId};
 use crate::progress;
 use crate::results::Item;
@@ -42,21 +46,21 @@ use crate::results::Item;
 /// How long tasks may take to stop on their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the reporter is told.
-pub(crate) enum News {
-    /// A task says something.
+/// An input of the reporter.
+pub(crate) enum ReporterEvent {
+    /// An event of a task.
     Task(TaskId, TaskEvent),
     /// Something other than a task has failed.
-    Broken(Error),
-    /// There is no way to a worker.
-    Cut(Arc<str>, Error),
-    /// A checkpoint is wanted.
+    Error(Error),
+    /// Another worker is unreachable.
+    PeerUnreachable(Arc<str>, Error),
+    /// The master has triggered a checkpoint.
     Trigger(Trigger),
-    /// Another master leads, which has heard nothing so far.
+    /// A new leader has adopted the attempt, and has received no reports yet.
     Adopted,
 }
 
-/// One attempt's tasks here, from their deployment until they have stopped.
+/// The local tasks of an attempt, from their deployment until they have stopped.
 pub(crate) struct Attempt {
     id: AttemptId,
     /// The term of the newest master that has commanded it.
@@ -68,28 +72,28 @@ pub(crate) struct Attempt {
     commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     metrics: BTreeMap<TaskId, Arc<TaskMetrics>>,
     memory: Arc<MemoryBudget>,
-    parts: Mutex<Parts>,
-    /// Who reports what the tasks say. Its queue holds a few events per task and checkpoint.
-    news: mpsc::UnboundedSender<News>,
-    /// Set when the master wants the attempt gone.
+    parts: Mutex<Unclaimed>,
+    /// The queue of the reporter. It holds a few events per task and checkpoint.
+    reporter_events: mpsc::UnboundedSender<ReporterEvent>,
+    /// Cancelled when the attempt must stop.
     stop: CancellationToken,
     tasks: TaskTracker,
     shared: Arc<Shared>,
 }
 
-/// What is handed out once.
-struct Parts {
-    tasks: Vec<(Task, Download)>,
+/// The resources that are each taken once.
+struct Unclaimed {
+    tasks: Vec<(Task, StateDownload)>,
     outgoing: Vec<Outgoing>,
     incoming: HashMap<ChannelId, Sender>,
     results: Option<mpsc::Receiver<Item>>,
     client: Option<Client>,
-    queue: Option<mpsc::UnboundedReceiver<News>>,
+    queue: Option<mpsc::UnboundedReceiver<ReporterEvent>>,
     started: bool,
     aborts: Vec<AbortHandle>,
 }
 
-/// Where the end of the client's rows is said, once all its tasks have ended.
+/// The result queue, which gets its end marker once all tasks of the client sink have finished.
 pub(crate) struct Client {
     pub(crate) sender: mpsc::Sender<Item>,
     pub(crate) tasks: BTreeSet<TaskId>,
@@ -97,12 +101,12 @@ pub(crate) struct Client {
 
 impl Attempt {
     pub(crate) fn new(deployment: Deployment, shared: Arc<Shared>) -> Self {
-        let (news, queue) = mpsc::unbounded_channel();
+        let (reporter_events, queue) = mpsc::unbounded_channel();
         let (results, client) = deployment
             .results
             .map(|queue| (queue.receiver, Client { sender: queue.sender, tasks: queue.tasks }))
             .unzip();
-        let parts = Parts {
+        let parts = Unclaimed {
             tasks: deployment.tasks,
             outgoing: deployment.outgoing,
             incoming: deployment.incoming,
@@ -122,7 +126,7 @@ impl Attempt {
             metrics: deployment.metrics,
             memory: deployment.memory,
             parts: Mutex::new(parts),
-            news,
+            reporter_events,
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             shared,
@@ -137,8 +141,8 @@ impl Attempt {
         self.id.to_wire(self.leader_epoch.load(SeqCst))
     }
 
-    /// Refuses the command of a master after which another one has led.
-    pub(crate) fn obey(&self, leader_epoch: u64) -> Result<(), Status> {
+    /// Refuses a command if a leader of a later term has commanded the attempt.
+    pub(crate) fn check_leader(&self, leader_epoch: u64) -> Result<(), Status> {
         let newest = self.leader_epoch.fetch_max(leader_epoch, SeqCst);
         if newest > leader_epoch {
             let text = format!("{} was adopted by the master of term {newest}", self.id);
@@ -147,10 +151,10 @@ impl Attempt {
         Ok(())
     }
 
-    /// Tells a new leader what is here.
+    /// Reports the local tasks to a new leader.
     pub(crate) fn adopt(&self) -> proto::AdoptReply {
-        // Without a reporter the attempt is over.
-        let _ = self.news.send(News::Adopted);
+        // Without a reporter, the attempt has ended.
+        let _ = self.reporter_events.send(ReporterEvent::Adopted);
         let tasks = self.commands.keys().copied().map(identity::task_to_wire).collect();
         proto::AdoptReply { tasks, last_epoch: self.last_epoch.load(SeqCst) }
     }
@@ -163,7 +167,7 @@ impl Attempt {
         &self.metrics
     }
 
-    /// Returns what each task has done so far.
+    /// Returns the metrics of each task.
     pub(crate) fn measures(&self) -> Vec<TaskMeasures> {
         let of_task = |(task, metrics): (&TaskId, &Arc<TaskMetrics>)| {
             let stage = self.graph.stage(task.stage);
@@ -184,27 +188,31 @@ impl Attempt {
         &self.stop
     }
 
-    fn parts(&self) -> MutexGuard<'_, Parts> {
+    fn parts(&self) -> MutexGuard<'_, Unclaimed> {
         // Nothing panics while the lock is held.
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the reader's end of the client's rows, once.
+    /// Takes the receiver of the client's rows. Fails on a second call.
     pub(crate) fn take_results(&self) -> Result<mpsc::Receiver<Item>, Status> {
         self.parts().results.take().ok_or_else(|| {
-            Status::failed_precondition(format!("{} has no rows, or they are being read", self.id))
+            Status::failed_precondition(format!(
+                "{} has no result rows here, or they are already being read",
+                self.id
+            ))
         })
     }
 
-    /// Returns the task's end of a channel from another worker, once.
+    /// Takes the sender that feeds a channel from another worker into its task. Fails on a second
+    /// call.
     pub(crate) fn take_incoming(&self, channel: ChannelId) -> Result<Sender, Status> {
         self.parts().incoming.remove(&channel).ok_or_else(|| {
-            Status::failed_precondition(format!("{} does not wait for {channel:?}", self.id))
+            Status::failed_precondition(format!("{} does not expect {channel:?}", self.id))
         })
     }
 
-    /// Begins to report, also before the tasks run: where the attempt is over already, since its
-    /// deployment came late, the master says so and it is stopped. Doing so again does nothing.
+    /// Starts the reporter. This happens before the tasks start, so that an attempt whose
+    /// deployment arrived late is rejected by the master and stopped. Idempotent.
     pub(crate) fn report(self: &Arc<Self>) {
         let (queue, client) = {
             let mut parts = self.parts();
@@ -215,7 +223,7 @@ impl Attempt {
         tokio::spawn(reporter.run(queue));
     }
 
-    /// Lets the tasks run. Doing so again does nothing.
+    /// Starts the tasks. Idempotent.
     pub(crate) fn start(self: &Arc<Self>) {
         let (tasks, outgoing) = {
             let mut parts = self.parts();
@@ -228,21 +236,21 @@ impl Attempt {
         self.parts().aborts = aborts;
         self.tasks.close();
         for channel in outgoing {
-            tokio::spawn(Arc::clone(self).pump(channel));
+            tokio::spawn(Arc::clone(self).send_outgoing(channel));
         }
     }
 
-    fn spawn_task(&self, task: Task, state: Download) -> AbortHandle {
-        let (id, news) = (task.id, self.news.clone());
+    fn spawn_task(&self, task: Task, state: StateDownload) -> AbortHandle {
+        let (id, reporter_events) = (task.id, self.reporter_events.clone());
         let span = span::of_task(&self.id, self.graph.stage(id.stage), id.subtask);
         let state = self.stop.clone().run_until_cancelled_owned(state);
         let state = state.map(|state| state.unwrap_or(Err(Error::Cancelled)));
-        let run = self.tasks.track_future(run_task(task, state, news).instrument(span));
+        let run = self.tasks.track_future(run_task(task, state, reporter_events).instrument(span));
         self.shared.compute.spawn(run).abort_handle()
     }
 
     /// Sends a channel's messages to its receiver's worker until the attempt is stopped.
-    async fn pump(self: Arc<Self>, outgoing: Outgoing) {
+    async fn send_outgoing(self: Arc<Self>, outgoing: Outgoing) {
         let Outgoing { channel, receiver, peer } = outgoing;
         let edge = &self.graph.edges[channel.edge];
         let header = proto::ExchangeHeader {
@@ -261,32 +269,32 @@ impl Attempt {
             () = self.stop.cancelled() => {}
             sent = send => match sent {
                 Ok(()) => {}
-                Err(error) if is_cut(&error) => drop(self.news.send(News::Cut(peer.worker, error))),
+                Err(error) if is_unreachable(&error) => drop(self.reporter_events.send(ReporterEvent::PeerUnreachable(peer.worker, error))),
                 Err(error) => self.broken(error),
             }
         }
     }
 
-    /// Notes that something other than a task has failed.
+    /// Reports a failure that did not occur in a task.
     pub(crate) fn broken(&self, error: Error) {
-        // Without a reporter the attempt is over.
-        let _ = self.news.send(News::Broken(error));
+        // Without a reporter, the attempt has ended.
+        let _ = self.reporter_events.send(ReporterEvent::Error(error));
     }
 
-    /// Lets the sources here send a barrier, unless they have.
+    /// Has the local sources emit a barrier, unless they already have.
     pub(crate) fn trigger(&self, trigger: Trigger) {
         if self.last_epoch.fetch_max(trigger.epoch.0, SeqCst) >= trigger.epoch.0 {
             return;
         }
-        // First the reporter, which counts tasks that have finished as having passed it.
-        let _ = self.news.send(News::Trigger(trigger));
+        // The reporter comes first: it counts finished tasks as having passed the barrier.
+        let _ = self.reporter_events.send(ReporterEvent::Trigger(trigger));
         for commands in self.commands.values() {
             // A task that has finished needs no barrier.
             let _ = commands.send(TaskCommand::Checkpoint(trigger.epoch));
         }
     }
 
-    /// Lets the sources of these stages end where they are.
+    /// Has the sources of these stages finish at their current position.
     pub(crate) fn end_sources(&self, stages: &[u32]) {
         for (task, commands) in &self.commands {
             if stages.contains(&task.stage.0) {
@@ -310,7 +318,7 @@ impl Attempt {
         tracing::info!(job_id = %self.id.job, bytes, "the most memory that was accounted for");
         self.stop.cancel();
         self.cancel_tasks();
-        // What was never started goes with its channels.
+        // Tasks that never started are dropped with their channels.
         let aborts = {
             let mut parts = self.parts();
             parts.tasks.clear();
@@ -326,17 +334,17 @@ impl Attempt {
             () = self.tasks.wait() => return,
             () = clock.sleep(STOP_TIMEOUT) => {}
         }
-        tracing::warn!(job_id = %self.id.job, "tasks did not stop when told to, dropping them");
+        tracing::warn!(job_id = %self.id.job, "tasks did not stop in time; aborting them");
         aborts.iter().for_each(AbortHandle::abort);
         self.tasks.wait().await;
     }
 }
 
-/// Runs a task and passes on what it says. A panic is its failure and nobody else's.
+/// Runs a task and forwards its events. A panic fails only this task.
 async fn run_task(
     mut task: Task,
     state: impl Future<Output = Result<Arc<StateTables>, Error>>,
-    news: mpsc::UnboundedSender<News>,
+    reporter_events: mpsc::UnboundedSender<ReporterEvent>,
 ) {
     let id = task.id;
     tracing::debug!("task starts");
@@ -346,12 +354,12 @@ async fn run_task(
             if let TaskEvent::Failed(error) = &event {
                 tracing::info!(%error, "task failed");
             }
-            // Without a reporter the attempt is over.
-            let _ = news.send(News::Task(id, event));
+            // Without a reporter, the attempt has ended.
+            let _ = reporter_events.send(ReporterEvent::Task(id, event));
         }
     };
     let run = async move {
-        match state.await.map(|tables| give_state(&mut task, &tables)) {
+        match state.await.map(|tables| assign_state(&mut task, &tables)) {
             Ok(()) => task::run(task, sender).await,
             Err(error) => drop(sender.send(TaskEvent::Failed(error))),
         }
@@ -359,6 +367,6 @@ async fn run_task(
     let (ran, ()) = tokio::join!(AssertUnwindSafe(run).catch_unwind(), forward);
     if let Err(panic) = ran {
         let error = Error::of_panic("a task", &*panic);
-        let _ = news.send(News::Task(id, TaskEvent::Failed(error)));
+        let _ = reporter_events.send(ReporterEvent::Task(id, TaskEvent::Failed(error)));
     }
 }

@@ -13,8 +13,7 @@ use crate::exchange::Peers;
 use crate::identity::AttemptId;
 use crate::link::MasterLink;
 
-/// Ended jobs that are remembered, the newest ones, so that late commands of their attempts are
-/// refused.
+/// How many ended jobs are remembered, so that late commands for their attempts are refused.
 const REMEMBERED_JOBS: usize = 1024;
 
 /// The state that all attempts on a worker share.
@@ -23,17 +22,17 @@ pub(crate) struct Shared {
     pub(super) compute: Compute,
     pub(super) peers: Peers,
     pub(super) master: Arc<dyn MasterLink>,
-    jobs: Mutex<HashMap<JobId, Known>>,
+    jobs: Mutex<HashMap<JobId, LatestAttempt>>,
 }
 
-/// The newest attempt of a job that was heard of.
-struct Known {
+/// The newest attempt of a job that this worker knows of.
+struct LatestAttempt {
     id: AttemptId,
-    /// `None` while it is being deployed and after it is over.
+    /// `None` while it is being deployed and after it has ended.
     running: Option<Arc<Attempt>>,
-    over: bool,
-    /// Grows with each attempt that is heard of.
-    number: u64,
+    ended: bool,
+    /// Orders the entries by the time they were added.
+    sequence: u64,
 }
 
 impl Shared {
@@ -50,16 +49,15 @@ impl Shared {
 
     /// Marks all attempts as ended, and returns those that must be stopped.
     pub(crate) fn end_all(&self) -> Vec<Arc<Attempt>> {
-        self.jobs().values_mut().filter_map(Known::finish).collect()
+        self.jobs().values_mut().filter_map(LatestAttempt::end_attempt).collect()
     }
 
-    fn jobs(&self) -> MutexGuard<'_, HashMap<JobId, Known>> {
+    fn jobs(&self) -> MutexGuard<'_, HashMap<JobId, LatestAttempt>> {
         // Nothing panics while the lock is held.
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes an attempt that is to be deployed. Returns the older one that has to be stopped
-    /// first, or `None` for an attempt that is here already.
+    /// Registers an attempt that is about to be deployed. Returns `None` if it is already deployed.
     pub(crate) fn begin(&self, id: &AttemptId) -> Result<Option<Begin>, Status> {
         let mut jobs = self.jobs();
         if let Some(known) = jobs.get(&id.job) {
@@ -67,8 +65,9 @@ impl Shared {
             if known.id == *id {
                 return match &known.running {
                     Some(_) => Ok(None),
-                    None if known.over => Err(known.refusal(id)),
-                    // The deployment before was given up by its caller, or will come second.
+                    None if known.ended => Err(known.refusal(id)),
+                    // An earlier request to deploy it was abandoned by its caller, or will finish
+                    // after this one.
                     None => Ok(Some(Begin { older: None })),
                 };
             }
@@ -77,15 +76,15 @@ impl Shared {
         Ok(Some(Begin { older }))
     }
 
-    /// Makes a deployed attempt known, unless it has been cancelled meanwhile.
+    /// Registers a deployed attempt, unless it has been cancelled meanwhile.
     pub(crate) fn deployed(&self, attempt: Arc<Attempt>) -> Result<(), Status> {
         let mut jobs = self.jobs();
         match jobs.get_mut(&attempt.id().job) {
-            Some(known) if known.id == *attempt.id() && !known.over => {
+            Some(known) if known.id == *attempt.id() && !known.ended => {
                 known.running.get_or_insert(attempt).report();
                 Ok(())
             }
-            _ => Err(Status::failed_precondition(format!("{} is over", attempt.id()))),
+            _ => Err(Status::failed_precondition(format!("{} has ended", attempt.id()))),
         }
     }
 
@@ -99,45 +98,50 @@ impl Shared {
         }
         match &known.running {
             Some(attempt) => Ok(Arc::clone(attempt)),
-            None if known.over => Err(known.refusal(id)),
+            None if known.ended => Err(known.refusal(id)),
             None => Err(unknown()),
         }
     }
 
-    /// Marks an attempt as over and returns it if it is here.
+    /// Marks an attempt as ended, and returns the attempt that must be stopped, if any.
     pub(crate) fn end(&self, id: &AttemptId) -> Option<Arc<Attempt>> {
         let mut jobs = self.jobs();
         match jobs.get_mut(&id.job) {
             Some(known) if known.id > *id => None,
-            Some(known) if known.id == *id => known.finish(),
+            Some(known) if known.id == *id => known.end_attempt(),
             // Its deployment may still be on the way.
             _ => remember(&mut jobs, id, true),
         }
     }
 }
 
-/// Remembers an attempt in place of its job's older one, which is returned if it is here.
-fn remember(jobs: &mut HashMap<JobId, Known>, id: &AttemptId, over: bool) -> Option<Arc<Attempt>> {
-    let number = jobs.values().map(|known| known.number).max().unwrap_or(0) + 1;
-    let mut ended: Vec<_> = jobs.values().filter(|known| known.over).map(|it| it.number).collect();
-    if ended.len() >= 2 * REMEMBERED_JOBS {
-        // Half of them at a time, so that this is seldom.
-        ended.sort_unstable();
-        let oldest_kept = ended[ended.len() - REMEMBERED_JOBS];
-        jobs.retain(|_, known| !known.over || known.number >= oldest_kept);
+/// Replaces the entry of a job. Returns its older attempt if that is still deployed.
+fn remember(
+    jobs: &mut HashMap<JobId, LatestAttempt>,
+    id: &AttemptId,
+    ended: bool,
+) -> Option<Arc<Attempt>> {
+    let sequence = jobs.values().map(|known| known.sequence).max().unwrap_or(0) + 1;
+    let mut sequences: Vec<_> =
+        jobs.values().filter(|known| known.ended).map(|it| it.sequence).collect();
+    if sequences.len() >= 2 * REMEMBERED_JOBS {
+        // Evict half of them at once, so that eviction is rare.
+        sequences.sort_unstable();
+        let oldest_kept = sequences[sequences.len() - REMEMBERED_JOBS];
+        jobs.retain(|_, known| !known.ended || known.sequence >= oldest_kept);
     }
-    let known = Known { id: id.clone(), running: None, over, number };
-    jobs.insert(known.id.job.clone(), known).and_then(|mut older| older.finish())
+    let known = LatestAttempt { id: id.clone(), running: None, ended, sequence };
+    jobs.insert(known.id.job.clone(), known).and_then(|mut older| older.end_attempt())
 }
 
-/// An attempt to be deployed, and the older one of its job that is in the way.
+/// Permission to deploy an attempt, with the older attempt of its job that must be stopped first.
 pub(crate) struct Begin {
     pub(crate) older: Option<Arc<Attempt>>,
 }
 
-impl Known {
-    fn finish(&mut self) -> Option<Arc<Attempt>> {
-        self.over = true;
+impl LatestAttempt {
+    fn end_attempt(&mut self) -> Option<Arc<Attempt>> {
+        self.ended = true;
         self.running.take()
     }
 
@@ -146,7 +150,7 @@ impl Known {
     }
 
     fn refusal(&self, id: &AttemptId) -> Status {
-        let state = if self.over { "is over" } else { "is here" };
+        let state = if self.ended { "has ended" } else { "is deployed here" };
         Status::failed_precondition(format!("{id} is refused: {} {state}", self.id))
     }
 }

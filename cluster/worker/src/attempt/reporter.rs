@@ -1,4 +1,4 @@
-//! Turns what the tasks of an attempt say into reports to the master.
+//! Turns the events of an attempt's tasks into reports to the master.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -15,66 +15,66 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
-use super::{Attempt, Client, News, Shared, checkpoint};
+use super::{Attempt, Client, ReporterEvent, Shared, checkpoint};
 use crate::results::Item;
-use crate::snapshots::collector::Snapshots;
+use crate::snapshots::collector::SnapshotCollector;
 use crate::snapshots::delta_chain::DeltaChain;
 use crate::{identity, progress};
 
-/// Time between two reports of progress.
+/// The interval between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Time between two tries to reach the master.
+/// The interval between attempts to reach the master.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Reports on one attempt. One report is under way at a time, in the order of events but for those that follow
-/// while the state of a checkpoint is written.
+/// Reports on one attempt, with one report in flight at a time. Reports are in the order of their
+/// events, except that others may overtake a checkpoint whose state is being written.
 pub(crate) struct Reporter {
     attempt: Arc<Attempt>,
     shared: Arc<Shared>,
     client: Option<Client>,
-    snapshots: Snapshots,
-    /// Tasks that have not had their last word.
+    snapshots: SnapshotCollector,
+    /// The tasks that have neither finished nor failed.
     running: BTreeSet<TaskId>,
     failure: Failure,
     /// The checkpoint whose state is being written. Other reports do not wait for it.
     storing: Option<Storing>,
-    /// Lent to that meanwhile.
+    /// Moved into `storing` while that runs.
     chain: DeltaChain,
-    /// The reports that stay true, which a new leader has to hear as well: at most two for each task.
-    lasting: Vec<Report>,
+    /// The reports that a new leader must receive again: at most two per task.
+    replayable: Vec<Report>,
 }
 
-/// State that is being written, and the report of it.
+/// The task that writes a checkpoint's state and returns its report.
 type Storing = AbortOnDropHandle<Stored>;
 type Stored = Result<(SnapshotReport, DeltaChain)>;
 
 /// Why the attempt has failed here.
 enum Failure {
     None,
-    /// A task lost a channel. That follows from a failure that is still to be heard of, unless
-    /// all tasks end without one.
+    /// A task found a channel closed. That is normally the consequence of a failure that has yet to
+    /// be reported, so it is reported only if all tasks end without one.
     Closed(TaskId),
     Reported,
 }
 
-/// The attempt is over: nothing more is to be reported.
-struct Over;
+/// The attempt has ended, so nothing more is reported.
+struct Ended;
 
-/// What became of a report.
+/// The outcome of sending a report.
 enum Sent {
-    Taken,
-    /// The master will never take it, such as one that is larger than a message may be.
+    Accepted,
+    /// The master will never accept it, for example because it exceeds the message size limit.
     Refused(String),
 }
 
-/// What is told of a failure whose own report is refused, in bytes.
+/// The length in bytes to which a failure's message is cut if its full report is refused.
 const SHORT_MESSAGE_BYTES: usize = 4096;
 
 impl Reporter {
     pub(crate) fn new(attempt: Arc<Attempt>, shared: Arc<Shared>, client: Option<Client>) -> Self {
         let running: BTreeSet<TaskId> = attempt.metrics().keys().copied().collect();
-        let snapshots = Snapshots::new(attempt.graph(), running.iter().copied());
+        let snapshots = SnapshotCollector::new(attempt.graph(), running.iter().copied());
         Self {
             attempt,
             shared,
@@ -84,19 +84,19 @@ impl Reporter {
             failure: Failure::None,
             storing: None,
             chain: DeltaChain::default(),
-            lasting: Vec::new(),
+            replayable: Vec::new(),
         }
     }
 
     /// Reports until the attempt is stopped.
-    pub(crate) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<News>) {
+    pub(crate) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<ReporterEvent>) {
         let stopping = self.attempt.stopping().clone();
         tokio::select! {
-            // What breaks while the attempt is being stopped is no failure.
+            // Errors while the attempt is being stopped are not failures.
             biased;
             () = stopping.cancelled() => {}
-            Over = self.report_all(&mut queue) => {
-                // The master has given the attempt up; its command to stop may never come.
+            Ended = self.report_all(&mut queue) => {
+                // The master has abandoned the attempt, and its command to stop may never arrive.
                 tracing::info!(job_id = %self.attempt.id().job, "the master refused a report");
                                 if let Some(attempt) = self.shared.end(self.attempt.id()) {
                     attempt.stop().await;
@@ -105,13 +105,13 @@ impl Reporter {
         }
     }
 
-    async fn report_all(&mut self, queue: &mut mpsc::UnboundedReceiver<News>) -> Over {
+    async fn report_all(&mut self, queue: &mut mpsc::UnboundedReceiver<ReporterEvent>) -> Ended {
         let clock = Arc::clone(&self.shared.config.connectors.clock);
         let mut next = clock.instant();
         loop {
-            let news = tokio::select! {
+            let reporter_events = tokio::select! {
                 biased;
-                news = queue.recv() => news,
+                reporter_events = queue.recv() => reporter_events,
                 stored = finished(&mut self.storing) => {
                     if let Err(over) = self.report_stored(stored).await {
                         return over;
@@ -127,43 +127,43 @@ impl Reporter {
                 }
             };
             // The attempt holds a sender, so the queue does not end.
-            let Some(news) = news else { return Over };
-            if let Err(over) = self.handle(news).await {
+            let Some(reporter_events) = reporter_events else { return Ended };
+            if let Err(over) = self.handle(reporter_events).await {
                 return over;
             }
         }
     }
 
-    async fn handle(&mut self, news: News) -> Result<(), Over> {
-        match news {
-            News::Trigger(trigger) => self.snapshots.trigger(trigger),
-            News::Adopted => {
-                for report in std::mem::take(&mut self.lasting) {
+    async fn handle(&mut self, reporter_events: ReporterEvent) -> Result<(), Ended> {
+        match reporter_events {
+            ReporterEvent::Trigger(trigger) => self.snapshots.trigger(trigger),
+            ReporterEvent::Adopted => {
+                for report in std::mem::take(&mut self.replayable) {
                     self.send(Some(report)).await?;
                 }
             }
-            News::Broken(error) => return self.fail(None, error).await,
-            News::Cut(peer, error) => {
+            ReporterEvent::Error(error) => return self.fail(None, error).await,
+            ReporterEvent::PeerUnreachable(peer, error) => {
                 let unreachable = Some(peer.to_string());
                 return self
                     .report_failure(FailedReport { unreachable, ..failed_report(None, &error) })
                     .await;
             }
-            News::Task(task, TaskEvent::Snapshot { epoch, snapshot, committables }) => {
+            ReporterEvent::Task(task, TaskEvent::Snapshot { epoch, snapshot, committables }) => {
                 self.snapshots.snapshot(task, epoch, snapshot, committables);
             }
-            News::Task(task, TaskEvent::Satisfied) => {
+            ReporterEvent::Task(task, TaskEvent::Satisfied) => {
                 let task = Some(identity::task_to_wire(task));
                 self.send_or_fail(Report::Satisfied(SatisfiedReport { task })).await?;
             }
-            News::Task(task, TaskEvent::Finished { snapshot, committables }) => {
+            ReporterEvent::Task(task, TaskEvent::Finished { snapshot, committables }) => {
                 self.running.remove(&task);
                 self.snapshots.finished(task, snapshot, committables);
                 self.end_results(task);
                 let task = Some(identity::task_to_wire(task));
                 self.send_or_fail(Report::Finished(FinishedReport { task })).await?;
             }
-            News::Task(task, TaskEvent::Failed(error)) => {
+            ReporterEvent::Task(task, TaskEvent::Failed(error)) => {
                 self.running.remove(&task);
                 self.task_failed(task, error).await?;
             }
@@ -172,7 +172,7 @@ impl Reporter {
         Ok(())
     }
 
-    async fn task_failed(&mut self, task: TaskId, error: Error) -> Result<(), Over> {
+    async fn task_failed(&mut self, task: TaskId, error: Error) -> Result<(), Ended> {
         match (&self.failure, error) {
             (Failure::Reported, _) => return Ok(()),
             (_, Error::Cancelled) => {}
@@ -191,11 +191,11 @@ impl Reporter {
         }
     }
 
-    async fn fail(&mut self, task: Option<TaskId>, error: Error) -> Result<(), Over> {
+    async fn fail(&mut self, task: Option<TaskId>, error: Error) -> Result<(), Ended> {
         self.report_failure(failed_report(task, &error)).await
     }
 
-    async fn report_failure(&mut self, report: FailedReport) -> Result<(), Over> {
+    async fn report_failure(&mut self, report: FailedReport) -> Result<(), Ended> {
         if matches!(self.failure, Failure::Reported) {
             return Ok(());
         }
@@ -212,19 +212,19 @@ impl Reporter {
         Ok(())
     }
 
-    /// Sends a report without which the job cannot go on.
-    async fn send_or_fail(&mut self, report: Report) -> Result<(), Over> {
+    /// Sends a report that the job depends on, and fails the attempt if it is refused.
+    async fn send_or_fail(&mut self, report: Report) -> Result<(), Ended> {
         match self.send(Some(report)).await? {
-            Sent::Taken => Ok(()),
+            Sent::Accepted => Ok(()),
             Sent::Refused(reason) => {
-                let reason = format!("the master refuses a report: {reason}");
+                let reason = format!("the master refused a report: {reason}");
                 self.fail(None, Error::Internal(reason)).await
             }
         }
     }
 
-    /// Begins to store the next checkpoint that all tasks have passed, one at a time: the master hears of them in
-    /// their order.
+    /// Starts storing the next checkpoint that all tasks have passed. Checkpoints are stored one at
+    /// a time, so the master receives them in order.
     fn store_next(&mut self) {
         if self.storing.is_none()
             && matches!(self.failure, Failure::None)
@@ -243,7 +243,7 @@ impl Reporter {
     }
 
     /// Reports a checkpoint that is stored, unless the attempt has failed meanwhile.
-    async fn report_stored(&mut self, stored: Stored) -> Result<(), Over> {
+    async fn report_stored(&mut self, stored: Stored) -> Result<(), Ended> {
         self.storing = None;
         match stored {
             _ if !matches!(self.failure, Failure::None) => {}
@@ -257,7 +257,7 @@ impl Reporter {
         Ok(())
     }
 
-    /// Tells the client's reader that nothing follows, once all tasks of its sink have ended.
+    /// Ends the client's rows once all tasks of its sink have finished.
     fn end_results(&mut self, task: TaskId) {
         if let Some(client) = &mut self.client {
             client.tasks.remove(&task);
@@ -270,8 +270,8 @@ impl Reporter {
         }
     }
 
-    /// Sends a report until the master has taken it, or has refused it for good.
-    async fn send(&mut self, report: Option<Report>) -> Result<Sent, Over> {
+    /// Sends a report until the master accepts it or refuses it permanently.
+    async fn send(&mut self, report: Option<Report>) -> Result<Sent, Ended> {
         let mut progress = progress::gather(self.attempt.graph(), self.attempt.metrics());
         progress.state_bytes = self.attempt.memory().held_bytes() as u64;
         let progress_only = report.is_none();
@@ -283,26 +283,26 @@ impl Reporter {
             report,
         };
         let clock = &self.shared.config.connectors.clock;
-        let mut told = false;
+        let mut has_warned = false;
         loop {
             match self.shared.master.report(request.clone()).await {
                 Ok(()) => {
-                    let lasts = |report: &Report| !matches!(report, Report::Snapshot(_));
-                    self.lasting.extend(request.report.filter(lasts));
-                    return Ok(Sent::Taken);
+                    let is_replayable = |report: &Report| !matches!(report, Report::Snapshot(_));
+                    self.replayable.extend(request.report.filter(is_replayable));
+                    return Ok(Sent::Accepted);
                 }
-                Err(status) if status.code() == Code::FailedPrecondition => return Err(Over),
-                // The next one says more.
-                Err(_) if progress_only => return Ok(Sent::Taken),
-                Err(status) if is_final(&status) => {
+                Err(status) if status.code() == Code::FailedPrecondition => return Err(Ended),
+                // The next progress report supersedes this one.
+                Err(_) if progress_only => return Ok(Sent::Accepted),
+                Err(status) if is_permanent(&status) => {
                     return Ok(Sent::Refused(status.message().to_owned()));
                 }
                 Err(status) => {
-                    // Once for each report, however long the master is away.
-                    if !std::mem::replace(&mut told, true) {
+                    // Logged once per report, however long the master is unreachable.
+                    if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!(
                             error = status.message(),
-                            "the master does not take a report, repeating"
+                            "cannot deliver a report to the master; retrying"
                         );
                     }
                     clock.sleep(RETRY_INTERVAL).await;
@@ -312,23 +312,22 @@ impl Reporter {
     }
 }
 
-/// Tells whether sending the same once more would end the same way. Larger messages than both
-/// sides take are `OUT_OF_RANGE`.
-fn is_final(status: &Status) -> bool {
+/// Returns whether a retry would fail in the same way. Oversized messages are `OUT_OF_RANGE`.
+fn is_permanent(status: &Status) -> bool {
     matches!(status.code(), Code::OutOfRange | Code::InvalidArgument | Code::Unimplemented)
 }
 
-/// Returns what came of storing, if that is under way.
+/// Waits for the checkpoint that is being stored, or forever if there is none.
 async fn finished(storing: &mut Option<Storing>) -> Stored {
     match storing {
         Some(storing) => storing.await.unwrap_or_else(|error| {
-            Err(Error::Internal(format!("the state of a checkpoint is not written: {error}")))
+            Err(Error::Internal(format!("cannot write the state of a checkpoint: {error}")))
         }),
         None => pending().await,
     }
 }
 
-/// Says what has failed.
+/// Converts an error to a report.
 pub(crate) fn failed_report(task: Option<TaskId>, error: &Error) -> FailedReport {
     let kind = match error.kind() {
         ErrorKind::Retry => FailureKind::Retry,

@@ -1,4 +1,4 @@
-//! Batches as pieces of one Arrow IPC stream.
+//! Encodes the batches of a channel as pieces of one Arrow IPC stream.
 
 use std::sync::Arc;
 
@@ -47,11 +47,11 @@ impl Layout {
             columns.push(Arc::new(weights.unwrap_or_else(ones)));
         }
         RecordBatch::try_new(Arc::clone(&self.wire), columns)
-            .map_err(|error| Error::compute("put rows on the wire", error))
+            .map_err(|error| Error::compute("encode rows for another worker", error))
     }
 
     fn off_wire(&self, batch: &RecordBatch) -> Result<Batch> {
-        let failed = |error| Error::compute("take rows off the wire", error);
+        let failed = |error| Error::compute("decode rows from another worker", error);
         let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
         let weights = if self.weighted { columns.pop() } else { None };
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
@@ -64,7 +64,7 @@ impl Layout {
     }
 }
 
-/// Leaves weights away where all rows are insertions, which is what most operators are fast at.
+/// Drops the weights if all rows are insertions, which is the fast path of most operators.
 fn weigh(rows: RecordBatch, weights: &ArrayRef) -> Result<Batch> {
     let weights = weights
         .as_primitive_opt::<Int8Type>()
@@ -82,10 +82,10 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    /// Makes an encoder of batches with these columns.
+    /// Creates an encoder of batches with these columns.
     ///
     /// # Errors
-    /// `Compute` where Arrow has no encoding for one of the types.
+    /// `Compute` if Arrow has no encoding for one of the types.
     pub(crate) fn new(rows: &SchemaRef, changelog: ChangelogMode) -> Result<Self> {
         let layout = Layout::new(rows, changelog);
         let stream = StreamEncoder::try_new(&layout.wire)
@@ -93,11 +93,10 @@ impl Encoder {
         Ok(Self { layout, stream })
     }
 
-    /// Returns the next pieces of the stream, which hold this batch: each one a part of its rows
-    /// that is small enough for a message.
+    /// Encodes a batch as the next pieces of the stream, each small enough for one message.
     ///
     /// # Errors
-    /// `Compute` where the batch has other columns; `Invalid` where a row is too large.
+    /// `Compute` if the batch has other columns; `Invalid` if a row is too large.
     pub(crate) fn encode_pieces(&mut self, batch: &Batch) -> Result<Vec<Bytes>> {
         if batch.num_rows() == 0 {
             return Ok(Vec::new());
@@ -106,10 +105,10 @@ impl Encoder {
         pieces(&rows).iter().map(|rows| self.encode_rows(rows)).collect()
     }
 
-    /// Returns the next piece of the stream, which holds this batch whole.
+    /// Encodes a whole batch as the next piece of the stream.
     ///
     /// # Errors
-    /// `Compute` where the batch has other columns; `Invalid` where it is too large.
+    /// `Compute` if the batch has other columns; `Invalid` if it is too large.
     #[cfg(test)]
     pub(crate) fn encode(&mut self, batch: &Batch) -> Result<Bytes> {
         self.encode_rows(&self.layout.on_wire(batch)?)
@@ -137,15 +136,15 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    /// Makes a decoder of batches with these columns.
+    /// Creates a decoder of batches with these columns.
     pub(crate) fn new(rows: &SchemaRef, changelog: ChangelogMode) -> Self {
         Self { layout: Layout::new(rows, changelog), stream: StreamDecoder::new() }
     }
 
-    /// Takes the next piece of the stream and returns its batch.
+    /// Decodes the next piece of the stream.
     ///
     /// # Errors
-    /// `Compute` or `Invalid` where the piece does not hold one batch of these columns.
+    /// `Compute` or `Invalid` if the piece does not hold one batch of these columns.
     pub(crate) fn decode(&mut self, piece: Bytes) -> Result<Batch> {
         let mut piece = Buffer::from(piece);
         let batch = self
@@ -154,7 +153,7 @@ impl Decoder {
             .map_err(|error| Error::compute("decode rows from the wire", error))?;
         match batch {
             Some(batch) if piece.is_empty() => self.layout.off_wire(&batch),
-            _ => Err(Error::Invalid("a piece of a channel that does not hold one batch".into())),
+            _ => Err(Error::Invalid("an exchange frame does not hold one batch".into())),
         }
     }
 }
@@ -163,7 +162,7 @@ impl Decoder {
 /// message, and with a last column of weights where the changelog has them.
 ///
 /// # Errors
-/// `Compute` where the batch has other columns; `Invalid` where a row is too large.
+/// `Compute` if the batch has other columns; `Invalid` if a row is too large.
 pub(crate) fn encode_rows(
     schema: &SchemaRef,
     changelog: ChangelogMode,

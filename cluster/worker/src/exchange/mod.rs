@@ -1,10 +1,9 @@
-//! Rows between tasks of different processes.
+//! Channels between tasks on different workers, with credit-based flow control.
 //!
-//! Each channel between two subtasks is a gRPC stream of its own from the sender's worker to the
-//! receiver's. A sender may have only so many bytes under way as the receiver has granted; the
-//! receiver grants more when its task has taken rows off the channel. What has been granted is
-//! always read off the connection at once, so that one channel that stands still does not hold
-//! up the others of its connection.
+//! Each channel between two subtasks is a separate gRPC stream from the sending worker to the
+//! receiving one. A sender may have only as many bytes in flight as the receiver has granted, and
+//! the receiver grants more as its task consumes rows. Granted bytes are always read from the
+//! connection at once, so a stalled channel does not block the others on the same connection.
 
 mod frames;
 mod peers;
@@ -23,7 +22,7 @@ use std::io;
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::worker as proto;
 
-/// What a sender may have under way on one channel, in bytes. The last frame may go over it.
+/// The credit of one channel, in bytes. The last frame may exceed it.
 const WINDOW_BYTES: u64 = 1 << 20;
 
 /// Describes a channel, for errors.
@@ -31,20 +30,25 @@ fn describe(header: &proto::ExchangeHeader) -> String {
     format!("edge {}, subtask {} to {}", header.edge, header.from, header.to)
 }
 
-/// Wraps a failure of the connection. Of what the network layers say, each around the other, the
-/// innermost is kept, which is what happened.
+/// Converts a connection failure to an error. Only the innermost cause is kept, because the outer
+/// ones merely wrap it.
 fn broken<T>(context: String, status: &tonic::Status) -> Result<T> {
     let first = std::error::Error::source(status);
     let causes = std::iter::successors(first, |cause| cause.source());
     let cause = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
-    // Time-outs of keep-alives and of connecting have no types that could be asked for.
+    // hyper and tonic expose no types for keep-alive and connect timeouts.
     let signs = ["timed out", "deadline has elapsed", "unreachable", "No route", "refused"];
-    let is_cut = first.is_some() && signs.iter().any(|sign| cause.contains(sign));
-    let kind = if is_cut { io::ErrorKind::HostUnreachable } else { io::ErrorKind::ConnectionReset };
+    let is_unreachable = first.is_some() && signs.iter().any(|sign| cause.contains(sign));
+    let kind = if is_unreachable {
+        io::ErrorKind::HostUnreachable
+    } else {
+        io::ErrorKind::ConnectionReset
+    };
     Err(Error::io(context, io::Error::new(kind, cause)))
 }
 
-/// Tells whether a channel has failed because there is no way to its peer, and not by one reset.
-pub(crate) fn is_cut(error: &Error) -> bool {
+/// Returns whether a channel failed because its peer is unreachable, rather than from a single
+/// reset.
+pub(crate) fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::Io { source, .. } if source.kind() == io::ErrorKind::HostUnreachable)
 }

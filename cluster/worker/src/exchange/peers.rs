@@ -9,14 +9,14 @@ use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 
-/// A worker to talk to.
+/// The name and address of another worker.
 #[derive(Debug, Clone)]
 pub(crate) struct Peer {
     pub(crate) worker: Arc<str>,
     pub(crate) address: Arc<str>,
 }
 
-/// The connections of this process. They are made when first used and again after they broke.
+/// The connections to other workers. Each is established on first use, and again after it breaks.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     caller: Caller,
@@ -24,7 +24,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Starts without connections; `caller` is who makes them.
+    /// Creates an empty pool whose connections identify themselves as `caller`.
     pub(crate) fn new(caller: Caller) -> Self {
         Self { caller, channels: Mutex::default() }
     }
@@ -32,7 +32,7 @@ impl Peers {
     /// Returns a client of a worker.
     ///
     /// # Errors
-    /// `Invalid` where the address is none.
+    /// `Invalid` if the address is malformed.
     pub(crate) fn client(&self, peer: &Peer) -> Result<WorkerClient<Connection>> {
         // Nothing panics while the lock is held.
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);

@@ -13,15 +13,15 @@ use tonic::Status;
 
 use super::{Decoder, WINDOW_BYTES, broken, describe};
 
-/// Where credits go.
+/// The stream on which credit is granted.
 pub(crate) type Replies = mpsc::Sender<Result<proto::ExchangeReply, Status>>;
 
-/// Puts what another worker sends into a task's channel, until its end. The stream is the
-/// caller's, because dropping it early is what the sender takes for a broken connection.
+/// Forwards the frames of another worker into a task's channel until the end marker. The caller
+/// owns the stream, because the sender treats an early drop as a broken connection.
 ///
 /// # Errors
-/// `Io` where the stream breaks; `Closed` where the task is gone; `Invalid` or `Compute` where
-/// the sender does not keep to the protocol.
+/// `Io` if the stream breaks; `Closed` if the task has stopped; `Invalid` or `Compute` if the
+/// sender violates the protocol.
 pub(crate) async fn receive_channel<S>(
     header: &proto::ExchangeHeader,
     requests: &mut S,
@@ -33,13 +33,13 @@ where
     S: Stream<Item = Result<proto::ExchangeRequest, Status>> + Unpin,
 {
     grant(replies, WINDOW_BYTES).await;
-    // Its bound is what has been granted.
+    // The queue is bounded by the granted credit.
     let (queue, frames) = mpsc::unbounded_channel();
     tokio::try_join!(read(header, requests, queue), forward(frames, channel, decoder, replies))?;
     Ok(())
 }
 
-/// Takes frames off the connection as they come.
+/// Reads frames from the connection as soon as they arrive.
 async fn read<S>(
     header: &proto::ExchangeHeader,
     requests: &mut S,
@@ -53,7 +53,7 @@ where
     for expected in 0.. {
         let frame = match requests.next().await {
             Some(Ok(proto::ExchangeRequest { message: Some(Request::Frame(frame)) })) => frame,
-            Some(Ok(_)) => return Err(Error::Invalid(format!("{}: no frame", context()))),
+            Some(Ok(_)) => return Err(Error::Invalid(format!("{}: expected a frame", context()))),
             Some(Err(status)) => return broken(context(), &status),
             None => {
                 let reason = "the stream ended before its end was sent";
@@ -66,7 +66,7 @@ where
             return Err(Error::Invalid(reason));
         }
         let last = matches!(frame.message, Some(Body::End(_)));
-        // Where the other half has stopped, its error is what counts.
+        // If `forward` has stopped, its error is the one to report.
         if queue.send(frame).is_err() || last {
             break;
         }
@@ -74,7 +74,7 @@ where
     Ok(())
 }
 
-/// Hands frames on and grants their bytes again once they are taken.
+/// Forwards frames to the task, and grants their bytes again once it has accepted them.
 async fn forward(
     mut frames: mpsc::UnboundedReceiver<proto::ExchangeFrame>,
     mut channel: Sender,
@@ -101,11 +101,11 @@ fn decode(frame: proto::ExchangeFrame, decoder: &mut Decoder) -> Result<Message>
         Some(Body::Idle(_)) => Message::Idle,
         Some(Body::Barrier(epoch)) => Message::Barrier(Epoch(epoch)),
         Some(Body::End(_)) => Message::End,
-        None => return Err(Error::Invalid("an empty frame of a channel".into())),
+        None => return Err(Error::Invalid("an exchange frame is empty".into())),
     })
 }
 
 async fn grant(replies: &Replies, credit_bytes: u64) {
-    // Where the sender is gone, reading says so.
+    // If the sender is gone, `read` reports that.
     let _ = replies.send(Ok(proto::ExchangeReply { credit_bytes })).await;
 }

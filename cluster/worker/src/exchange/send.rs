@@ -17,16 +17,17 @@ use tonic::{Status, Streaming};
 
 use super::{Encoder, Peer, broken, describe};
 
-/// Frames that wait for the connection, beside what the connection itself has taken.
+/// The capacity of the queue in front of the connection, in frames.
 const QUEUED_FRAMES: usize = 2;
 
-/// Sends what a task puts into a channel to its receiver on another worker, until the task has
-/// sent its end and the receiver has taken it. Where the task goes away without an end, this
-/// waits without end, keeping the stream open: the failure is the task's to report, and the
-/// receiver's worker must not take it for a broken connection.
+/// Sends a task's messages to their receiver on another worker, until the receiver has accepted the
+/// end marker.
+///
+/// If the task stops without an end marker, this keeps the stream open and never returns. The task
+/// reports its own failure, and the receiving worker must not mistake it for a broken connection.
 ///
 /// # Errors
-/// `Io` where the stream breaks; `Compute` where rows have no encoding.
+/// `Io` if the stream breaks; `Compute` if rows have no encoding.
 pub(crate) async fn send_channel(
     client: WorkerClient<Connection>,
     peer: &Peer,
@@ -121,7 +122,7 @@ impl Stream {
         if self.requests.send(request).await.is_ok() {
             return Ok(());
         }
-        // The connection is gone; the replies know why.
+        // The connection is gone, and the reply stream has the reason.
         loop {
             self.more_credit().await?;
         }

@@ -1,3 +1,5 @@
+//! Tests of frame encoding and flow control.
+
 use std::sync::Arc;
 
 use arrow::array::{

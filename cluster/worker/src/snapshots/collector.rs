@@ -1,4 +1,4 @@
-//! Gathers the snapshots of all tasks of an attempt on this worker. Does no I/O.
+//! Combines the snapshots of an attempt's local tasks into one per checkpoint. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rainstorm_engine::connector::{Committable, SplitState};
 use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::Hold;
+use rainstorm_engine::memory::Reservation;
 use rainstorm_engine::state::{Counts, StateKind, StateTables, TaskSnapshot};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, OperatorId};
@@ -14,25 +14,25 @@ use rainstorm_jobs::Trigger;
 
 use crate::progress::counts_of_job;
 
-/// What the tasks here keep at one checkpoint.
+/// The snapshots of all local tasks at one checkpoint.
 #[derive(Debug, Default)]
-pub(crate) struct Gathered {
+pub(crate) struct CombinedSnapshot {
     pub(crate) tables: StateTables,
-    /// Whether the checkpoint is to share no file with those before it.
+    /// Whether the checkpoint must share no file with earlier ones.
     pub(crate) is_full: bool,
-    /// What the operators hold, in bytes.
+    /// The memory used by the operators' state, in bytes.
     pub(crate) held_bytes: usize,
     pub(crate) splits: BTreeMap<OperatorId, Vec<SplitState>>,
     pub(crate) committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
-    /// Keep the tables in the books of memory.
-    pub(crate) holds: Vec<Arc<Hold>>,
-    /// What was counted by then.
+    /// Keep the tables accounted for in the memory budget.
+    pub(crate) holds: Vec<Arc<Reservation>>,
+    /// The row counts at the barrier.
     pub(crate) counts: Counts,
     /// The longest time that a task waited for all its barriers.
     pub(crate) alignment: Duration,
 }
 
-impl Gathered {
+impl CombinedSnapshot {
     fn take_deltas(&mut self, snapshot: &mut TaskSnapshot) {
         for (operator, tables) in &mut snapshot.operators {
             let deltas = tables.extract_if(.., |table| table.kind != StateKind::Full);
@@ -41,11 +41,11 @@ impl Gathered {
     }
 }
 
-/// The snapshots that have come and are not reported yet.
-pub(crate) struct Snapshots {
+/// Buffers task snapshots until every local task has passed a checkpoint.
+pub(crate) struct SnapshotCollector {
     graph: Arc<JobGraph>,
     tasks: BTreeMap<TaskId, Pending>,
-    /// Checkpoints that were asked for and are not reported yet.
+    /// The checkpoints that have been triggered but not reported.
     triggered: BTreeMap<Epoch, Trigger>,
     reported: Epoch,
 }
@@ -55,16 +55,17 @@ struct Pending {
     sink: Option<OperatorId>,
     /// Snapshots by checkpoint.
     taken: BTreeMap<Epoch, TaskSnapshot>,
-    /// Stands for the snapshots of all later checkpoints.
+    /// The final snapshot, which serves for all later checkpoints.
     finished: Option<TaskSnapshot>,
-    /// What the sink made ready, with the first checkpoint that covers it. It stays until that or a later
-    /// one is committed: neither a checkpoint that fails nor a master that dies takes it along.
+    /// The sink's committables, each with the first checkpoint that covers it. They are kept until
+    /// that checkpoint or a later one commits, so that they survive a failed checkpoint and a
+    /// change of leader.
     committables: Vec<(Epoch, Committable)>,
-    /// What it made ready at its end, until a checkpoint comes to cover that.
+    /// The committables from the end of the task, until a checkpoint covers them.
     last: Vec<Committable>,
 }
 
-impl Snapshots {
+impl SnapshotCollector {
     pub(crate) fn new(graph: &Arc<JobGraph>, tasks: impl Iterator<Item = TaskId>) -> Self {
         let pending = |task: TaskId| {
             let stage = graph.stage(task.stage);
@@ -87,7 +88,7 @@ impl Snapshots {
         }
     }
 
-    /// Notes that a checkpoint is wanted: tasks that have finished need no barrier for it.
+    /// Records a trigger. Finished tasks need no barrier for it.
     pub(crate) fn trigger(&mut self, trigger: Trigger) {
         self.triggered.insert(trigger.epoch, trigger);
         for pending in self.tasks.values_mut() {
@@ -104,7 +105,9 @@ impl Snapshots {
     ) {
         let Some(pending) = self.tasks.get_mut(&task) else { return };
         pending.taken.insert(epoch, snapshot);
-        pending.committables.extend(committables.into_iter().map(|made| (epoch, made)));
+        pending
+            .committables
+            .extend(committables.into_iter().map(|committable| (epoch, committable)));
     }
 
     pub(crate) fn finished(
@@ -118,18 +121,18 @@ impl Snapshots {
         pending.last = committables;
     }
 
-    /// Returns the next checkpoint that all tasks have passed, each once. Barriers of other workers may come before
-    /// the trigger does, which says what kind of checkpoint it is.
-    pub(crate) fn next_complete(&mut self) -> Option<(Epoch, Gathered)> {
+    /// Returns the next checkpoint that all tasks have passed, once. It also waits for the trigger,
+    /// which gives the kind of checkpoint and may arrive after the barriers of other workers.
+    pub(crate) fn next_complete(&mut self) -> Option<(Epoch, CombinedSnapshot)> {
         let is_complete =
             |epoch| epoch > self.reported && self.tasks.values().all(|it| it.has(epoch));
         let Trigger { epoch, is_full, .. } =
             *self.triggered.values().find(|it| is_complete(it.epoch))?;
         self.reported = epoch;
         self.triggered.retain(|other, _| *other > epoch);
-        let mut gathered = Gathered { is_full, ..Gathered::default() };
+        let mut gathered = CombinedSnapshot { is_full, ..CombinedSnapshot::default() };
         for (task, pending) in &mut self.tasks {
-            if let Some(counts) = pending.give(epoch, &mut gathered) {
+            if let Some(counts) = pending.contribute(epoch, &mut gathered) {
                 gathered.counts += counts_of_job(self.graph.stage(task.stage), counts);
             }
         }
@@ -147,8 +150,8 @@ impl Pending {
         self.finished.is_some() && self.taken.keys().next_back().is_none_or(|last| *last < epoch)
     }
 
-    /// Hands in what belongs to a checkpoint, and returns what the task had counted by then.
-    fn give(&mut self, epoch: Epoch, gathered: &mut Gathered) -> Option<Counts> {
+    /// Adds the task's part of a checkpoint to `gathered`, and returns its counts at the barrier.
+    fn contribute(&mut self, epoch: Epoch, gathered: &mut CombinedSnapshot) -> Option<Counts> {
         let taken = self.taken.remove(&epoch);
         // Deltas build on those of checkpoints that never became complete.
         for (_, mut skipped) in self.taken.extract_if(..epoch, |_, _| true) {
@@ -156,7 +159,7 @@ impl Pending {
         }
         if let (None, Some(finished)) = (&taken, &mut self.finished) {
             gathered.take_deltas(finished);
-            self.committables.extend(self.last.drain(..).map(|made| (epoch, made)));
+            self.committables.extend(self.last.drain(..).map(|committable| (epoch, committable)));
         }
         let snapshot = taken.or_else(|| self.finished.clone())?;
         gathered.holds.extend(snapshot.holds);
@@ -172,8 +175,8 @@ impl Pending {
             gathered.splits.entry(source).or_default().extend(snapshot.splits);
         }
         if let Some(sink) = self.sink {
-            let made = gathered.committables.entry(sink).or_default();
-            made.extend(self.committables.iter().filter(|(at, _)| *at <= epoch).cloned());
+            let committable = gathered.committables.entry(sink).or_default();
+            committable.extend(self.committables.iter().filter(|(at, _)| *at <= epoch).cloned());
         }
         Some(snapshot.counts)
     }
@@ -193,7 +196,7 @@ mod tests {
     }
 
     /// Two subtasks of a stage that is a sink.
-    fn two_tasks() -> Snapshots {
+    fn two_tasks() -> SnapshotCollector {
         let sink = SinkSpec {
             id: SINK,
             table: "out".into(),
@@ -205,15 +208,15 @@ mod tests {
         let (id, parallelism, source, chain) = (StageId(0), 2, None, Vec::new());
         let stages = vec![Stage { id, parallelism, source, chain, sink: Some(sink) }];
         let graph = JobGraph { stages, edges: Vec::new(), settings: JobSettings::default() };
-        Snapshots::new(&Arc::new(graph), [task(0), task(1)].into_iter())
+        SnapshotCollector::new(&Arc::new(graph), [task(0), task(1)].into_iter())
     }
 
     /// Asks for a checkpoint, after the one before it was committed.
-    fn trigger(snapshots: &mut Snapshots, epoch: u64) {
+    fn trigger(snapshots: &mut SnapshotCollector, epoch: u64) {
         trigger_after(snapshots, epoch, epoch - 1);
     }
 
-    fn trigger_after(snapshots: &mut Snapshots, epoch: u64, committed: u64) {
+    fn trigger_after(snapshots: &mut SnapshotCollector, epoch: u64, committed: u64) {
         snapshots.trigger(Trigger {
             epoch: Epoch(epoch),
             committed: Epoch(committed),
@@ -221,23 +224,31 @@ mod tests {
         });
     }
 
-    fn pass(snapshots: &mut Snapshots, subtask: usize, epoch: u64, made: &str) {
-        let made = vec![Committable(made.into())];
-        snapshots.snapshot(task(subtask), Epoch(epoch), TaskSnapshot::default(), made);
+    fn pass(snapshots: &mut SnapshotCollector, subtask: usize, epoch: u64, committable: &str) {
+        let committable = vec![Committable(committable.into())];
+        snapshots.snapshot(task(subtask), Epoch(epoch), TaskSnapshot::default(), committable);
     }
 
-    fn finish(snapshots: &mut Snapshots, subtask: usize, made: &str) {
-        snapshots.finished(task(subtask), TaskSnapshot::default(), vec![Committable(made.into())]);
+    fn finish(snapshots: &mut SnapshotCollector, subtask: usize, committable: &str) {
+        snapshots.finished(
+            task(subtask),
+            TaskSnapshot::default(),
+            vec![Committable(committable.into())],
+        );
     }
 
     /// Expects the next complete checkpoint, with what was made ready for it.
-    fn check(snapshots: &mut Snapshots, expected: Option<(u64, &[&str])>) {
+    fn check(snapshots: &mut SnapshotCollector, expected: Option<(u64, &[&str])>) {
         let complete = snapshots.next_complete().map(|(epoch, mut gathered)| {
-            let made = gathered.committables.remove(&SINK).unwrap_or_default();
-            (epoch.0, made.into_iter().map(|(_, made)| made.0).collect::<Vec<_>>())
+            let committable = gathered.committables.remove(&SINK).unwrap_or_default();
+            (
+                epoch.0,
+                committable.into_iter().map(|(_, committable)| committable.0).collect::<Vec<_>>(),
+            )
         });
-        let expected = expected
-            .map(|(epoch, made)| (epoch, made.iter().map(ToString::to_string).collect::<Vec<_>>()));
+        let expected = expected.map(|(epoch, committable)| {
+            (epoch, committable.iter().map(ToString::to_string).collect::<Vec<_>>())
+        });
         assert_eq!(complete, expected);
     }
 
@@ -285,7 +296,7 @@ mod tests {
         trigger(&mut snapshots, 7);
         finish(&mut snapshots, 1, "b");
         let (_, gathered) = snapshots.next_complete().unwrap();
-        let expected = ["a", "b"].map(|made| (Epoch(7), Committable(made.into())));
+        let expected = ["a", "b"].map(|committable| (Epoch(7), Committable(committable.into())));
         assert_eq!(gathered.committables[&SINK], expected);
     }
 

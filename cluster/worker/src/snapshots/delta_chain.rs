@@ -10,21 +10,25 @@ use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::snapshots::state_files::{self, PART_BYTES, PartWriter, beside, bytes_of, parts};
+use crate::snapshots::state_files::{self, PART_BYTES, PartWriter, bytes_of, parts, run_blocking};
 
-/// The last files are merged once there are so many of less than so many bytes each. A row passes each tier once.
+/// Pairs of a count and a size: the newest files are merged once that many are each smaller than
+/// that size. A row passes through each tier once.
 const TIERS: [(usize, usize); 2] = [(32, PART_BYTES / 2), (16, PART_BYTES / 32)];
-/// A chain of fewer bytes is not worth compacting for its size.
+/// A smaller chain is never compacted for its size.
 const COMPACTED_BYTES_MIN: usize = 4 << 20;
 
-/// Every checkpoint names the whole chain as it is then. So the worker need not learn which ones were committed:
-/// what a failed one wrote is in the next.
+/// The incremental state of an attempt on this worker, as a sequence of delta files.
+///
+/// Every checkpoint lists the whole chain. The worker therefore need not know which checkpoints
+/// committed: the files of a failed one are part of the next.
 #[derive(Default)]
 pub(crate) struct DeltaChain {
     files: Vec<File>,
-    /// What comes behind them: deltas that are too small for a file, or could not be written.
+    /// The deltas that follow the files, because they are too small for a file or could not be
+    /// written.
     unwritten: StateTables,
-    /// What was left when all files were last merged, in bytes.
+    /// The size of the chain after the last full compaction, in bytes.
     compacted_bytes: usize,
     compaction: Option<Compaction>,
 }
@@ -32,7 +36,7 @@ pub(crate) struct DeltaChain {
 #[derive(Clone)]
 struct File {
     reference: StateReference,
-    /// What its rows take in memory.
+    /// The in-memory size of its rows.
     row_bytes: usize,
     has_tombstones: bool,
 }
@@ -53,17 +57,17 @@ struct Compaction {
 }
 
 impl DeltaChain {
-    /// Adds the deltas of a checkpoint and returns all of the chain.
+    /// Appends the deltas of a checkpoint and returns the whole chain.
     ///
     /// # Errors
-    /// `Storage`; what was not written is kept for the next call.
+    /// `Storage`. The unwritten deltas are kept for the next call.
     pub(crate) async fn append(
         &mut self,
         deltas: StateTables,
         writer: &mut PartWriter,
     ) -> Result<Vec<StateReference>> {
         let (unwritten, is_first) = (std::mem::take(&mut self.unwritten), self.files.is_empty());
-        let mut parts = beside(move || merge(unwritten, deltas, is_first).map(parts)).await?;
+        let mut parts = run_blocking(move || merge(unwritten, deltas, is_first).map(parts)).await?;
         let mut inline = None;
         while let Some(part) = parts.pop_front() {
             match writer.write(part.clone(), parts.is_empty()).await {
@@ -83,10 +87,10 @@ impl DeltaChain {
         Ok(self.files.iter().map(|file| file.reference.clone()).chain(inline).collect())
     }
 
-    /// Writes what stands of the chain anew and returns that, from which the chain goes on.
+    /// Rewrites the live rows of the chain into new files, which replace it, and returns them.
     ///
     /// # Errors
-    /// `Storage`; the chain is as it was.
+    /// `Storage`. The chain is unchanged.
     pub(crate) async fn rewrite(&mut self, writer: &mut PartWriter) -> Result<Vec<StateReference>> {
         self.compaction = None;
         self.files = merge_files(&self.files, self.unwritten.clone(), true, writer).await?;
@@ -108,8 +112,9 @@ impl DeltaChain {
         }
     }
 
-    /// Begins a compaction where one is due; the operators hold `held_bytes`. Returns what the paths of the one that
-    /// is under way begin with: the checkpoint has to keep them from being collected.
+    /// Starts a compaction if one is due. `held_bytes` is the size of the operators' state. Returns
+    /// the path prefix of the running compaction, which the checkpoint must protect from garbage
+    /// collection.
     pub(crate) fn compact(&mut self, held_bytes: usize, writer: &PartWriter) -> Option<String> {
         if self.compaction.is_none() {
             let of = self.first_due(held_bytes)?..self.files.len();
@@ -125,12 +130,15 @@ impl DeltaChain {
         self.compaction.as_ref().map(|compaction| compaction.prefix.clone())
     }
 
-    /// Returns from which file on the chain is to be merged. All of it is once half must be void, so that state
-    /// which only grows is never rewritten, also where its rows share their strings in memory.
+    /// Returns the index of the first file to merge. The whole chain is merged only if it has
+    /// tombstones and at least half of it must be dead. State that only grows is thus never
+    /// rewritten, even if its rows share strings in memory.
     fn first_due(&self, held_bytes: usize) -> Option<usize> {
         let bytes: usize = self.files.iter().map(|file| file.row_bytes).sum();
-        let has_void = self.files.iter().any(|file| file.has_tombstones);
-        if has_void && bytes > COMPACTED_BYTES_MIN.max(2 * held_bytes.max(self.compacted_bytes)) {
+        let has_dead_rows = self.files.iter().any(|file| file.has_tombstones);
+        if has_dead_rows
+            && bytes > COMPACTED_BYTES_MIN.max(2 * held_bytes.max(self.compacted_bytes))
+        {
             return Some(0);
         }
         TIERS.into_iter().find_map(|(count, bytes_max)| {
@@ -141,24 +149,25 @@ impl DeltaChain {
     }
 }
 
-/// Makes one delta of two. The first of a chain needs no tombstones.
+/// Merges two deltas. The first delta of a chain needs no tombstones.
 fn merge(mut older: StateTables, newer: StateTables, is_first: bool) -> Result<StateTables> {
     if older.is_empty() {
         return Ok(newer);
     }
     older.extend(newer);
     let mut merger = Merger::default();
-    let standing = merger.older(older)?;
-    behind_tombstones(merger, standing, is_first)
+    let live = merger.older(older)?;
+    after_tombstones(merger, live, is_first)
 }
 
-fn behind_tombstones(merger: Merger, standing: StateTables, is_first: bool) -> Result<StateTables> {
+fn after_tombstones(merger: Merger, live: StateTables, is_first: bool) -> Result<StateTables> {
     let mut tables = if is_first { Vec::new() } else { merger.tombstones()? };
-    tables.extend(gather(standing)?);
+    tables.extend(gather(live)?);
     Ok(tables)
 }
 
-/// Writes what stands of files and of the deltas behind them anew, holding about two files at a time.
+/// Rewrites the live rows of `files` and of the deltas that follow them, with about two files in
+/// memory at a time.
 async fn merge_files(
     files: &[File],
     newest: StateTables,
@@ -166,16 +175,16 @@ async fn merge_files(
     writer: &mut PartWriter,
 ) -> Result<Vec<File>> {
     let (mut merger, mut merged) = (Merger::default(), Vec::new());
-    let mut standing = merger.older(newest)?;
+    let mut live = merger.older(newest)?;
     for file in files.iter().rev() {
         let tables = state_files::read(&*writer.store, &file.reference, &Selection::all()).await?;
-        standing.splice(..0, merger.older(tables)?);
-        if bytes_of(&standing) >= PART_BYTES {
-            merged.push(write_file(gather(std::mem::take(&mut standing))?, writer).await?);
+        live.splice(..0, merger.older(tables)?);
+        if bytes_of(&live) >= PART_BYTES {
+            merged.push(write_file(gather(std::mem::take(&mut live))?, writer).await?);
         }
         tokio::task::yield_now().await;
     }
-    let oldest = behind_tombstones(merger, standing, is_first)?;
+    let oldest = after_tombstones(merger, live, is_first)?;
     if !oldest.is_empty() {
         merged.push(write_file(oldest, writer).await?);
     }
@@ -195,7 +204,7 @@ mod tests {
     use arrow::datatypes::UInt64Type;
     use rainstorm_engine::OperatorId;
     use rainstorm_engine::state::StateTable;
-    use rainstorm_jobs::testing::{Fate, LossyStore};
+    use rainstorm_jobs::testing::{LossyStore, WriteOutcome};
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 
@@ -240,7 +249,7 @@ mod tests {
         let (mut failures, mut firsts) = (0, Vec::new());
         for epoch in 0..300 {
             if random.random_bool(0.1) {
-                store.doom(&[[Fate::Lost, Fate::AnswerLost][epoch % 2]]);
+                store.inject(&[[WriteOutcome::Lost, WriteOutcome::ReplyLost][epoch % 2]]);
             }
             let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
             let Ok(state) = chain.append(change(&mut values, &mut random), &mut writer).await
@@ -276,7 +285,7 @@ mod tests {
             let mut state =
                 chain.append(change(&mut values, &mut random), &mut writer).await.unwrap();
             if epoch % 5 == 4 {
-                store.doom(&[Fate::Lost]);
+                store.inject(&[WriteOutcome::Lost]);
                 chain.rewrite(&mut writer).await.unwrap_err();
                 state = chain.rewrite(&mut writer).await.unwrap();
                 let is_own = |it: &StateReference| matches!(&it.location, Some(Location::Path(path)) if path.starts_with(&writer.prefix));

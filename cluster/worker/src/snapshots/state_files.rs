@@ -1,4 +1,4 @@
-//! Writes and reads state in parts, so that neither takes much memory beside the tables.
+//! Writes and reads state in parts of bounded size, to limit the memory needed besides the tables.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 
-/// What the rows of one file take in memory, about, in bytes.
+/// The approximate in-memory size of the rows of one file, in bytes.
 pub(crate) const PART_BYTES: usize = 16 << 20;
-/// Smaller files travel inside the report, in bytes.
+/// Files below this size in bytes are sent inline in the report.
 const INLINE_BYTES: usize = 64 << 10;
 
-/// Returns what the rows of tables take, in bytes.
+/// Returns the in-memory size of the tables' rows, in bytes.
 pub(crate) fn bytes_of(tables: &StateTables) -> usize {
     tables.iter().map(|(_, table)| table.row_bytes()).sum()
 }
 
-/// Cuts tables into those of one file each, in their order.
+/// Splits tables into parts of one file each, preserving their order.
 pub(crate) fn parts(tables: StateTables) -> VecDeque<StateTables> {
     let (mut parts, mut part, mut part_bytes) = (VecDeque::new(), Vec::new(), 0);
     for (operator, table) in tables {
@@ -42,10 +42,10 @@ pub(crate) fn parts(tables: StateTables) -> VecDeque<StateTables> {
     parts
 }
 
-/// Writes files whose paths begin alike.
+/// Writes numbered files with a common path prefix.
 pub(crate) struct PartWriter {
     pub(crate) store: Arc<dyn ObjectStore>,
-    /// Nobody else ever writes with it.
+    /// No other writer ever uses this prefix.
     pub(crate) prefix: String,
     pub(crate) written_bytes: u64,
     count: usize,
@@ -56,14 +56,14 @@ impl PartWriter {
         Self { store, prefix, written_bytes: 0, count: 0 }
     }
 
-    /// Writes one file, or returns its bytes where they are few and that is allowed.
+    /// Writes one file, or returns it inline if it is small and `may_inline` is set.
     pub(crate) async fn write(
         &mut self,
         part: StateTables,
         may_inline: bool,
     ) -> Result<StateReference> {
         let pieces =
-            beside(move || file::encode(part.iter().map(|(id, table)| (*id, table)))).await?;
+            run_blocking(move || file::encode(part.iter().map(|(id, table)| (*id, table)))).await?;
         let bytes = pieces.iter().map(Bytes::len).sum::<usize>();
         let location = if may_inline && bytes < INLINE_BYTES {
             Location::Inline(pieces.concat().into())
@@ -79,7 +79,7 @@ impl PartWriter {
     }
 }
 
-/// Reads the wanted tables of one file.
+/// Reads the selected tables of one file.
 pub(crate) async fn read(
     store: &dyn ObjectStore,
     reference: &StateReference,
@@ -90,32 +90,33 @@ pub(crate) async fn read(
         Some(Location::Path(path)) => {
             file::read(store, &parse(path)?, reference.size_bytes, selection).await
         }
-        None => Err(Error::Invalid("state without a place".to_owned())),
+        None => Err(Error::Invalid("a state reference has no location".to_owned())),
     }
 }
 
-/// Reads what stands of the wanted tables of a checkpoint. Rows that were replaced are dropped file by file.
+/// Reads the live rows of the selected tables of a checkpoint. Superseded rows are dropped file by
+/// file.
 pub(crate) async fn restore(
     store: &dyn ObjectStore,
     references: &[StateReference],
     selection: &Selection,
 ) -> Result<StateTables> {
     const FILES_AT_ONCE: usize = 4;
-    let (mut merger, mut standing) = (Merger::default(), Vec::new());
+    let (mut merger, mut live) = (Merger::default(), Vec::new());
     for some in references.rchunks(FILES_AT_ONCE) {
         let files = some.iter().map(|reference| read(store, reference, selection));
         let tables = futures::future::try_join_all(files).await?.into_iter().flatten();
-        standing.push(merger.older(tables.collect())?);
+        live.push(merger.older(tables.collect())?);
     }
-    Ok(standing.into_iter().rev().flatten().collect())
+    Ok(live.into_iter().rev().flatten().collect())
 }
 
 fn parse(path: &str) -> Result<Path> {
     Path::parse(path).map_err(|error| Error::Invalid(format!("state file: {error}")))
 }
 
-/// Does work on a thread that serves neither tasks nor the network.
-pub(crate) async fn beside<T: Send + 'static>(
+/// Runs `work` on a blocking thread, so that it delays neither tasks nor the network.
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let done = spawn_blocking(&tokio::runtime::Handle::current(), work).await;

@@ -15,22 +15,22 @@ use crate::attempt::{Attempt, Shared};
 use crate::config::WorkerConfig;
 use crate::link::MasterLink;
 
-/// Runs tasks. Cheap to clone.
+/// Runs the tasks that the master deploys. Cheap to clone.
 #[derive(Clone)]
 pub struct Worker {
     shared: Arc<Shared>,
 }
 
 impl Worker {
-    /// Makes a worker that reports to `master`.
+    /// Creates a worker that reports to `master`.
     ///
     /// # Errors
-    /// `Io` where its threads cannot be started.
+    /// `Io` if its threads cannot be started.
     pub fn new(config: WorkerConfig, master: Arc<dyn MasterLink>) -> Result<Self> {
         Ok(Self { shared: Arc::new(Shared::new(config, master)?) })
     }
 
-    /// Returns the service to be served at the worker's address.
+    /// Returns the worker's gRPC service.
     #[must_use]
     pub fn service(&self) -> WorkerServer<Self> {
         WorkerServer::new(self.clone())
@@ -38,7 +38,7 @@ impl Worker {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Returns what each task here has done so far, with its job.
+    /// Returns the metrics of each local task, with the id of its job.
     pub fn measures(&self) -> Vec<(JobId, TaskMeasures)> {
         let of_attempt = |attempt: Arc<Attempt>| {
             std::iter::repeat(attempt.id().job.clone()).zip(attempt.measures())

@@ -1,4 +1,4 @@
-//! The Worker service.
+//! The gRPC service through which the master commands a worker, and workers exchange rows.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::exchange::{Decoder, Replies, receive_channel};
 use crate::identity::AttemptId;
 use crate::results;
 
-/// Grants of credit that wait for the connection.
+/// The capacity of the queue of credit grants.
 const QUEUED_REPLIES: usize = 4;
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -124,7 +124,7 @@ impl worker_server::Worker for Worker {
         let mut requests = request.into_inner();
         let first = requests.next().await.transpose()?.and_then(|first| first.message);
         let Some(Message::Header(header)) = first else {
-            return Err(Status::invalid_argument("a channel without a header"));
+            return Err(Status::invalid_argument("an exchange stream must start with a header"));
         };
         let attempt = self.shared.find(&AttemptId::from_wire(header.attempt.as_ref())?)?;
         let channel = attempt.take_incoming(ChannelId {
@@ -139,7 +139,7 @@ impl worker_server::Worker for Worker {
 }
 
 impl Worker {
-    /// Finds the attempt that a command is for, unless its sender does not lead any more.
+    /// Finds the attempt that a command addresses. Refuses commands from a deposed leader.
     fn commanded(&self, command: Option<&proto::Attempt>) -> Result<Arc<Attempt>, Status> {
         let attempt = self.shared.find(&AttemptId::from_wire(command)?)?;
         attempt.obey(command.map_or(0, |command| command.leader_epoch))?;
@@ -163,8 +163,9 @@ async fn receive(
         received = receive_channel(&header, &mut requests, channel, decoder, &replies) => {
             match received {
                 Ok(()) => {}
-                // The task has failed, and says so itself. Until the attempt is stopped the stream
-                // stays open, lest the sender's worker take it for a broken connection.
+                // The task has failed and reports that itself. The stream stays open until the
+                // attempt is stopped, so that the sending worker does not report a broken
+                // connection.
                 Err(Error::Closed) => stopping.cancelled().await,
                 Err(error) => {
                     attempt.broken(error);
@@ -175,7 +176,7 @@ async fn receive(
     }
 }
 
-/// Turns an error into the answer to a command.
+/// Converts an error to the gRPC status of a command.
 fn to_status(error: &Error) -> Status {
     let mut message = error.to_string();
     for cause in error.causes() {

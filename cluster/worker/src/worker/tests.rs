@@ -1,3 +1,5 @@
+//! Tests of workers that run on free ports and report to a fake master.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,7 +18,7 @@ use futures::stream::BoxStream;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
     PutMultipartOptions, PutOptions, PutPayload, PutResult,
 };
 use rainstorm_base::time::SystemClock;
@@ -38,7 +40,7 @@ use tonic::{Code, Status};
 use rainstorm_net::listen::{incoming, tuned};
 
 use super::*;
-use crate::exchange::Peer;
+use crate::exchange::{Peer, Peers};
 
 impl Worker {
     fn runs_anything(&self) -> bool {

@@ -1,7 +1,8 @@
 //! Compares a query with the one that wrote a checkpoint.
 //!
-//! A change is compatible if it affects only future rows. It is incompatible if state would be lost, missing or
-//! misread, or if a retraction would differ from the row that was written before the checkpoint.
+//! A change is compatible if it affects only future rows. It is incompatible if state would be
+//! lost, missing or misread, or if a retraction would differ from the row that was written before
+//! the checkpoint.
 
 use rainstorm_engine::wording::with_sql_types;
 
@@ -9,16 +10,17 @@ use super::{Outline, Part, Role, StoredColumn, Updates};
 use crate::checkpoint::manifest::Manifest;
 use crate::checkpoint::migration;
 
-/// Whose checkpoint a job starts from.
+/// The kind of checkpoint that a job starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// Its own, so it continues to write the same tables.
+    /// One of its own checkpoints, so it must continue to write the same tables.
     OwnCheckpoint,
     /// A savepoint of any job, so it may write other tables.
     Savepoint,
 }
 
-/// Describes each incompatible change. `now` has the checkpoint's ids wherever its parts were matched.
+/// Describes each incompatible change. `now` has the checkpoint's ids wherever its parts were
+/// matched.
 pub(crate) fn incompatible_changes(
     now: &Outline,
     manifest: &Manifest,
@@ -31,7 +33,8 @@ pub(crate) fn incompatible_changes(
     if changes.is_empty() && start == Start::OwnCheckpoint && !old_sinks.is_empty() {
         changes = other_tables(&old_sinks, &sinks);
     }
-    // A finished job emits nothing more, and earlier releases did not record what is compared below.
+    // A finished job emits nothing more, and earlier releases did not record what is compared
+    // below.
     if !changes.is_empty() || manifest.checkpoint.last || manifest.query.is_none() {
         return changes;
     }
@@ -79,7 +82,7 @@ fn unmatched(before: &[&Part], now: &[&Part]) -> Vec<String> {
     }
     let lost = |part: &&Part| format!("{} was removed, and its state would be lost", part.title);
     changes.extend(removed.into_iter().map(lost));
-    // An id also changes with the ids upstream, which is no news if these are named.
+    // An id also changes when an upstream id does. That is reported only if nothing else is.
     if changes.is_empty() { downstream.into_iter().collect() } else { changes }
 }
 
@@ -99,8 +102,8 @@ fn changed_clauses(old: &Part, new: &Part) -> Vec<String> {
     pairs.map(change).collect()
 }
 
-/// Names the tables that only one of the queries writes. A new table would lack its first rows, and what is
-/// staged for a removed one would never be published.
+/// Names the tables that only one of the queries writes. A new table would lack its first rows, and
+/// what is staged for a removed one would never be published.
 fn other_tables(before: &[&Part], now: &[&Part]) -> Vec<String> {
     let has_id = |parts: &[&Part], part: &Part| parts.iter().any(|other| other.id == part.id);
     let has_title = |parts: &[&Part], part: &Part| parts.iter().any(|it| it.title == part.title);
@@ -146,8 +149,7 @@ fn changed_output(before: &[&Part], sink: &Part) -> Option<String> {
         |old: &&&Part| old.role == sink.role && (is_stored || old.title == sink.title);
     let mut same_table = before.iter().filter(is_same_table).peekable();
     if same_table.peek().is_none() {
-        let text =
-            format!("{} is not where the rows were written that it would retract", sink.title);
+        let text = format!("{} does not contain the rows that the query would retract", sink.title);
         return (is_stored && !sink.updates.is_empty()).then_some(text);
     }
     // Several INSERTs may write one table.

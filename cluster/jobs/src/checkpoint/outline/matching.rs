@@ -9,7 +9,8 @@ use super::{Outline, Part};
 use crate::checkpoint::manifest::{Manifest, OperatorKey};
 use crate::checkpoint::migration;
 
-/// Maps the ids of `graph` to those of the checkpoint. Parts that the checkpoint lacks are left out.
+/// Maps the ids of `graph` to those of the checkpoint. Parts that the checkpoint lacks are left
+/// out.
 pub(crate) fn stored_ids(
     graph: &JobGraph,
     manifest: &Manifest,

@@ -1,4 +1,5 @@
-//! What a checkpoint records of its query, so that a restore can tell whether a changed query may use the state.
+//! The description of its query that a checkpoint records, so that a restore can decide whether a
+//! changed query may use the state.
 
 mod changes;
 mod matching;
@@ -21,8 +22,11 @@ pub(crate) use self::changes::{Start, incompatible_changes, shared_table};
 pub(crate) use self::matching::stored_ids;
 use crate::checkpoint::manifest::OperatorKey;
 
-/// Longer SQL is cut off: it is only shown in messages.
+/// Longer SQL is truncated, since it is only shown in messages.
 const TEXT_CHARS_MAX: usize = 200;
+/// How [`lineages`] defines the column that encodes the kind of a change. Stored digests depend on
+/// it, so it never changes.
+const ROW_KIND_DEFINITION: &str = "row kind";
 
 /// The sources, stateful operators and sinks of a query, each after its inputs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,12 +40,13 @@ pub(crate) struct Part {
     pub(crate) id: OperatorKey,
     /// The id that follows from the query's structure.
     pub(crate) structure: OperatorKey,
-    /// An id that goes by the names of columns. It stays if a column is computed differently under the same name.
+    /// An id derived from column names. It is stable if a column is computed differently under the
+    /// same name.
     pub(crate) by_names: OperatorKey,
     pub(crate) role: Role,
-    /// What messages call it.
+    /// Its name in messages.
     pub(crate) title: String,
-    /// The name and the text of each clause that the ids depend on.
+    /// The name and the SQL of each clause that the ids depend on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clauses: Vec<(String, String)>,
     /// The input columns that its state holds.
@@ -52,16 +57,18 @@ pub(crate) struct Part {
     pub(crate) updates: Vec<Updates>,
 }
 
+/// The kind of a [`Part`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Role {
     Source,
     /// The operator's name.
     Operator(String),
-    /// Where the rows are stored, if they are.
+    /// The path of the table, if the rows are stored.
     Sink(Option<String>),
 }
 
+/// An input column whose values an operator keeps in its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredColumn {
     name: String,
@@ -81,7 +88,7 @@ pub(crate) struct Updates {
     columns: Computed,
 }
 
-/// Expressions: a digest to compare, and SQL to show.
+/// A list of expressions, as a digest for comparison and as SQL for messages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Computed {
     digest: OperatorKey,
@@ -114,7 +121,7 @@ impl Outline {
 }
 
 impl Part {
-    /// Makes a part of which nothing is known but its id and its role.
+    /// Creates a part with only an id, a role and a title.
     pub(crate) fn bare(id: OperatorKey, role: Role, title: String) -> Self {
         let (clauses, stored, updates) = (Vec::new(), Vec::new(), Vec::new());
         Self { id, structure: id, by_names: id, role, title, clauses, stored, updates }
@@ -164,10 +171,14 @@ impl Updates {
         conditions.sort_unstable();
         conditions.dedup();
         let columns = input.columns.iter().map(|column| column.digest).collect();
+        // The sink adds the change column of a changelog table. It is not in the user's SELECT list.
+        let row_kind = hash_of(ROW_KIND_DEFINITION, []);
+        let selected: Vec<_> =
+            input.columns.iter().filter(|column| column.digest != row_kind).cloned().collect();
         Self {
             origin: Part::described(&nodes[input.root]).title,
             conditions: Computed::new(conditions, &input.conditions, " AND "),
-            columns: Computed::new(columns, &input.columns, ", "),
+            columns: Computed::new(columns, &selected, ", "),
         }
     }
 }

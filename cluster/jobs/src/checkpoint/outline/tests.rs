@@ -1,3 +1,5 @@
+//! Tests of which changes to a query are compatible with its checkpoints.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,7 +39,8 @@ fn plan(insert: &str, parallelism: usize) -> JobGraph {
     steps.into_iter().find_map(graph).unwrap()
 }
 
-/// Returns what keeps `after` from starting with a checkpoint that `before` took at another parallelism.
+/// Returns what keeps `after` from starting with a checkpoint that `before` took at another
+/// parallelism.
 fn changes_from(before: &str, after: &str, start: Start) -> String {
     let outline = serde_json::to_string(&Outline::of(&plan(before, 1))).unwrap();
     let manifest = Manifest {
@@ -141,6 +144,14 @@ fn a_refusal_names_the_clause_with_its_old_and_new_text() {
         changes("updated SELECT k, SUM(v) FROM ? GROUP BY k", "t", "u"),
         "the name of table 't' changed (was t; now u)"
     );
+}
+
+#[test]
+fn a_refusal_does_not_list_the_change_column_of_the_table() {
+    let found = changes("updated SELECT k, v * ? FROM log", "2", "3");
+    assert!(found.contains("(was k, ") && found.contains("; now k, "), "{found}");
+    let found = changes("updated SELECT k, SUM(v) * ? FROM t GROUP BY k", "2", "3");
+    assert!(found.contains("(was k, ") && found.contains("; now k, "), "{found}");
 }
 
 #[test]

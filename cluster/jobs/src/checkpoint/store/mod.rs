@@ -1,10 +1,12 @@
-//! A job's checkpoints as objects: `head`, which is written conditionally and names what exists,
-//! and immutable manifests and state files, which are written before.
+//! Stores a job's checkpoints in an object store.
+//!
+//! State files and manifests are immutable and written first. A checkpoint commits when a
+//! conditional write of `head` names it.
 //!
 //! ```text
 //! jobs/<name>/head                                          Head, JSON
 //! jobs/<name>/manifests/<generation>-<attempt>-<epoch>.json Manifest, JSON
-//! jobs/<name>/attempts/<generation>-<attempt>-<epoch>-…     what is deployed, JSON
+//! jobs/<name>/attempts/<generation>-<attempt>-<epoch>-…     attempt record, JSON
 //! jobs/<name>/state/<generation>-<attempt>-<epoch>-…        state files, written by workers
 //! ```
 
@@ -14,6 +16,7 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use rainstorm_base::format::Format;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_engine::{Attempt, Epoch, Error, Result};
@@ -27,14 +30,17 @@ use crate::checkpoint::manifest::{
 };
 use crate::json;
 
-/// How many checkpoints stay restorable, apart from savepoints.
+const HEAD: Format = Format::new("head", HEAD_FORMAT as u32);
+const ATTEMPT: Format = Format::new("attempt", ATTEMPT_FORMAT as u32);
+const MANIFEST: Format = Format::new("manifest", FORMAT as u32);
+
+/// How many checkpoints are retained, apart from savepoints.
 const CHECKPOINTS_KEPT: usize = 3;
 
-/// How often a conditional write of unknown outcome is settled and, where it did not arrive,
-/// repeated.
+/// How many times a conditional write is attempted if its outcome is unknown.
 const WRITE_ATTEMPTS_MAX: usize = 4;
 
-/// The objects of one job. Cheap to clone.
+/// The checkpoint store of one job. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct CheckpointStore {
     store: Arc<dyn ObjectStore>,
@@ -42,14 +48,15 @@ pub struct CheckpointStore {
     writer: Arc<str>,
 }
 
-/// A `head` as this process last read or wrote it, and the right to replace exactly that one.
+/// A `head` as this process last read or wrote it, with the version needed to replace it by
+/// compare-and-swap.
 #[derive(Debug, Clone)]
 pub struct HeldHead {
     /// The contents.
     pub head: Head,
     version: UpdateVersion,
-    /// Whether its generation started anew, so that the first checkpoint that it commits takes the
-    /// place of those of earlier generations.
+    /// Whether the generation started from the beginning. Its first checkpoint then replaces those
+    /// of earlier generations.
     pub anew: bool,
 }
 
@@ -67,36 +74,36 @@ impl CheckpointStore {
         self.directory.clone().join("state")
     }
 
-    /// Reads `head`; `None` where the job has never been started.
+    /// Reads `head`. Returns `None` if the job has never been started.
     ///
     /// # Errors
-    /// `Storage`, or `Restore` where it is not one.
+    /// `Storage`, or `Restore` if it is malformed or of a newer format.
     pub async fn head(&self) -> Result<Option<HeldHead>> {
         let path = self.head_path();
-        let Some((head, version)) = json::read(&*self.store, &path, HEAD_FORMAT).await? else {
+        let Some((head, version)) = json::read(&*self.store, &path, HEAD).await? else {
             return Ok(None);
         };
         Ok(Some(HeldHead { head, version, anew: false }))
     }
 
-    /// Finds a checkpoint that is kept.
+    /// Finds a retained checkpoint or savepoint by its number.
     ///
     /// # Errors
-    /// `Restore`, naming those that are; `Storage`.
+    /// `Restore`, which lists the retained checkpoints; `Storage`.
     pub async fn find(&self, epoch: Epoch) -> Result<CheckpointRef> {
         find(epoch.0, self.head().await?.as_ref().map(|held| &held.head))
     }
 
-    /// Claims the next generation of the job, from which on older ones can commit nothing, and
-    /// returns the checkpoint to start from, if `fits` has no objection to it. Without `restore`
-    /// the job starts from the beginning, and its earlier checkpoints become garbage once it has
-    /// committed one of its own; checkpoints after the one that is restored do at once, since
-    /// what was published with them is taken back.
+    /// Claims the next generation of the job, which fences all older ones. Returns the checkpoint
+    /// to start from, provided that `fits` accepts it.
+    ///
+    /// Without `restore`, the job starts from the beginning, and its earlier checkpoints become
+    /// garbage once it commits a new one. Checkpoints after the restored one become garbage at
+    /// once, because their output is rolled back.
     ///
     /// # Errors
-    /// `Restore` where the wanted checkpoint is not kept or unreadable; what `fits` returns;
-    /// `Storage`, also where someone else claims the job at the same time. Nothing has changed
-    /// then.
+    /// `Restore` if the checkpoint is not retained or unreadable; the error of `fits`; `Invalid` if
+    /// another claim came first; `Storage`. A refused claim changes nothing.
     pub async fn claim(
         &self,
         leader_epoch: u64,
@@ -104,7 +111,8 @@ impl CheckpointStore {
         fits: impl FnOnce(&Head, &Manifest) -> Result<()>,
     ) -> Result<(HeldHead, Option<Manifest>)> {
         let current = self.head().await?;
-        // Heads without attempts may be of a version whose epochs were no terms of the log.
+        // A head without an attempt may come from a release whose leader epochs were not Raft
+        // terms.
         if current
             .as_ref()
             .is_some_and(|it| it.head.attempt.is_some() && it.head.leader_epoch > leader_epoch)
@@ -135,7 +143,7 @@ impl CheckpointStore {
                 savepoints: vec![],
                 taken_back: [].into(),
                 request_id: String::new(),
-                line: new_line(),
+                line: new_lineage_id(),
                 attempt: None,
             },
             |current| current.head.clone(),
@@ -150,7 +158,7 @@ impl CheckpointStore {
         Ok((HeldHead { anew: from.is_none(), ..current }, manifest))
     }
 
-    /// Claims the job and makes its checkpoints garbage; does nothing where it has none.
+    /// Claims the job and discards its checkpoints. Does nothing if it has none.
     ///
     /// # Errors
     /// `Storage`.
@@ -166,13 +174,14 @@ impl CheckpointStore {
         self.replace(Some(&current), head).await.map(drop)
     }
 
-    /// Commits a checkpoint whose manifest is written: makes `head` name it, if `head` is still
-    /// what `current` says or names it already. The oldest checkpoints over the number kept are dropped
-    /// from it.
+    /// Commits a checkpoint whose manifest has been written, by naming it in `head`. This succeeds
+    /// if the caller still owns `head`, and is idempotent. Checkpoints beyond the retained number
+    /// are dropped, oldest first.
     ///
     /// # Errors
-    /// `Storage`: `head` does not name the checkpoint and never will, unless the outcome is
-    /// unknown after several attempts; then committing it once more settles that, or the next claim.
+    /// `Invalid` if the job was taken over, or `Storage`. The checkpoint is then not committed,
+    /// unless the outcome is still unknown after several attempts. Repeating the commit resolves
+    /// that case, as does the next claim.
     pub async fn commit(
         &self,
         current: &HeldHead,
@@ -186,8 +195,8 @@ impl CheckpointStore {
         self.update(current, named).await
     }
 
-    /// Writes down an attempt that is about to be deployed and makes `head` name it: a master that has lost
-    /// the job deploys nothing.
+    /// Records an attempt before it is deployed, and names it in `head`. A master that no longer
+    /// owns the job therefore deploys nothing.
     ///
     /// # Errors
     /// As [`commit`](Self::commit).
@@ -205,18 +214,18 @@ impl CheckpointStore {
         self.update(current, named).await
     }
 
-    /// Reads what was written down of the attempt that `head` names.
+    /// Reads the record of the attempt that `head` names.
     ///
     /// # Errors
-    /// `Storage`, or `Restore` where it is something else.
+    /// `Storage`, or `Restore` if it is malformed or of a newer format.
     pub async fn attempt<T: DeserializeOwned>(&self, head: &Head) -> Result<Option<T>> {
         let Some(name) = &head.attempt else { return Ok(None) };
-        let found = json::read(&*self.store, &self.attempt_path(name), ATTEMPT_FORMAT).await?;
+        let found = json::read(&*self.store, &self.attempt_path(name), ATTEMPT).await?;
         Ok(found.map(|(description, _)| description))
     }
 
-    /// Takes the job over in the generation and attempt that `seen` names: the leader before commits nothing
-    /// more. Returns `None` where these are not the newest any more.
+    /// Takes over the generation and attempt that `seen` names, which fences the previous leader.
+    /// Returns `None` if they are no longer the newest.
     ///
     /// # Errors
     /// As [`claim`](Self::claim).
@@ -229,8 +238,8 @@ impl CheckpointStore {
         self.replace(Some(&current), head).await.map(Some)
     }
 
-    /// Changes `head` for as long as it is this generation's and this leader's. `change` returns `None` where
-    /// there is nothing left to do.
+    /// Updates `head` by compare-and-swap, retrying while this generation and leader own it.
+    /// `change` returns `None` if there is nothing left to do.
     async fn update(
         &self,
         current: &HeldHead,
@@ -248,14 +257,14 @@ impl CheckpointStore {
             if owner(&found) != owner(&current) || same(Some(&found), Some(&current)) {
                 return Err(error);
             }
-            // A write of unknown outcome has arrived, or somebody has removed a savepoint.
+            // A write of unknown outcome was applied, or a savepoint was removed concurrently.
             current = HeldHead { anew, ..found };
         }
         Ok(current)
     }
 
-    /// Lets a savepoint go, of which the path ends with this name, and deletes what nothing else needs.
-    /// Returns whether there was one.
+    /// Removes the savepoint whose manifest has this file name, and deletes the files that only it
+    /// referenced. Returns whether it existed.
     ///
     /// # Errors
     /// `Storage`.
@@ -282,7 +291,7 @@ impl CheckpointStore {
         Ok(true)
     }
 
-    /// Writes a manifest. Writing the same one again does no harm.
+    /// Writes a manifest. Idempotent.
     ///
     /// # Errors
     /// `Storage`.
@@ -290,8 +299,8 @@ impl CheckpointStore {
         let path = self.manifest_path(&manifest.checkpoint);
         let failed = |error| Error::storage(format!("write {path}"), error);
         let body = json::encode(manifest)?;
-        // The name belongs to one generation, attempt and epoch, and so to one content: whatever
-        // is there already is a write of ours whose answer was lost.
+        // The name is unique to a generation, attempt and checkpoint. An existing object can only
+        // be our own write, whose reply was lost.
         self.store.put(&path, body).await.map_err(failed)?;
         Ok(())
     }
@@ -299,7 +308,7 @@ impl CheckpointStore {
     /// Reads a manifest.
     ///
     /// # Errors
-    /// `Restore` where it is missing or not one; `Storage`.
+    /// `Restore` if it is missing or malformed; `Storage`.
     pub async fn manifest(&self, checkpoint: &CheckpointRef) -> Result<Manifest> {
         let path = self.manifest_path(checkpoint);
         read_manifest(&*self.store, &path).await?.ok_or_else(|| Error::Restore {
@@ -308,17 +317,17 @@ impl CheckpointStore {
         })
     }
 
-    /// Returns where the manifest of a checkpoint is: a savepoint is known by it.
+    /// Returns the path of a checkpoint's manifest, by which users name a savepoint.
     #[must_use]
     pub fn path_of(&self, checkpoint: &CheckpointRef) -> Path {
         self.manifest_path(checkpoint)
     }
 
-    /// Deletes manifests and state files that `head` does not reach, and returns how many. Those
-    /// of later epochs or generations are left alone: they may be on their way into a checkpoint.
+    /// Deletes the files that `head` does not reference, and returns their number. Files of later
+    /// checkpoints or generations are kept, because they may still be committed.
     ///
     /// # Errors
-    /// `Storage`; what was not deleted is tried again the next time.
+    /// `Storage`. The next call deletes the remaining files.
     pub async fn collect_garbage(&self, head: &Head) -> Result<usize> {
         let mut reached: BTreeSet<_> =
             head.attempt.iter().map(|it| self.attempt_path(it)).collect();
@@ -339,7 +348,7 @@ impl CheckpointStore {
             let files: Vec<_> = listed.try_collect().await.map_err(failed)?;
             for path in files.into_iter().map(|file| file.location) {
                 let is_reserved = reserved.iter().any(|prefix| path.as_ref().starts_with(prefix));
-                if reached.contains(&path) || is_reserved || !is_settled(&path, head) {
+                if reached.contains(&path) || is_reserved || !is_decided(&path, head) {
                     continue;
                 }
                 match self.store.delete(&path).await {
@@ -351,8 +360,8 @@ impl CheckpointStore {
         Ok(deleted)
     }
 
-    /// Writes `head` in place of `current`, and finds out what became of the write where the store
-    /// does not say.
+    /// Replaces `current` with `head`. If the write fails, reads `head` back to learn whether it
+    /// was applied.
     async fn replace(&self, current: Option<&HeldHead>, mut head: Head) -> Result<HeldHead> {
         let path = self.head_path();
         // Random, not counted: one process opens many stores for the same job.
@@ -372,8 +381,8 @@ impl CheckpointStore {
                 Ok(found) if !same(found.as_ref(), current) => {
                     return Err(superseded(found.as_ref()));
                 }
-                // Nothing has been written yet, or nothing is known: since the condition still
-                // holds back every write but the first, trying again is safe.
+                // The write was not applied, or its outcome is unknown. Retrying is safe, because
+                // the condition lets at most one attempt succeed.
                 Ok(_) | Err(_) => {}
             }
         }
@@ -402,11 +411,11 @@ pub(crate) async fn read_manifest(
     store: &dyn ObjectStore,
     path: &Path,
 ) -> Result<Option<Manifest>> {
-    let found = json::read(store, path, FORMAT).await?;
+    let found = json::read(store, path, MANIFEST).await?;
     Ok(found.map(|(manifest, _)| migration::upgrade(manifest)))
 }
 
-/// Returns a head that names one more checkpoint, without the oldest over the number kept.
+/// Returns `head` with a checkpoint added and those beyond the retained number dropped.
 fn with_checkpoint(current: &HeldHead, checkpoint: CheckpointRef, kept: Kept) -> Head {
     let mut head = current.head.clone();
     head.last_epoch = head.last_epoch.max(checkpoint.epoch);
@@ -422,8 +431,8 @@ fn with_checkpoint(current: &HeldHead, checkpoint: CheckpointRef, kept: Kept) ->
     head
 }
 
-/// Returns what tells a new job from others of its name.
-fn new_line() -> String {
+/// Returns the random id that distinguishes a new job from others of the same name.
+fn new_lineage_id() -> String {
     const DIGITS: usize = 8;
     unique_id().simple().to_string()[..DIGITS].to_owned()
 }
@@ -435,7 +444,7 @@ fn find(epoch: u64, head: Option<&Head>) -> Result<CheckpointRef> {
         let reason = if epochs.is_empty() {
             "the job has no checkpoints".to_owned()
         } else {
-            format!("it is not kept; there are {}", epochs.join(", "))
+            format!("it is not retained; the available checkpoints are {}", epochs.join(", "))
         };
         Error::Restore { what: format!("checkpoint {epoch}"), reason }
     })
@@ -454,9 +463,9 @@ fn superseded(found: Option<&HeldHead>) -> Error {
     })
 }
 
-/// Tells whether a file belongs to a checkpoint that was decided about: its name begins with
-/// generation, attempt and epoch. Names that do not are never touched.
-fn is_settled(path: &Path, head: &Head) -> bool {
+/// Returns whether a file belongs to a checkpoint that has been committed or can no longer be. File
+/// names start with the generation, attempt and checkpoint number; other files are never deleted.
+fn is_decided(path: &Path, head: &Head) -> bool {
     let mut numbers = path.filename().unwrap_or("").split(['-', '.']).map(str::parse::<u64>);
     let (Some(Ok(generation)), Some(Ok(_)), Some(Ok(epoch))) =
         (numbers.next(), numbers.next(), numbers.next())

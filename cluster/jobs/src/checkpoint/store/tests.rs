@@ -1,3 +1,5 @@
+//! Tests of the checkpoint store, including writes whose outcome is unknown.
+
 use std::collections::BTreeMap;
 
 use object_store::PutPayload;
@@ -5,7 +7,7 @@ use object_store::memory::InMemory;
 
 use super::*;
 use crate::checkpoint::manifest::StatePlace;
-use crate::testing::{Fate, LossyStore};
+use crate::testing::{LossyStore, WriteOutcome};
 
 fn open(store: &Arc<InMemory>, writer: &str) -> CheckpointStore {
     CheckpointStore::new(Arc::clone(store) as _, Path::from("jobs/j"), writer)
@@ -130,17 +132,17 @@ async fn a_job_that_starts_anew_keeps_the_old_checkpoints_until_it_has_one_of_it
 async fn writes_of_unknown_outcome_are_settled_by_reading_back() {
     let objects = Arc::new(LossyStore::default());
     let store = CheckpointStore::new(Arc::clone(&objects) as _, Path::from("jobs/j"), "a");
-    objects.doom(&[Fate::AnswerLost]);
+    objects.inject(&[WriteOutcome::ReplyLost]);
     let (current, _) = claim(&store, 1, None).await.expect("claim");
     // Each checkpoint writes a state file and a manifest before `head`.
-    let before = [Fate::Done, Fate::Done];
-    for (epoch, fates) in [
-        (1, &[Fate::Lost, Fate::Done][..]),
-        (2, &[Fate::AnswerLost]),
-        (3, &[Fate::Lost, Fate::Lost, Fate::AnswerLost]),
+    let before = [WriteOutcome::Done, WriteOutcome::Done];
+    for (epoch, outcomes) in [
+        (1, &[WriteOutcome::Lost, WriteOutcome::Done][..]),
+        (2, &[WriteOutcome::ReplyLost]),
+        (3, &[WriteOutcome::Lost, WriteOutcome::Lost, WriteOutcome::ReplyLost]),
     ] {
-        objects.doom(&before);
-        objects.doom(fates);
+        objects.inject(&before);
+        objects.inject(outcomes);
         let current = store.head().await.expect("read").expect("head");
         checkpoint(&store, &current, epoch).await.expect("settled");
     }
@@ -149,8 +151,8 @@ async fn writes_of_unknown_outcome_are_settled_by_reading_back() {
     assert_eq!(epochs, [1, 2, 3], "each is committed once");
     assert_eq!(found.head.generation, current.head.generation);
 
-    objects.doom(&before);
-    objects.doom(&[Fate::Lost; WRITE_ATTEMPTS_MAX]);
+    objects.inject(&before);
+    objects.inject(&[WriteOutcome::Lost; WRITE_ATTEMPTS_MAX]);
     let failed = checkpoint(&store, &found, 4).await.expect_err("lost for good");
     assert_eq!(failed.to_string(), "write jobs/j/head");
     let unchanged = store.head().await.expect("read").expect("head");

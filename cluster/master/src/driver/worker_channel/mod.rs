@@ -1,4 +1,4 @@
-//! The commands for one worker about one job, performed in their order.
+//! Sends the commands of one attempt to one worker, in order, and forwards its result rows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rainstorm_engine::{Attempt, ErrorKind, Generation, StageId};
-use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage};
+use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::results_event::Event;
@@ -25,13 +25,13 @@ use crate::registry::job::Job;
 /// How long a worker may take to answer a command.
 const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The rows for the client on their way, until the lane ends: a worker that has stopped answering
-/// would never end their stream.
+/// The task that forwards rows to the client. It is aborted with the channel, because an
+/// unresponsive worker would never end the stream.
 type Forwarding = AbortOnDropHandle<Result<(), Status>>;
 
-/// What a worker is told.
+/// A command for a worker.
 pub(crate) enum Command {
-    /// With whether a subtask there sends rows to the client.
+    /// The flag says whether a subtask on that worker sends rows to the client.
     Deploy(Box<DeployRequest>, bool),
     Start,
     Trigger(Trigger),
@@ -40,8 +40,8 @@ pub(crate) enum Command {
     Release,
 }
 
-/// Everything about one worker of one attempt.
-pub(crate) struct Lane {
+/// The command channel to one worker of one attempt.
+pub(crate) struct WorkerChannel {
     pub(crate) job: Arc<Job>,
     pub(crate) worker: WorkerId,
     pub(crate) generation: Generation,
@@ -50,15 +50,15 @@ pub(crate) struct Lane {
     pub(crate) client: Result<WorkerClient<Connection>, String>,
     /// Where the rows for the client go.
     pub(crate) results: Option<mpsc::Sender<Bytes>>,
-    /// Set when the worker is gone: then nothing more is awaited of it.
+    /// Cancelled when the worker is lost, after which no reply is awaited.
     pub(crate) lost: CancellationToken,
 }
 
-impl Lane {
+impl WorkerChannel {
     /// Performs commands until there are no more.
     ///
     /// # Errors
-    /// Where rows for the client were lost after all tasks had finished.
+    /// If rows for the client were lost after all tasks had finished.
     pub(crate) async fn run(
         mut self,
         mut commands: mpsc::UnboundedReceiver<Command>,
@@ -69,7 +69,7 @@ impl Lane {
             if matches!(command, Command::Release) {
                 return self.release(forwarding).await;
             }
-            // What is asked of a worker that is gone needs no answer: the job knows of the loss.
+            // A command for a lost worker needs no reply, because the job knows of the loss.
             let answer = tokio::select! {
                 biased;
                 () = lost.cancelled() => continue,
@@ -83,19 +83,15 @@ impl Lane {
         Ok(())
     }
 
-    /// Waits for the rows that are still to come and frees what the worker holds.
+    /// Waits for the remaining rows, then releases the worker's resources.
     async fn release(mut self, forwarding: Option<Forwarding>) -> Result<(), Failure> {
         let lost = self.lost.clone();
         if let Some(rows) = forwarding {
             tokio::select! {
-                // Rows that have all come are not lost with their worker.
+                // If all rows have arrived, the loss of the worker does not matter.
                 biased;
                 rows = self.last_rows(rows) => rows?,
-                () = lost.cancelled() => {
-                    let worker = &self.worker;
-                    let text = format!("worker {worker} is gone, and with it rows of the result");
-                    return Err(Failure::new(ErrorKind::Unavailable, text));
-                }
+                () = lost.cancelled() => return Err(worker_loss::rows_lost(&self.worker)),
             }
         }
         // The end of the job does not wait for this.
@@ -112,7 +108,7 @@ impl Lane {
     async fn last_rows(&self, rows: Forwarding) -> Result<(), Failure> {
         match rows.await {
             Ok(forwarded) => forwarded.map_err(|status| self.failure(&status)),
-            Err(error) => Err(Failure::new(ErrorKind::Bug, format!("hand rows on: {error}"))),
+            Err(error) => Err(Failure::new(ErrorKind::Bug, format!("forward rows: {error}"))),
         }
     }
 
@@ -135,8 +131,9 @@ impl Lane {
             Command::Trigger(trigger) => self.trigger(trigger).await,
             Command::EndSources(stages) => self.end_sources(&stages).await,
             Command::Stop => {
-                // Whatever comes of it: a worker that does not answer is found dead.
-                if self.cancel().await.is_err_and(|status| is_connection(&status)) {
+                // Counts as stopped in any case. The failure detector handles a worker that does
+                // not reply.
+                if self.cancel().await.is_err_and(|status| is_transport_error(&status)) {
                     self.job.lost(self.worker.clone());
                 }
                 return Some(WorkerMessage::Stopped);
@@ -151,7 +148,7 @@ impl Lane {
         request: DeployRequest,
         has_results: bool,
     ) -> Result<Option<Forwarding>, Status> {
-        self.client()?.deploy(timed(request)).await?;
+        self.client()?.deploy(with_timeout(request)).await?;
         let Some(results) = self.results.clone().filter(|_| has_results) else { return Ok(None) };
         let request = ResultsRequest { attempt: Some(self.wire_attempt()) };
         let rows = self.client()?.results(request).await?.into_inner();
@@ -161,7 +158,7 @@ impl Lane {
 
     async fn start(&mut self) -> Result<(), Status> {
         let attempt = Some(self.wire_attempt());
-        self.client()?.start(timed(StartRequest { attempt })).await.map(drop)
+        self.client()?.start(with_timeout(StartRequest { attempt })).await.map(drop)
     }
 
     async fn trigger(&mut self, trigger: Trigger) -> Result<(), Status> {
@@ -169,18 +166,21 @@ impl Lane {
         let attempt = Some(self.wire_attempt());
         let request =
             TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0, full };
-        self.client()?.trigger_checkpoint(timed(request)).await.map(drop)
+        self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
     }
 
     async fn end_sources(&mut self, stages: &BTreeSet<StageId>) -> Result<(), Status> {
         let attempt = Some(self.wire_attempt());
         let stages = stages.iter().map(|stage| stage.0).collect();
-        self.client()?.end_sources(timed(EndSourcesRequest { attempt, stages })).await.map(drop)
+        self.client()?
+            .end_sources(with_timeout(EndSourcesRequest { attempt, stages }))
+            .await
+            .map(drop)
     }
 
     async fn cancel(&mut self) -> Result<(), Status> {
         let attempt = Some(self.wire_attempt());
-        self.client()?.cancel(timed(CancelRequest { attempt })).await.map(drop)
+        self.client()?.cancel(with_timeout(CancelRequest { attempt })).await.map(drop)
     }
 
     fn client(&mut self) -> Result<&mut WorkerClient<Connection>, Status> {
@@ -193,14 +193,13 @@ impl Lane {
 
     fn failure(&self, status: &Status) -> Failure {
         let kind = match status.code() {
-            // What is larger than a message may be stays so.
+            // A message that is too large stays too large.
             tonic::Code::InvalidArgument | tonic::Code::OutOfRange => ErrorKind::Invalid,
             tonic::Code::Internal => ErrorKind::Bug,
             _ => ErrorKind::Unavailable,
         };
-        let (message, cause) = if is_connection(status) {
-            let message = format!("worker {} is gone or cannot be reached", self.worker);
-            (message, status.message().to_owned())
+        let (message, cause) = if is_transport_error(status) {
+            (worker_loss::unreachable(&self.worker).message, status.message().to_owned())
         } else {
             (status.message().to_owned(), format!("on worker {}", self.worker))
         };
@@ -210,22 +209,22 @@ impl Lane {
     }
 }
 
-/// Tells whether it is the connection's fault and not the worker's answer.
-fn is_connection(status: &Status) -> bool {
+/// Returns whether a status comes from the connection rather than from the worker.
+fn is_transport_error(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
 }
 
-fn timed<T>(message: T) -> Request<T> {
+fn with_timeout<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(ANSWER_TIMEOUT);
     request
 }
 
-/// Hands rows on to the client; one that is gone ends the job.
+/// Forwards rows to the client, and cancels the job if the client has disconnected.
 ///
 /// # Errors
-/// Where the stream breaks before its end: a consequence of the attempt's end, which is reported
-/// otherwise, unless all tasks have finished.
+/// If the stream breaks before its end. Unless all tasks have finished, that only follows from a
+/// failure that is reported separately.
 async fn forward(
     mut rows: Streaming<ResultsEvent>,
     results: mpsc::Sender<Bytes>,

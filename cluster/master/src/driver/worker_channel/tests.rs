@@ -1,3 +1,5 @@
+//! Tests of the commands and rows that pass through a worker channel.
+
 use rainstorm_engine::{Epoch, JobId};
 use rainstorm_net::deadline::limited;
 use tonic::transport::Channel;
@@ -5,7 +7,7 @@ use tonic::transport::Channel;
 use super::*;
 use crate::testing::{Answer, FakeWorker};
 
-/// A lane, what the worker at its other end is told, and what the job hears.
+/// A channel, the fake worker at its other end, and the messages that the job receives.
 struct Test {
     worker: FakeWorker,
     commands: mpsc::UnboundedSender<Command>,
@@ -26,7 +28,7 @@ impl Test {
         let (job, heard) = Job::new(JobId::new("job"), 1, 1, "job", true, 0);
         let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
         let ((results, rows), lost) = (mpsc::channel(10), CancellationToken::new());
-        let lane = Lane {
+        let channel = WorkerChannel {
             job: Arc::new(job),
             worker: WorkerId::new("w"),
             generation: Generation(1),
@@ -36,7 +38,7 @@ impl Test {
             lost: lost.clone(),
         };
         let (commands, receiver) = mpsc::unbounded_channel();
-        let ended = tokio::spawn(lane.run(receiver));
+        let ended = tokio::spawn(channel.run(receiver));
         Self { worker, commands, heard, rows, lost, ended }
     }
 
@@ -82,8 +84,8 @@ async fn commands_reach_the_worker_in_their_order() {
 #[tokio::test]
 async fn what_a_worker_refuses_fails_the_attempt_with_its_reason() {
     let mut test = Test::start().await;
-    let told = Status::invalid_argument("there is no such connector");
-    test.worker.answer("deploy", Answer::Refuse(told));
+    let status = Status::invalid_argument("there is no such connector");
+    test.worker.answer("deploy", Answer::Refuse(status));
     test.tell([deploy(false)]);
     let WorkerMessage::Failed(failure) = test.said().await else { panic!("it has failed") };
     assert_eq!(failure.kind, ErrorKind::Invalid);
@@ -93,8 +95,8 @@ async fn what_a_worker_refuses_fails_the_attempt_with_its_reason() {
 #[tokio::test]
 async fn a_deployment_that_is_too_large_is_not_tried_again() {
     let mut test = Test::start().await;
-    let told = Status::out_of_range("the message is too large");
-    test.worker.answer("deploy", Answer::Refuse(told));
+    let status = Status::out_of_range("the message is too large");
+    test.worker.answer("deploy", Answer::Refuse(status));
     test.tell([deploy(false)]);
     let WorkerMessage::Failed(failure) = test.said().await else { panic!("it has failed") };
     assert_eq!(failure.kind, ErrorKind::Invalid, "{failure:?}");
@@ -125,7 +127,7 @@ async fn nothing_is_awaited_of_a_worker_that_is_lost() {
 }
 
 #[tokio::test]
-async fn the_lane_ends_once_all_rows_have_come() {
+async fn the_channel_ends_once_all_rows_have_arrived() {
     let mut test = Test::start().await;
     *test.worker.rows.lock().unwrap() = (vec!["one", "two"], true);
     test.tell([deploy(true), Command::Release]);
