@@ -53,7 +53,7 @@ impl Cluster {
     /// If the data directory is in use or damaged, or something cannot be started.
     pub async fn start(config: Config) -> Result<Self, StartError> {
         let Config { data, slots, standard_input, key, clock } = config;
-        let caller = Caller::of_command(key.clone());
+        let caller = Caller::for_client(key.clone());
         let cores = || std::thread::available_parallelism().map_or(1, NonZero::get);
         let config = node::Config {
             key,

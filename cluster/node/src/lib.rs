@@ -14,7 +14,7 @@ mod context;
 pub mod embedded;
 mod error;
 mod monitor;
-pub mod process;
+mod process;
 
 pub use self::config::{Config, LogConfig};
 pub use self::error::StartError;

@@ -348,7 +348,7 @@ fn arithmetic_is_checked_after_shipping() {
 #[test]
 fn graphs_that_cannot_run_are_refused_with_the_reason() {
     assert_eq!(refused(|graph| graph.stages.clear()), "job graph: no stages");
-    assert_eq!(refused(|graph| graph.settings = None), "job graph without settings");
+    assert_eq!(refused(|graph| graph.settings = None), "the job graph lacks settings");
     assert_eq!(
         refused(|graph| graph.edges[0].to = 0),
         "job graph: an edge from stage 0 to stage 0 of 6"

@@ -47,7 +47,7 @@ impl Default for JobRecord {
 
 impl JobRecord {
     /// Returns the submission if the leader has to keep it running.
-    pub fn active_submission(&self) -> Option<&Submission> {
+    pub(crate) fn active_submission(&self) -> Option<&Submission> {
         self.submission.as_ref().filter(|it| it.desired_state == DesiredState::Running)
     }
 }

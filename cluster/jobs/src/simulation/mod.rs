@@ -71,11 +71,11 @@ struct Simulation {
     versions: BTreeMap<u64, u64>,
     manifests: BTreeMap<CheckpointRef, Arc<Manifest>>,
     sink: SimulatedSink,
-    /// The generations that started anew.
-    anew: BTreeSet<u64>,
+    /// The generations that started from the beginning.
+    fresh: BTreeSet<u64>,
     /// The attempt that `head` names.
     claimed: Option<(Generation, Attempt, PlannedGraph)>,
-    /// The one that it named when this run began, if that goes on with its graph.
+    /// The attempt that `head` named when this run began, if the run reuses its graph.
     resumed: Option<(Generation, Attempt, PlannedGraph)>,
     faults: f64,
     trace: String,
@@ -107,7 +107,7 @@ impl Simulation {
             versions: BTreeMap::new(),
             manifests: BTreeMap::new(),
             sink: SimulatedSink::default(),
-            anew: BTreeSet::new(),
+            fresh: BTreeSet::new(),
             claimed: None,
             resumed: None,
             faults: 0.1,
@@ -200,7 +200,7 @@ impl Simulation {
                 assert_eq!(checkpoint.generation, self.head.generation);
                 let epochs = self.head.checkpoints.iter().map(|kept| kept.epoch);
                 assert!(epochs.max().unwrap_or(0) < checkpoint.epoch, "epochs rise");
-                if self.anew.contains(&self.head.generation) {
+                if self.fresh.contains(&self.head.generation) {
                     let generation = self.head.generation;
                     self.head.checkpoints.retain(|kept| kept.generation == generation);
                 }
@@ -241,7 +241,7 @@ impl Simulation {
         }
         let Head { generation, last_epoch, .. } = self.head;
         let counts = |kept: &&CheckpointRef| {
-            kept.generation == generation || !self.anew.contains(&generation)
+            kept.generation == generation || !self.fresh.contains(&generation)
         };
         let from = self.head.checkpoints.last().filter(counts);
         let restored = from.map(|kept| Arc::clone(&self.manifests[kept]));
@@ -258,14 +258,14 @@ impl Simulation {
         self.after("", What::Answer(run, Message::Prepared(Box::new(prepared))));
     }
 
-    /// Begins a generation: from the last checkpoint, an earlier one, or anew.
+    /// Starts a generation from the last checkpoint, an earlier one, or the beginning.
     fn claim_generation(&mut self) {
         self.head.generation += 1;
         let ended = self.head.checkpoints.last().is_some_and(|kept| kept.last);
-        let anew = self.sink.overwrites && self.fault();
-        if anew {
-            let _ = writeln!(self.trace, "{} starts anew", self.now);
-            self.anew.insert(self.head.generation);
+        let fresh = self.sink.overwrites && self.fault();
+        if fresh {
+            let _ = writeln!(self.trace, "{} starts fresh", self.now);
+            self.fresh.insert(self.head.generation);
             self.sink.last_published = false;
         } else if self.sink.overwrites && ended {
             // A job that has replaced its table does not go back.
@@ -273,10 +273,10 @@ impl Simulation {
             let kept = self.random.random_range(1..self.head.checkpoints.len());
             self.head.checkpoints.truncate(kept);
         }
-        let from = self.head.checkpoints.last().filter(|_| !anew);
+        let from = self.head.checkpoints.last().filter(|_| !fresh);
         let restored = from.map(|kept| Arc::clone(&self.manifests[kept]));
         if restored.is_none() {
-            self.anew.insert(self.head.generation);
+            self.fresh.insert(self.head.generation);
         }
         if let Some(restored) = &restored
             && restored.checkpoint.epoch < self.head.last_epoch
@@ -315,7 +315,7 @@ impl Simulation {
         config.adoptable = true;
         config.restore = Some(RestorePoint::Latest);
         config.checkpoint_timeout = Duration::from_secs(1);
-        // What the run before still had under way goes on; answers to it reach nobody.
+        // The previous run's effects in flight still happen, but their replies are dropped.
         let mut events = std::mem::take(&mut self.events).into_vec();
         events.retain(|event| !matches!(event.2, What::Tick));
         self.events = events.into();
@@ -344,7 +344,7 @@ impl Simulation {
                 let wait_ms = at.since(self.instant()).as_millis() as i64;
                 self.events.push(Event(self.now + wait_ms, self.sequence, What::Tick));
             }
-            let Event(at, _, what) = self.events.pop().expect("something is always under way");
+            let Event(at, _, what) = self.events.pop().expect("an event is always pending");
             self.now = self.now.max(at);
             match what {
                 What::Answer(run, _) if run != self.run => {}
@@ -433,19 +433,19 @@ fn every_row_is_published_exactly_once_whatever_fails() {
     }
     assert!(adopted > 20, "some outlive their master: {adopted}");
     assert!(restored > 150, "many are restored by hand: {restored}");
-    assert!(restarted > 250, "the faults make most go on by themselves: {restarted}");
+    assert!(restarted > 250, "the faults make most runs restart: {restarted}");
     assert!(rolled_back > 20, "some go back to an earlier checkpoint: {rolled_back}");
 }
 
 #[test]
 fn a_job_that_overwrites_its_table_leaves_every_row_in_it_once() {
-    let (mut anew, mut rolled_back) = (0, 0);
+    let (mut fresh, mut rolled_back) = (0, 0);
     for seed in 0..500 {
         let trace = Simulation::run_to_end(seed, true);
-        anew += usize::from(trace.contains("starts anew"));
+        fresh += usize::from(trace.contains("starts fresh"));
         rolled_back += usize::from(trace.contains("goes back"));
     }
-    assert!(anew > 50, "some start anew: {anew}");
+    assert!(fresh > 50, "some start fresh: {fresh}");
     assert!(rolled_back > 20, "some go back to an earlier checkpoint: {rolled_back}");
 }
 

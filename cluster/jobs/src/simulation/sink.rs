@@ -7,7 +7,7 @@ use rainstorm_engine::{Epoch, Generation, OperatorId};
 
 use crate::Head;
 
-/// A table and what is held back for it.
+/// A table and the rows staged for it.
 #[derive(Default)]
 pub(super) struct SimulatedSink {
     pub(super) published: BTreeMap<(u64, u64), BTreeMap<OperatorId, Vec<Committable>>>,
@@ -42,7 +42,7 @@ impl SimulatedSink {
         }
     }
 
-    /// Holds rows back, or replaces the table by those that the commit goes on from.
+    /// Stages rows, or replaces the table with the rows of the commit and its ancestors.
     fn overwrite(&mut self, id: &CommitId, mut rows: Vec<String>) {
         if !id.last {
             self.held.insert((id.generation, id.epoch), rows);

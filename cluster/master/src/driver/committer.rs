@@ -126,7 +126,10 @@ impl Committer {
             match sink.commit(id, staged).await {
                 Err(error) if error.kind() == ErrorKind::Retry && retries < COMMIT_RETRIES_MAX => {
                     retries += 1;
-                    tracing::warn!(job_id = %id.job, epoch = id.epoch.0, %error, "a commit failed; retrying");
+                    tracing::warn!(
+                        job_id = %id.job, epoch = id.epoch.0, %error,
+                        "a commit failed; retrying"
+                    );
                     self.connectors.clock.sleep(retries * COMMIT_PAUSE).await;
                 }
                 result => return result,

@@ -160,7 +160,10 @@ async fn drive_to_end(
         has_checkpointed: false,
         end: None,
     };
-    tracing::info!(target: EVENTS, job_id = %driver.job.id, script = driver.job.script, "job created");
+    tracing::info!(
+        target: EVENTS, job_id = %driver.job.id, script = driver.job.script,
+        "job created"
+    );
     driver.offer_workers(&mut manager, &mut effects);
     loop {
         driver.perform(&mut effects);
@@ -428,7 +431,10 @@ impl Driver {
         async move {
             let kept = records.save_status(&status).await;
             if let Err(error) = &kept {
-                tracing::warn!(job_id = status.id, %error, "cannot save the job's status; the next leader may not list it");
+                tracing::warn!(
+                    job_id = status.id, %error,
+                    "cannot save the job's status; the next leader may not list it"
+                );
             }
             kept.is_ok()
         }

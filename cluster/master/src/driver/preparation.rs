@@ -97,7 +97,10 @@ impl Preparation {
             let (id, committables) = (last.commit_id(&job), last.committables());
             if let Err(error) = self.tables.publish(&self.graph, &id, &committables).await {
                 // For example, the table has been emptied, so there is nothing to roll back.
-                tracing::warn!(job_id = %self.config.job, %error, "cannot complete the last run's unfinished commit");
+                tracing::warn!(
+                    job_id = %self.config.job, %error,
+                    "cannot complete the last run's unfinished commit"
+                );
             }
         }
         self.roll_back(&held.head, &manifest).await?;
@@ -139,7 +142,7 @@ impl Preparation {
         let restored = start.restored.iter().flat_map(|manifest| manifest.sources.values());
         let splits = restored.map(|source| &source.splits).chain(start.splits.values()).flatten();
         let homes = |state: &SplitState| {
-            let nodes = records.homes(&state.split.id);
+            let nodes = records.preferred_nodes(&state.split.id);
             (
                 state.split.id.clone(),
                 nodes.iter().filter_map(|node| names.get(node).cloned()).collect(),

@@ -137,7 +137,10 @@ impl Driver {
             let Some(held) = held else { return };
             if let Err(error) = store.collect_garbage(&held.head).await {
                 // The remaining garbage is collected after the next checkpoint.
-                tracing::warn!(job_id = %job.id, %error, "cannot delete old checkpoint files; retrying after the next checkpoint");
+                tracing::warn!(
+                    job_id = %job.id, %error,
+                    "cannot delete old checkpoint files; retrying after the next checkpoint"
+                );
             }
         });
     }

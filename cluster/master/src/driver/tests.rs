@@ -110,8 +110,8 @@ impl Test {
         self.makes_ready(worker, attempt, epoch, &[], None);
     }
 
-    /// Has a worker answer one with something that its sink has made ready, and why its state is
-    /// not stored.
+    /// Has a worker report a snapshot with a committable, and optionally with a failure to store
+    /// its state.
     fn makes_ready(
         &self,
         worker: &str,
@@ -162,11 +162,7 @@ async fn a_job_ends_once_head_names_its_last_checkpoint() {
     assert!(path.unwrap().starts_with("/jobs/copy/steps/1/manifests/"));
     test.says("one", 1, WorkerMessage::Finished(TASK));
     one.asked("trigger 2").await;
-    assert_eq!(
-        test.job.state(),
-        JobState::Running,
-        "what the sink has made ready is not committed"
-    );
+    assert_eq!(test.job.state(), JobState::Running, "the sink's staged output is not committed");
     test.saves("one", 1, 2);
     assert_eq!(test.job.ended().await, (JobState::Finished, None));
     assert!(test.committed().await.contains(&(2, true)));

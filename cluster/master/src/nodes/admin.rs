@@ -80,7 +80,10 @@ impl AdminStates {
                 Err(error) => error.to_string(),
             },
         };
-        tracing::error!(path = %path(), error, "cannot read the admin states; drained nodes accept tasks again");
+        tracing::error!(
+            path = %path(), error,
+            "cannot read the admin states; drained nodes accept tasks again"
+        );
         Ok(None)
     }
 

@@ -78,8 +78,8 @@ impl Jobs {
         }
     }
 
-    /// Marks the inherited jobs of a script as suspended. A script that never came to a job is
-    /// listed by its name.
+    /// Marks the inherited jobs of a script as suspended. A script that never started a job is
+    /// listed under its name.
     pub fn suspend(&self, script: &str, error: &str) {
         let state = JobState::Suspended;
         let is_listed_here = self.lock().iter().any(|job| job.script == script);
@@ -228,8 +228,8 @@ impl Jobs {
         self.lock().iter().rev().find(|job| job.id.as_str() == id).cloned()
     }
 
-    /// Finds the newest job with this id or else of a script of this name; one that runs, if any
-    /// does.
+    /// Finds a job by its id or by the name of its script. Prefers a running job, then a matching
+    /// id, then the newest.
     pub fn find_by_name(&self, name: &str) -> Option<Arc<Job>> {
         let jobs = self.lock();
         let found = jobs.iter().filter(|job| job.id.as_str() == name || job.script == name);

@@ -15,7 +15,7 @@ use rainstorm_base::time::Instant;
 use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::storage::{SystemRows, SystemScan};
 use rainstorm_engine::{Error, Result};
-use rainstorm_logs::distributed::{Begun, Merge, Merged, Sources, level_to_wire};
+use rainstorm_logs::distributed::{Merge, Merged, Sources, StartedSearch, level_to_wire};
 use rainstorm_logs::{Found, Level};
 use rainstorm_proto::logs::SearchRequest;
 use uuid::Uuid;
@@ -117,7 +117,7 @@ impl Reader {
         }
         loop {
             self.polled_ms = Some(self.node.clock.now_ms());
-            let Begun { sources, troubles, .. } =
+            let StartedSearch { sources, troubles, .. } =
                 self.sources.begin(&self.node.members.list()).await;
             // The copy in SDFS stands in for a node that the failure detector cannot reach either.
             let members = self.node.members.list();

@@ -74,24 +74,24 @@ impl Monitor {
                 members.iter().filter(|member| member.state() == Some(state)).count() as u64;
             all.with(&[("state", &state)]).count(&families::GOSSIP_MEMBERS, count);
         }
-        let (packets, lines) = (self.gossip.dropped_packets(), Queue::of_process().dropped());
+        let (packets, lines) = (self.gossip.dropped_packets(), Queue::global().dropped());
         all.count(&families::GOSSIP_DROPPED_PACKETS, packets);
         all.count(&families::LOGS_DROPPED_LINES, lines);
     }
 
     async fn sample_storage(&self, all: &mut Labelled<'_>) {
-        if let Ok((chunks, bytes, space)) = self.chunks.stock().await {
+        if let Ok((chunks, bytes, space)) = self.chunks.usage().await {
             all.count(&families::SDFS_CHUNKS, chunks as u64);
             all.count(&families::SDFS_STORED_BYTES, bytes);
             all.count(&families::SDFS_AVAILABLE_BYTES, space.available_bytes);
         }
-        let cache = self.chunks.holders().cache_figures();
+        let cache = self.chunks.replicas().cache_stats();
         all.count(&families::CACHE_HITS, cache.hits);
         all.count(&families::CACHE_MISSES, cache.misses);
         all.count(&families::CACHE_BYTES, cache.held_bytes);
-        let layout = self.chunks.layout();
-        all.count(&families::RING_EPOCH, layout.epoch.number);
-        all.count(&families::RING_NODES, layout.epoch.nodes.len() as u64);
+        let topology = self.chunks.topology();
+        all.count(&families::RING_EPOCH, topology.layout.number);
+        all.count(&families::RING_NODES, topology.layout.nodes.len() as u64);
         let Some(files) = &self.files else { return };
         all.count(&families::RAFT_LEADER, self.leader().is_some().into());
         if let Ok(progress) = files.replica().progress().await {

@@ -8,8 +8,8 @@ use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::SystemClock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_logs as logs;
-use rainstorm_logs::distributed::LogsOfNode;
-use rainstorm_logs::{Config, Follower, Journal, Keeper, Queue, Writer};
+use rainstorm_logs::distributed::LogService;
+use rainstorm_logs::{Archiver, Config, Follower, Journal, Queue, Writer};
 use rainstorm_membership::{Health, Role};
 use rainstorm_proto::logs::logs_server::LogsServer;
 use tokio_util::task::AbortOnDropHandle;
@@ -53,7 +53,7 @@ impl Logging {
         let config = Config { segment_bytes, kept_bytes, kept_time, ..Config::default() };
         let journal = Journal::open(&directory, config, SystemClock::now_us());
         let journal = Arc::new(journal.map_err(failed)?);
-        let (queue, written) = (Queue::of_process(), Arc::clone(&journal));
+        let (queue, written) = (Queue::global(), Arc::clone(&journal));
         let now_us = SystemClock::now_us;
         let writer = Writer::start(Arc::clone(&queue), written, name.into(), now_us);
         let writer = writer.map_err(failed)?;
@@ -64,32 +64,32 @@ impl Logging {
     }
 
     /// Returns the service that searches the log.
-    pub(super) fn service(&self, context: &Context) -> LogsServer<LogsOfNode> {
+    pub(super) fn service(&self, context: &Context) -> LogsServer<LogService> {
         let journal = Arc::clone(&self.journal);
-        LogsOfNode { journal, node: context.identity.node_id }.service()
+        LogService { journal, node: context.identity.node_id }.service()
     }
 
     /// Starts archiving lines in SDFS.
     pub(super) fn start_archiving(&mut self, context: &Context) {
-        let archive = archive(self.keeper(context), self.journal.config(), context.clone());
+        let archive = archive(self.archiver(context), self.journal.config(), context.clone());
         self.archiving = Some(AbortOnDropHandle::new(tokio::spawn(archive)));
     }
 
-    fn keeper(&self, context: &Context) -> Keeper {
+    fn archiver(&self, context: &Context) -> Archiver {
         let (journal, files) = (Arc::clone(&self.journal), Arc::clone(&context.files));
-        Keeper::new(journal, files, context.identity.node_id)
+        Archiver::new(journal, files, context.identity.node_id)
     }
 
     /// Flushes the log, and archives its last lines if SDFS is reachable.
     pub(super) async fn stop(self, context: &Context) {
         tracing::info!(target: EVENTS, name = context.name, "node ends");
-        let mut keeper = self.keeper(context);
+        let mut archiver = self.archiver(context);
         drop(self.archiving);
         let (follower, writer) = (self.follower, self.writer);
         // Dropping them blocks on the disk.
         let _ = tokio::task::spawn_blocking(move || drop((follower, writer))).await;
         if has_other_master(context) && context.members.leader().is_some() {
-            let _ = tokio::time::timeout(FINAL_ARCHIVE_TIMEOUT, keeper.keep()).await;
+            let _ = tokio::time::timeout(FINAL_ARCHIVE_TIMEOUT, archiver.upload()).await;
         }
     }
 }
@@ -104,24 +104,28 @@ fn has_other_master(context: &Context) -> bool {
     })
 }
 
-async fn archive(mut keeper: Keeper, config: Config, context: Context) {
+async fn archive(mut archiver: Archiver, config: Config, context: Context) {
     let (mut rounds, mut is_failing) = (0_usize, false);
     loop {
         context.clock.sleep(ARCHIVE_INTERVAL).await;
         if !has_other_master(&context) {
             continue;
         }
-        let mut kept = keeper.keep().await;
-        if kept.is_ok() && (rounds.is_multiple_of(ROUNDS_PER_CLEANUP) || keeper.has_added_much()) {
-            kept = keeper.remove_old(config, SystemClock::now_us()).await;
+        let mut result = archiver.upload().await;
+        if result.is_ok() && (rounds.is_multiple_of(ROUNDS_PER_CLEANUP) || archiver.needs_cleanup())
+        {
+            result = archiver.remove_old(config, SystemClock::now_us()).await;
         }
         rounds += 1;
         // Logged once, because each warning is another line to archive.
-        match kept {
+        match result {
             Ok(()) => is_failing = false,
             Err(error) if !is_failing => {
                 is_failing = true;
-                tracing::warn!(target: EVENTS, %error, "cannot archive the log; it is only on this node's disk");
+                tracing::warn!(
+                    target: EVENTS, %error,
+                    "cannot archive the log; it is only on this node's disk"
+                );
             }
             Err(_) => {}
         }

@@ -8,8 +8,8 @@ use rainstorm_engine::{ErrorKind, Result};
 use rainstorm_membership::{Gossip, Health, Member, Role};
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::state::{AdminState, MemberState};
-use rainstorm_sdfs::ring::epoch::Disk;
-use rainstorm_sdfs::ring::watch::Watch;
+use rainstorm_sdfs::ring::layout::Disk;
+use rainstorm_sdfs::ring::liveness::LivenessTracker;
 use rainstorm_sdfs::{FsError, Sdfs};
 use rainstorm_sql::{Current, Master};
 use tokio::sync::watch;
@@ -157,7 +157,7 @@ async fn follow_leadership(
 /// Reconciles the Raft group with the masters that are alive, and the ring layout with the nodes
 /// that are alive.
 async fn reconcile(files: Sdfs, context: Context, current: Current) {
-    let (mut without_leader, mut watch) = (0, Watch::default());
+    let (mut without_leader, mut liveness) = (0, LivenessTracker::default());
     loop {
         context.clock.sleep(RECONCILE_INTERVAL).await;
         let members = context.members.members().into_iter();
@@ -165,20 +165,20 @@ async fn reconcile(files: Sdfs, context: Context, current: Current) {
         let alive: Vec<Member> = alive.map(|(member, _)| member).collect();
         let masters = alive.iter().filter(|member| member.roles.contains(&Role::Master));
         let mut present: BTreeSet<_> = masters.map(|member| member.uuid).collect();
-        present.retain(|node| !files.chunks().layout().epoch.is_leaving(*node));
+        present.retain(|node| !files.chunks().topology().layout.is_leaving(*node));
         let lead = files.lead().borrow().clone();
         without_leader = if lead.leader.is_none() { without_leader + 1 } else { 0 };
         if without_leader == ROUNDS_WITHOUT_LEADER {
-            let error = files.name_the_missing(FsError::NotLeading);
+            let error = files.explain_lost_quorum(FsError::NotLeading);
             tracing::warn!(%error, "no master leads: a quorum of the voters must be reachable");
         }
         if lead.voters.len() > 1 {
             let files = files.clone();
-            let _ = tokio::task::spawn_blocking(move || files.keep_names()).await;
+            let _ = tokio::task::spawn_blocking(move || files.save_voter_names()).await;
         }
         let leads_others = lead.own_term.is_some() && !(lead.is_alone() && present.len() == 1);
         if leads_others {
-            files.replica().tend(present).await;
+            files.replica().reconcile_voters(present).await;
         }
         if lead.own_term.is_some() {
             let disk =
@@ -189,9 +189,9 @@ async fn reconcile(files: Sdfs, context: Context, current: Current) {
             let left = uuids_of(&listed, |member| member.state() == Some(MemberState::Left));
             let maintained =
                 uuids_of(&listed, |member| member.admin_state() == Some(AdminState::Maintenance));
-            files.tend_epoch(&mut watch, &disks, &left, &maintained).await;
+            files.reconcile_layout(&mut liveness, &disks, &left, &maintained).await;
         } else {
-            watch = Watch::default();
+            liveness = LivenessTracker::default();
         }
     }
 }

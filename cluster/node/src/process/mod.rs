@@ -38,10 +38,9 @@ use self::server::{Listeners, serve};
 pub use self::storage::found_cluster;
 use self::storage::{leave_raft_group, open_files, open_raft_log, remove_former_ids, store};
 use self::worker_role::WorkerRole;
-// Temporarily public, for the command line.
-pub use crate::config::{Config, LogConfig};
+use crate::config::Config;
 use crate::context::{self, Context};
-pub use crate::error::StartError;
+use crate::error::StartError;
 use crate::monitor::Monitor;
 
 /// How long a stopping node waits for other nodes to copy its chunks.

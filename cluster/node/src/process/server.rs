@@ -105,7 +105,7 @@ pub(super) fn serve(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let (caller, refusals) = (context.caller.clone(), gossip.refusals().clone());
-    let key = caller.key().map(ClusterKey::of_server).transpose();
+    let key = caller.key().map(ClusterKey::tls_acceptor).transpose();
     let key = key.map_err(|error| Error::Internal(error.to_string()))?;
     let guard = refusals.clone();
     let server = rainstorm_net::listen::tuned(Server::builder())

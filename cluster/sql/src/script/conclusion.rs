@@ -38,7 +38,10 @@ impl ScriptRun {
             && !jobs.is_stepping_down()
             && let Err(error) = self.scripts.node.job_records().stop(name, Some(id)).await
         {
-            tracing::warn!(job_id = name, %error, "cannot record that a script has stopped; retrying");
+            tracing::warn!(
+                job_id = name, %error,
+                "cannot record that a script has stopped; retrying"
+            );
             tokio::spawn(retry_stop(Arc::clone(&self.scripts), name.to_owned(), id.clone()));
         }
     }

@@ -43,7 +43,7 @@ async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
         scripts.jobs.suspend(name, &error);
         scripts.node.clock.sleep(pause).await;
         (pause, last_error) = ((2 * pause).min(PAUSE_MAX), error);
-        // Somebody may have cancelled, removed or replaced it.
+        // The script may have been cancelled, removed or replaced.
         if scripts.jobs.suspended_of(name).is_empty() {
             return;
         }

@@ -269,7 +269,10 @@ impl Attempt {
             () = self.stop.cancelled() => {}
             sent = send => match sent {
                 Ok(()) => {}
-                Err(error) if is_unreachable(&error) => drop(self.reporter_events.send(ReporterEvent::PeerUnreachable(peer.worker, error))),
+                Err(error) if is_unreachable(&error) => {
+                    let event = ReporterEvent::PeerUnreachable(peer.worker, error);
+                    let _ = self.reporter_events.send(event);
+                }
                 Err(error) => self.broken(error),
             }
         }

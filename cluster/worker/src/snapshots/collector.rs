@@ -237,7 +237,7 @@ mod tests {
         );
     }
 
-    /// Expects the next complete checkpoint, with what was made ready for it.
+    /// Asserts the next complete checkpoint and its committables.
     fn check(snapshots: &mut SnapshotCollector, expected: Option<(u64, &[&str])>) {
         let complete = snapshots.next_complete().map(|(epoch, mut gathered)| {
             let committable = gathered.committables.remove(&SINK).unwrap_or_default();

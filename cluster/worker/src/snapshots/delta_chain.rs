@@ -288,7 +288,10 @@ mod tests {
                 store.inject(&[WriteOutcome::Lost]);
                 chain.rewrite(&mut writer).await.unwrap_err();
                 state = chain.rewrite(&mut writer).await.unwrap();
-                let is_own = |it: &StateReference| matches!(&it.location, Some(Location::Path(path)) if path.starts_with(&writer.prefix));
+                let is_own = |it: &StateReference| match &it.location {
+                    Some(Location::Path(path)) => path.starts_with(&writer.prefix),
+                    _ => false,
+                };
                 assert!(state.iter().all(is_own), "{state:?}");
                 assert_eq!(chain.compacted_bytes, 16 * values.len());
             }

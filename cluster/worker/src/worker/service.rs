@@ -100,7 +100,7 @@ impl worker_server::Worker for Worker {
         let command = request.get_ref().attempt.as_ref();
         let id = AttemptId::from_wire(command)?;
         if let (Ok(attempt), Some(command)) = (self.shared.find(&id), command) {
-            attempt.obey(command.leader_epoch)?;
+            attempt.check_leader(command.leader_epoch)?;
         }
         if let Some(attempt) = self.shared.end(&id) {
             attempt.stop().await;
@@ -142,7 +142,7 @@ impl Worker {
     /// Finds the attempt that a command addresses. Refuses commands from a deposed leader.
     fn commanded(&self, command: Option<&proto::Attempt>) -> Result<Arc<Attempt>, Status> {
         let attempt = self.shared.find(&AttemptId::from_wire(command)?)?;
-        attempt.obey(command.map_or(0, |command| command.leader_epoch))?;
+        attempt.check_leader(command.map_or(0, |command| command.leader_epoch))?;
         Ok(attempt)
     }
 }

@@ -171,7 +171,8 @@ impl Updates {
         conditions.sort_unstable();
         conditions.dedup();
         let columns = input.columns.iter().map(|column| column.digest).collect();
-        // The sink adds the change column of a changelog table. It is not in the user's SELECT list.
+        // The sink adds the change column of a changelog table. It is not in the user's SELECT
+        // list.
         let row_kind = hash_of(ROW_KIND_DEFINITION, []);
         let selected: Vec<_> =
             input.columns.iter().filter(|column| column.digest != row_kind).cloned().collect();

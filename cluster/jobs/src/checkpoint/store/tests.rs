@@ -77,7 +77,10 @@ async fn the_last_checkpoints_can_be_restored_and_the_others_are_collected() {
     assert_eq!((current.head.generation, current.head.last_epoch), (2, 5));
     assert_eq!(store.collect_garbage(&current.head).await.expect("collect"), 2);
     let gone = claim(&store, 1, Some(RestorePoint::Epoch(Epoch(5)))).await.expect_err("gone");
-    assert_eq!(gone.to_string(), "restore checkpoint 5: it is not kept; there are 3, 4");
+    assert_eq!(
+        gone.to_string(),
+        "restore checkpoint 5: it is not retained; the available checkpoints are 3, 4"
+    );
 }
 
 #[tokio::test]
@@ -118,7 +121,7 @@ async fn a_job_that_starts_anew_keeps_the_old_checkpoints_until_it_has_one_of_it
     let (current, restored) = claim(&store, 1, None).await.expect("claim");
     assert_eq!((restored, current.head.last_epoch), (None, 2));
     store.collect_garbage(&current.head).await.expect("collect");
-    // It came to nothing, and somebody goes on from where the first run was.
+    // That run committed nothing, and the next one resumes from the first run's checkpoint.
     let (_, restored) = claim(&store, 1, Some(RestorePoint::Latest)).await.expect("claim");
     assert_eq!(restored, Some(manifest(1, 2)));
     let (current, _) = claim(&store, 1, None).await.expect("claim");
@@ -195,7 +198,7 @@ async fn a_savepoint_is_removed_while_its_job_goes_on() {
     assert!(!other.remove_savepoint(&name).await.expect("gone"));
     assert!(!names(&store).await.contains(&name));
     // The job does not know that its head has changed.
-    let next = checkpoint(&store, &current, 6).await.expect("the job goes on");
+    let next = checkpoint(&store, &current, 6).await.expect("the job continues");
     assert_eq!((next.head.savepoints.len(), next.head.last_epoch), (0, 6));
     claim(&other, 1, Some(RestorePoint::Latest)).await.expect("taken over");
     checkpoint(&store, &next, 7).await.expect_err("its time is over");
@@ -260,7 +263,7 @@ async fn a_leader_that_wakes_claims_nothing_that_the_next_one_has_deployed() {
     let (current, _) = claim(&store, 2, None).await.expect("claim");
     let current = store.claim_attempt(&current, Attempt(1), &()).await.expect("deployed");
     claim(&open_beside(&store, "b"), 1, None).await.expect_err("its term is over");
-    checkpoint(&store, &current, 1).await.expect("the job goes on");
+    checkpoint(&store, &current, 1).await.expect("the job continues");
 }
 
 #[tokio::test]

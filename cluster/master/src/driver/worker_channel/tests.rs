@@ -1,7 +1,7 @@
 //! Tests of the commands and rows that pass through a worker channel.
 
 use rainstorm_engine::{Epoch, JobId};
-use rainstorm_net::deadline::limited;
+use rainstorm_net::deadline::with_deadlines;
 use tonic::transport::Channel;
 
 use super::*;
@@ -33,7 +33,7 @@ impl Test {
             worker: WorkerId::new("w"),
             generation: Generation(1),
             attempt: Attempt(2),
-            client: Ok(WorkerClient::new(limited(endpoint.connect_lazy()))),
+            client: Ok(WorkerClient::new(with_deadlines(endpoint.connect_lazy()))),
             results: Some(results),
             lost: lost.clone(),
         };
