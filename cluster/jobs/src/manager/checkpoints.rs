@@ -220,7 +220,7 @@ impl JobManager {
         match (self.state, store_operation) {
             // The manifest is no longer needed.
             (JobState::Restarting, Some(StoreOperation::WritingManifest)) => {
-                self.end_if_stopped(effects)
+                self.end_if_stopped(effects);
             }
             (JobState::Restarting, _) => self.pause(now, failure, effects),
             _ => self.fail(now, failure, effects),

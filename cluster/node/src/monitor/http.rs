@@ -98,7 +98,7 @@ impl Collector for Scrape {
                 let mut sample = family.encode_family(labels)?;
                 match first.kind {
                     MetricKind::Counter => {
-                        sample.encode_counter::<NoLabelSet, _, f64>(value, None)?
+                        sample.encode_counter::<NoLabelSet, _, f64>(value, None)?;
                     }
                     MetricKind::Gauge => sample.encode_gauge(value)?,
                 }

@@ -91,9 +91,7 @@ impl Node {
         let own = context::member(&name, &address, identity, &config);
         let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
         let members = Arc::clone(&gossip) as MembershipRef;
-        let known = Arc::clone(&members);
-        let leader = Route::to_leader(move || known.leader(), caller.clone(), &first);
-        let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
+        let leader = route_to_leader(Arc::clone(&members), &caller, &first)?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
         let files = fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };
         let (files, chunks, repair_task) = open_files(stored, files, &leader).await?;
@@ -259,6 +257,12 @@ impl Node {
         }
         drop(self.data);
     }
+}
+
+/// Returns a route that follows the leader, and leads to `first` until gossip names one.
+fn route_to_leader(members: MembershipRef, caller: &Caller, first: &str) -> Result<Route, Error> {
+    Route::to_leader(move || members.leader(), caller.clone(), first)
+        .map_err(|error| Error::Invalid(format!("address {first}: {error}")))
 }
 
 /// Starts the master role if the node has file metadata.
