@@ -76,7 +76,7 @@ async fn without_a_checkpoint_there_is_nothing_to_restore() {
     assert_eq!(told, "error: job 'copy' has no checkpoint to restore; no job has one\n");
     assert_eq!(run(here, &["run", "copy.sql"]).await.code, Some(0));
     let told = refused(here, &["run", "copy.sql", "--name", "cpoy", "--restore"]).await;
-    assert_eq!(told, "error: job 'cpoy' has no checkpoint to restore; there is one of 'copy'\n");
+    assert_eq!(told, "error: job 'cpoy' has no checkpoint to restore; job 'copy' has one\n");
     assert_eq!(run(here, &["run", "copy.sql", "--restore"]).await.code, Some(0));
 }
 

@@ -52,7 +52,7 @@ async fn a_job_that_did_not_finish_is_started_again_only_on_purpose() {
         message,
         format!(
             "job 'copy' did not finish and has checkpoint {epoch}: \
-             go on from it with --restore, or start anew with --fresh"
+             resume from it with --restore, or start over with --fresh"
         )
     );
     // With other key groups than before it could not be restored, so that they are kept.
@@ -184,7 +184,7 @@ async fn a_job_that_goes_back_to_an_older_checkpoint_counts_nothing_twice() {
     let unknown = Some(Restore { epoch: 999 });
     let answer = testbed.run(ExecuteRequest { restore: unknown, ..named }).await;
     let message = answer.failed.expect("refused").message;
-    assert!(message.starts_with("restore checkpoint 999: it is not kept"), "{message}");
+    assert!(message.starts_with("restore checkpoint 999: it is not retained"), "{message}");
     testbed.cluster.stop().await;
 }
 
@@ -242,7 +242,7 @@ async fn a_query_that_does_not_fit_the_checkpoint_is_refused() {
     let restore = Some(Restore { epoch: 7 });
     let other = ExecuteRequest { restore, job_name: "never-run".into(), ..named };
     let message = testbed.run(other).await.failed.expect("refused").message;
-    assert_eq!(message, "job 'never-run' has no checkpoint to restore; there is one of 'changed'");
+    assert_eq!(message, "job 'never-run' has no checkpoint to restore; job 'changed' has one");
     testbed.cluster.stop().await;
 }
 
@@ -379,7 +379,7 @@ async fn another_job_starts_from_a_savepoint() {
     let (job_name, from) = ("third".to_owned(), "/none".to_owned());
     let third = ExecuteRequest { job_name, from, ..script(&text) };
     let message = testbed.run(third).await.failed.expect("refused").message;
-    assert_eq!(message, "restore savepoint /none: there is none");
+    assert_eq!(message, "restore savepoint /none: it does not exist");
     let mut client = testbed.cluster.client();
     let remove = RemoveSavepointRequest { path: path.clone() };
     client.remove_savepoint(remove.clone()).await.expect("removed");
@@ -435,7 +435,7 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
     assert!(again.finished, "{again:?}");
     let forward = testbed.run(ExecuteRequest { from: later, ..own(1_000_000) }).await;
     let message = forward.failed.expect("refused").message;
-    assert!(message.contains("has gone back to an earlier one"), "{message}");
+    assert!(message.contains("has since been restored to an earlier checkpoint"), "{message}");
     testbed.holds_each_once(3000).await;
     testbed.cluster.stop().await;
 }

@@ -71,7 +71,7 @@ async fn endless_inserts_with_a_setting_between_them_run_side_by_side() {
     assert!(message.starts_with("job 'both' did not finish and has checkpoint"), "{message}");
     let older = ExecuteRequest { restore: Some(Restore { epoch: 1 }), ..named.clone() };
     let message = testbed.run(older).await.failed.expect("refused").message;
-    assert!(message.starts_with("jobs both and both-2 ran side by side"), "{message}");
+    assert!(message.starts_with("jobs both and both-2 ran concurrently"), "{message}");
 
     let restored = ExecuteRequest { restore: Some(Restore { epoch: 0 }), ..named };
     let answer = until_both_have_checkpoints(&testbed, restored, epochs).await;

@@ -122,7 +122,7 @@ async fn a_job_that_does_not_fit_its_checkpoint_stays_suspended_until_it_is_canc
     for _ in 0..2 {
         testbed = restarted(testbed).await;
         let suspended = until(&testbed, |job| job.state == "suspended").await;
-        assert!(suspended.error.contains("divided by 7"), "{suspended:?}");
+        assert!(suspended.error.contains("has 7 key groups"), "{suspended:?}");
         assert!(read(&testbed, RECORD).await.contains("INSERT INTO"));
     }
     testbed.cancel().await;
