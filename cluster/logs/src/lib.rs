@@ -33,6 +33,3 @@ pub use storage::journal::{Config, Journal, OfflineLog};
 
 /// The subdirectory of a data directory that holds the node's log.
 pub const DIRECTORY: &str = "logs";
-
-// TEMPORARY
-pub use {Archiver as Keeper, OfflineLog as AtRest};

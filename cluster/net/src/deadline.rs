@@ -78,6 +78,3 @@ mod tests {
         assert_eq!(own, Some("5000000u".to_owned()));
     }
 }
-
-// TEMPORARY
-pub use with_deadlines as limited;

@@ -213,14 +213,3 @@ mod tests {
         assert_eq!(refused.message(), format!("node is a node of cluster {one}, not of {other}"));
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Caller {
-    pub fn of_command(key: Option<ClusterKey>) -> Self {
-        Self::for_client(key)
-    }
-}
-
-// TEMPORARY
-pub use key_mismatch as key_trouble;

@@ -192,11 +192,3 @@ mod tests {
         assert_eq!(parse(&"g".repeat(64)), None);
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl ClusterKey {
-    pub fn of_server(&self) -> Result<TlsAcceptor, KeyError> {
-        Self::tls_acceptor(self)
-    }
-}

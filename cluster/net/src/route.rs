@@ -168,14 +168,3 @@ pub fn leader_of(members: &[MemberStatus]) -> Option<&MemberStatus> {
     let leading = members.iter().filter(|member| member.leading_term > 0);
     leading.filter(|member| member.is_reachable()).max_by_key(|member| member.leading_term)
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Route {
-    pub fn of(a: &str, b: Connection, c: Caller) -> Self {
-        Self::with_connection(a, b, c)
-    }
-    pub fn to_one_of(a: Vec<String>, b: Caller, c: &str) -> Result<Self, Error> {
-        Self::to_masters(a, b, c)
-    }
-}

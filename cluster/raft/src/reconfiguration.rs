@@ -81,7 +81,7 @@ mod tests {
             assert!(changed <= 1, "one at a time");
             *group = next;
             sizes.push((group.voters.len(), group.learners.len()));
-            assert!(sizes.len() < 20, "it goes on for ever: {sizes:?}");
+            assert!(sizes.len() < 20, "it does not converge: {sizes:?}");
         }
         sizes
     }

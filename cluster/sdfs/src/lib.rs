@@ -56,6 +56,3 @@ pub use server::chunks::ChunksServer;
 pub use server::files::FilesServer;
 pub use server::masters::MastersServer;
 pub use space::is_full;
-
-// TEMPORARY
-pub use layout_from_wire as epoch_from_wire;

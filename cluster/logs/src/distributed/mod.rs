@@ -12,17 +12,8 @@ mod source;
 mod sources;
 mod wire;
 
-pub use merge::Merge;
-pub use merge::Merged;
+pub use merge::{Merge, Merged};
 pub use service::LogService;
-pub use source::Answer;
-pub use source::Source;
-pub use sources::Sources;
-pub use sources::StartedSearch;
-pub use sources::is_gone;
-pub use wire::check;
-pub use wire::level_to_wire;
-pub use wire::record_to_wire;
-
-// TEMPORARY
-pub use {LogService as LogsOfNode, StartedSearch as Begun};
+pub use source::{Answer, Source};
+pub use sources::{Sources, StartedSearch};
+pub use wire::{check, level_to_wire, record_to_wire};

@@ -146,19 +146,3 @@ impl Sources {
 fn is_missing(segment: &Archived, answered: &BTreeMap<Uuid, u64>) -> bool {
     answered.get(&segment.uuid).is_none_or(|begin| segment.first < *begin)
 }
-
-/// Returns whether a node has left, or has been given up.
-pub fn is_gone(member: &MemberStatus) -> bool {
-    member.is_gone()
-}
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Sources {
-    pub async fn go_on(&self, m: &MemberStatus, f: u64) -> Option<Source> {
-        Self::resume(self, m, f).await
-    }
-    pub async fn at_rest(&self, u: Uuid, l: OfflineLog) -> Result<Vec<Source>, String> {
-        Self::offline(self, u, l).await
-    }
-}

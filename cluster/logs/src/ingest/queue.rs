@@ -194,11 +194,3 @@ mod tests {
         assert!(waiting.next().is_some() && waiting.dropped() == 0);
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Queue {
-    pub fn of_process() -> Arc<Self> {
-        Self::global()
-    }
-}

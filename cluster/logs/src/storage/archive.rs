@@ -268,14 +268,3 @@ mod tests {
         assert_eq!(lines(&*files).await, "");
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Archiver {
-    pub async fn keep(&mut self) -> object_store::Result<()> {
-        Self::upload(self).await
-    }
-    pub fn has_added_much(&mut self) -> bool {
-        Self::needs_cleanup(self)
-    }
-}

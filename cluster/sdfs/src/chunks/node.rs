@@ -201,21 +201,3 @@ impl Chunks {
         self.replicas().cached_by(&self.inner.served, id, self.local().get(id)).await
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Chunks {
-    pub fn holders(&self) -> &Arc<Replicas> {
-        Self::replicas(self)
-    }
-    pub async fn stock(&self) -> Result<(usize, u64, Space)> {
-        Self::usage(self).await
-    }
-    pub fn layout(&self) -> OldLayout {
-        OldLayout { epoch: self.topology().layout.clone() }
-    }
-}
-#[allow(missing_docs)]
-pub struct OldLayout {
-    pub epoch: crate::ring::layout::RingLayout,
-}

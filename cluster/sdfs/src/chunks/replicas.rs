@@ -339,11 +339,3 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // No update can be left half done by a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Replicas {
-    pub fn cache_figures(&self) -> CacheStats {
-        Self::cache_stats(self)
-    }
-}

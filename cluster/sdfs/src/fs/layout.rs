@@ -78,29 +78,3 @@ impl Sdfs {
         Ok(())
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Sdfs {
-    pub async fn tend_epoch(
-        &self,
-        a: &mut LivenessTracker,
-        b: &BTreeMap<Uuid, Disk>,
-        c: &BTreeSet<Uuid>,
-        d: &BTreeSet<Uuid>,
-    ) {
-        Self::reconcile_layout(self, a, b, c, d).await
-    }
-    pub async fn begin_first_epoch(&self) -> Result<()> {
-        Self::initialize_layout(self).await
-    }
-    pub fn name_the_missing(&self, e: FsError) -> FsError {
-        Self::explain_lost_quorum(self, e)
-    }
-    pub fn keep_names(&self) {
-        Self::save_voter_names(self)
-    }
-    pub fn homes(&self, p: &str) -> Vec<Uuid> {
-        Self::preferred_nodes(self, p)
-    }
-}

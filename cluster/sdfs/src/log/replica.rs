@@ -264,11 +264,3 @@ impl Drop for Replica {
         }
     }
 }
-
-// TEMPORARY
-#[allow(missing_docs, clippy::pedantic)]
-impl Replica {
-    pub async fn tend(&self, p: BTreeSet<Uuid>) {
-        Self::reconcile_voters(self, p).await
-    }
-}

@@ -240,6 +240,3 @@ mod tests {
         assert_eq!(layout(1).decommission(unknown), Err(Refusal::Unknown(unknown)));
     }
 }
-
-// TEMPORARY
-pub use RingLayout as Epoch;

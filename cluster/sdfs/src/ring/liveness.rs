@@ -70,7 +70,7 @@ mod tests {
             cluster
         }
 
-        /// Looks each second, and returns after how many there was a new epoch.
+        /// Checks once a second, and returns the number of seconds until the layout changes.
         fn run(&mut self, seconds: u64, excused: impl Fn(Uuid) -> bool) -> Vec<u64> {
             let mut changed = Vec::new();
             for second in 1..=seconds {
@@ -109,6 +109,3 @@ mod tests {
         assert_eq!(cluster.run(100, |_| false), [22]);
     }
 }
-
-// TEMPORARY
-pub use LivenessTracker as Watch;

@@ -10,6 +10,3 @@ pub(crate) mod keys;
 pub mod layout;
 pub mod liveness;
 pub mod placement;
-
-// TEMPORARY
-pub use self::{layout as epoch, liveness as watch};

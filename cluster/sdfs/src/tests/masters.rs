@@ -25,7 +25,7 @@ use crate::chunks::list::ChunkRef;
 use crate::config::{Config, Masters};
 use crate::fs::Sdfs;
 use crate::ring::layout::Disk;
-use crate::ring::liveness::Watch;
+use crate::ring::liveness::LivenessTracker;
 use crate::server::masters::MastersServer;
 use crate::testing::{Call, SimulatedDisk};
 use crate::{ChunksServer, SdfsStore, StoredLog};
@@ -152,7 +152,7 @@ impl Cluster {
             self.addresses.0.lock().unwrap().iter().map(|member| member.uuid).collect();
         let disk = Disk { zone: "".into(), weight: 1 };
         let disks = present.iter().map(|node| (*node, disk.clone())).collect();
-        let mut watch = Watch::default();
+        let mut watch = LivenessTracker::default();
         loop {
             for Running { fs, .. } in self.all() {
                 fs.replica().reconcile_voters(present.clone()).await;

@@ -95,7 +95,7 @@ impl World {
         self.nodes()[&MASTER].files.clone().unwrap()
     }
 
-    /// Returns a client that knows the epoch of now.
+    /// Returns a client that knows the current layout.
     pub(super) fn client(&self) -> Replicas {
         let client = Replicas::new(
             None,
