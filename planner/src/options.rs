@@ -9,7 +9,7 @@ pub(crate) fn options() -> ConfigOptions {
     options.sql_parser.parse_float_as_decimal = true;
     options.sql_parser.collect_spans = true;
     options.sql_parser.map_string_types_to_utf8view = true;
-    // As Flink: a null is less than every value.
+    // As in Flink, NULL sorts before every value.
     "nulls_min".clone_into(&mut options.sql_parser.default_null_ordering);
     options
 }

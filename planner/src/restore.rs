@@ -69,7 +69,7 @@ fn define(
     Ok(())
 }
 
-/// Tells what a CREATE statement makes, `None` for other statements.
+/// Returns the kind of object that a CREATE statement defines, or `None` for other statements.
 fn created_kind(tokens: &[TokenWithSpan]) -> Option<ObjectKind> {
     let mut words = tokens.iter().map_while(|token| match &token.token {
         Token::Word(word) if word.quote_style.is_none() => Some(word.value.to_uppercase()),
@@ -87,7 +87,7 @@ fn created_kind(tokens: &[TokenWithSpan]) -> Option<ObjectKind> {
 }
 
 fn unreadable(kind: ObjectKind, attempt: &ParseAttempt<'_>, errors: &SqlErrors) -> Unreadable {
-    // Written definitions have their names in backquotes.
+    // Stored definitions have their names in backquotes.
     let name = attempt.tokens.iter().find_map(|token| match &token.token {
         Token::Word(word) if word.quote_style.is_some() => Some(word.value.clone()),
         _ => None,

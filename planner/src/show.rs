@@ -116,7 +116,7 @@ impl Catalog {
 }
 
 impl Relation {
-    /// Returns the statement that creates it.
+    /// Returns the object's CREATE statement.
     #[must_use]
     pub fn to_sql(&self) -> String {
         match self {

@@ -139,7 +139,7 @@ pub(crate) fn with_parts_joined(
     })
 }
 
-/// Tells whether any subexpression in a plan or its subqueries satisfies `is_meant`.
+/// Returns whether any subexpression in a plan or its subqueries satisfies `is_meant`.
 pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
@@ -151,7 +151,7 @@ pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) ->
     Ok(found)
 }
 
-/// Tells whether an expression is a scalar subquery or a subquery predicate.
+/// Returns whether an expression is a scalar subquery or a subquery predicate.
 pub(crate) fn is_subquery(expr: &Expr) -> bool {
     matches!(
         expr,
@@ -159,7 +159,7 @@ pub(crate) fn is_subquery(expr: &Expr) -> bool {
     )
 }
 
-/// Tells whether a plan refers to columns of an outer query.
+/// Returns whether a plan refers to columns of an outer query.
 pub(crate) fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
     let is_outer = |part: &Expr| Ok(matches!(part, Expr::OuterReferenceColumn(..)));
     plan.exists(|node| {

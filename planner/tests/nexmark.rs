@@ -39,7 +39,7 @@ async fn run(text: &str, parallelism: usize) -> Vec<Batch> {
     run_local(JobId::new("test"), graph, connectors).await.unwrap()
 }
 
-/// Writes rows as text, sorted, with what was taken back gone.
+/// Formats the net rows as sorted strings, after applying retractions.
 fn rows<'a>(batches: impl IntoIterator<Item = (&'a RecordBatch, Option<&'a [i8]>)>) -> Vec<String> {
     let mut counts = std::collections::BTreeMap::<String, i64>::new();
     for (batch, weights) in batches {
@@ -71,7 +71,7 @@ fn streamed(batches: &[Batch]) -> Vec<String> {
     )
 }
 
-/// Takes the SELECT out of a query's file.
+/// Extracts the SELECT from a query's file.
 fn select(file: &str) -> String {
     let (definitions, insert) = file.split_once("INSERT INTO").unwrap();
     let query = insert.split_once('\n').unwrap().1;

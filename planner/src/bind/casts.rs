@@ -33,7 +33,7 @@ pub(super) fn disambiguate_casts(query: &mut Query, functions: &Registry) {
     });
 }
 
-/// Tells whether the name of a column leaves out what a part of its expression says.
+/// Returns whether a column's name omits some of this part of its expression.
 fn is_nameless(part: &Expr) -> bool {
     matches!(
         part,

@@ -37,7 +37,7 @@ impl RelationPlanner for HintedTablePlanner {
     }
 }
 
-/// Gives the only table that a plan reads these options.
+/// Applies these options to the only table that a plan reads.
 fn with_options(plan: LogicalPlan, options: &[TableOption]) -> Result<LogicalPlan> {
     let hinted = plan.transform_up(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };

@@ -98,7 +98,7 @@ pub(crate) fn bind_constant(context: QueryContext<'_>, expr: &SqlExpr) -> Result
     bind_expression(context, expr, &DFSchema::empty())
 }
 
-/// Answers DataFusion's questions about names.
+/// Resolves table and function names for DataFusion's SQL planner.
 struct Binder<'a> {
     context: QueryContext<'a>,
     options: ConfigOptions,
@@ -106,7 +106,7 @@ struct Binder<'a> {
     relation_planners: Vec<Arc<dyn RelationPlanner>>,
     /// The views that are being bound, to detect a view that refers to itself.
     open_views: RefCell<Vec<String>>,
-    /// Whether logs are a stream.
+    /// Whether `rainstorm.logs` is read as an unbounded stream.
     follows: bool,
     staged: StagedFunctions,
 }
@@ -203,8 +203,8 @@ impl<'a> Binder<'a> {
         Ok(Arc::new(PlannedRelation::new(plan)))
     }
 
-    /// Returns a physical column with the digits that its type has: what a connector reads may have
-    /// more.
+    /// Returns a physical column truncated to its declared precision, which the values from a
+    /// connector may exceed.
     fn declared(&self, column: &TableColumn) -> Result<Expr> {
         let read = physical(&column.name);
         let value = with_declared_digits(read.clone(), &column.declared, self.context.functions)?;
@@ -256,7 +256,7 @@ fn expr_planners(functions: &Registry) -> Vec<Arc<dyn ExprPlanner>> {
     own.into_iter().chain(functions.expr_planners()).collect()
 }
 
-/// Returns a column by its name alone, whatever dots and capitals are in it.
+/// Returns an unqualified column, without interpreting dots or case in its name.
 fn physical(name: &str) -> Expr {
     Expr::Column(Column::new_unqualified(name))
 }

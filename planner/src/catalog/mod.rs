@@ -65,12 +65,12 @@ pub enum ColumnKind {
     Computed(Opaque<Expr>),
 }
 
-/// Tells whether the options describe an upsert table.
+/// Returns whether the options describe an upsert table.
 pub(crate) fn has_upserts(options: &BTreeMap<String, String>) -> bool {
     options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
 }
 
-/// Makes a column that the lines of a changelog have beside the row.
+/// Creates an internal column that changelog lines have in addition to the row.
 fn undeclared(name: &str, data_type: DataType) -> Column {
     Column {
         name: name.to_owned(),
@@ -148,7 +148,8 @@ impl TableDefinition {
         }
     }
 
-    /// Tells whether this is an upsert table, whose lines replace earlier lines with the same key.
+    /// Returns whether this is an upsert table, whose lines replace earlier lines with the same
+    /// key.
     pub(crate) fn has_upserts(&self) -> bool {
         has_upserts(&self.options)
     }
@@ -245,7 +246,7 @@ pub struct Unreadable {
 }
 
 impl Unreadable {
-    /// Tells whether it has this name in the namespace of `kind`.
+    /// Returns whether it has this name in the namespace of `kind`.
     pub(crate) fn is_named(&self, kind: ObjectKind, name: &str) -> bool {
         let functions = [kind, self.kind].map(|kind| kind == ObjectKind::Function);
         functions[0] == functions[1] && self.name == name
@@ -315,7 +316,7 @@ impl Catalog {
         self.next += 1;
     }
 
-    /// Removes the unreadable definitions with exactly this name, and tells whether there were any.
+    /// Removes the unreadable definitions with exactly this name. Returns whether there were any.
     pub(crate) fn remove_unreadable(&mut self, kind: ObjectKind, name: &str) -> bool {
         let before = self.unreadable.len();
         self.unreadable.retain(|(_, unreadable)| !unreadable.is_named(kind, name));

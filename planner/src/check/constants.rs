@@ -45,7 +45,7 @@ pub(crate) fn constant_value(expr: &Expr) -> Option<ScalarValue> {
     }
 }
 
-/// Computes an expression without columns; `None` where it cannot be planned.
+/// Evaluates an expression without columns. Returns `None` if it cannot be planned.
 fn compute(expr: &Expr) -> Result<Option<ScalarValue>> {
     let empty = DFSchema::empty();
     let planning = PhysicalPlanningContext::default();
@@ -60,7 +60,7 @@ fn compute(expr: &Expr) -> Result<Option<ScalarValue>> {
     }))
 }
 
-/// Functions with an argument that is the name of a unit or the like, and its place.
+/// Functions that take an option such as a unit name, each with that argument's index.
 const WITH_OPTIONS: &[(&str, usize)] = &[
     ("date_trunc", 0),
     ("date_part", 0),
@@ -101,7 +101,7 @@ pub(crate) fn check_function_options(expr: &Expr, schema: &DFSchema) -> Result<(
     .map(drop)
 }
 
-/// Returns a value that a function takes wherever it takes its type: as a position, and as flags.
+/// Returns a dummy value that is valid for any argument of its type, including positions and flags.
 fn harmless(function: &str, data_type: &DataType) -> Result<ScalarValue> {
     if data_type.is_integer() {
         ScalarValue::new_one(data_type)
@@ -155,8 +155,7 @@ pub(crate) fn check_generated_length(name: &str, args: &[Expr]) -> Result<()> {
     Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)))
 }
 
-/// Functions over rows with an argument that is the same number for all of them: its place, and
-/// what it may be.
+/// Window functions with a constant row count argument: its index and its valid values.
 const ROW_COUNT_ARGUMENTS: &[(&str, usize, Takes)] = &[
     ("nth_value", 1, Takes::OtherThanZero),
     ("ntile", 0, Takes::Positive),

@@ -37,7 +37,7 @@ pub(crate) fn check_default(name: &str, args: &[Expr], schema: &DFSchema) -> Res
     refused(message, "cast both to the same type".to_owned())
 }
 
-/// Tells whether a constant says the same as a value of another type.
+/// Returns whether a constant keeps its value when it is cast to another type.
 fn keeps(constant: &ScalarValue, to: &DataType) -> bool {
     let from = constant.data_type();
     let is_number =

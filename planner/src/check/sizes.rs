@@ -25,7 +25,7 @@ const LARGE_BYTES: usize = 64 << 10;
 const COLUMN_BYTES: usize = 128;
 /// The assumed value of a count or length that is not a literal.
 const UNKNOWN_COUNT: usize = 200;
-/// The most bytes that the large constants of one query may have together.
+/// The maximum total size of the large constants of one query.
 const CONSTANT_BYTES_MAX: usize = 400_000_000;
 
 /// The estimated size of a value.

@@ -9,10 +9,11 @@ use datafusion::logical_expr::LogicalPlan;
 
 use super::over_limit::over_limit;
 
-/// The most visits of plan nodes: about 16 levels of IN or EXISTS, or 7 levels of NOT IN.
+/// The maximum number of visits of plan nodes: about 16 levels of IN or EXISTS, or 7 levels of NOT
+/// IN.
 const VISITS_MAX: usize = 500_000;
 
-/// Refuses a node whose subqueries are nested too deeply.
+/// Rejects a node whose subqueries are nested too deeply.
 ///
 /// # Errors
 /// `Unsupported`, naming the limit.

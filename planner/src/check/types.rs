@@ -160,7 +160,7 @@ fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
-/// Tells whether the ROW types within two types have the same numbers of fields.
+/// Returns whether the ROW types within two types have the same numbers of fields.
 pub(crate) fn same_shape(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Struct(from), DataType::Struct(to)) => {
@@ -178,7 +178,7 @@ pub(crate) fn same_shape(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether a cast converts a number to a time, which leaves its unit and epoch unspecified.
+/// Returns whether a cast converts a number to a time, which leaves its unit and epoch unspecified.
 pub(crate) fn is_ambiguous_cast(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Struct(from), DataType::Struct(to)) => from
@@ -229,7 +229,7 @@ pub(crate) fn check_set_operation_columns(operation: &str, queries: &[&LogicalPl
     Ok(())
 }
 
-/// Refuses the least and the greatest of values that have no order, or are nested twice.
+/// Rejects MIN and MAX of values that are not ordered, or that are nested two levels deep.
 fn check_orderable(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let [argument, ..] = args else { return Ok(()) };
     if !matches!(function, "min" | "max") {
@@ -279,7 +279,7 @@ fn check_comparable(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) 
     check_comparable_types(left, &left_type, op, Some(right), &right_type)
 }
 
-/// The same of types; the right side of IN is a query and no expression.
+/// The same check on types, because the right side of IN is a subquery and not an expression.
 fn check_comparable_types(
     left: &Expr,
     left_type: &DataType,
@@ -304,7 +304,7 @@ fn check_comparable_types(
     Ok(())
 }
 
-/// Tells whether a type of numbers is too short for times.
+/// Returns whether a type is an integer narrower than BIGINT, and thus too narrow for a timestamp.
 fn is_short(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Int8 | DataType::Int16 | DataType::Int32)
 }

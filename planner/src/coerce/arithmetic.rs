@@ -88,8 +88,8 @@ fn with_operators(operators: &[Arithmetic], operands: &[Expr]) -> Expr {
     })
 }
 
-/// How many operators that need no check of ours are one call: what is nested is shipped within
-/// bounds. A few are faster by themselves.
+/// The length at which a chain of unchecked operators becomes one call, because plans sent to
+/// workers have a nesting limit. Shorter chains are faster as plain operators.
 const LONG_CHAIN: usize = 16;
 
 struct Walk<'a> {
@@ -98,7 +98,7 @@ struct Walk<'a> {
     overflow: Overflow,
 }
 
-/// An expression, and its type where that was found on the way.
+/// An expression, and its type if the traversal has derived it.
 type Typed = (Transformed<Expr>, Option<DataType>);
 
 impl Walk<'_> {
@@ -149,7 +149,7 @@ impl Walk<'_> {
                 self.wrapping_magnitude(call)
             }
             Expr::ScalarFunction(mut link) if link.func.name() == LINK => {
-                // It has done its work.
+                // The link is no longer needed.
                 let (inner, data_type) = self.expr(link.args.swap_remove(0))?;
                 Ok((Transformed::yes(inner.data), data_type))
             }
@@ -293,7 +293,7 @@ fn wrapping_quotient(left: Expr, right: Expr, data_type: &DataType) -> Result<Ex
     }
 }
 
-/// Returns the parts of an operation.
+/// Returns the operator and operands of an operation.
 fn operation(expr: &Expr) -> Option<(&Expr, Arithmetic, &Expr)> {
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => {

@@ -53,8 +53,8 @@ pub(crate) fn unified_types(types: &[DataType]) -> Option<Vec<DataType>> {
     (agreed != types).then_some(agreed)
 }
 
-/// Returns the types to give to what is compared. Decimals with more digits between them than a
-/// DECIMAL has are compared as ones of up to 76, which no value has: each of them fits.
+/// Returns the types for the operands of a comparison. Decimals whose common type would exceed the
+/// precision of DECIMAL are compared with up to 76 digits, which every operand fits.
 fn comparison_types(types: &[DataType]) -> Option<Vec<DataType>> {
     let exact = || {
         let numbers = types.iter().filter(|data_type| !data_type.is_null());
@@ -138,7 +138,7 @@ pub(crate) fn unify_operand_types(
 /// Chooses the types for a group of operands.
 type Common = fn(&[DataType]) -> Option<Vec<DataType>>;
 
-/// Visits the groups of an expression's parts that get a common type.
+/// Visits each group of operands that needs a common type.
 fn each_group(
     expr: &mut Expr,
     mut visit: impl FnMut(Vec<&mut Expr>, Common) -> Result<()>,
@@ -159,8 +159,8 @@ fn each_group(
     }
 }
 
-/// Converts string literals that are compared with a timestamp to timestamps, and tells whether
-/// there were any. DataFusion would cast both to nanoseconds, whose range ends in 2262.
+/// Converts string literals that are compared with a timestamp to timestamps. Returns whether there
+/// were any. DataFusion would cast both to nanoseconds, whose range ends in 2262.
 fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let time = parts.iter().find_map(|part| match part.get_type(schema) {
         Ok(time @ DataType::Timestamp(..)) => Some(time),
@@ -171,7 +171,7 @@ fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> boo
         let Expr::Literal(value, _) = part else { return None };
         let text = value.try_as_str()??;
         let digits = text.rsplit_once('.').map_or(0, |(_, fraction)| fraction.trim().len());
-        // Others are told what is wrong with them where DataFusion reads them.
+        // DataFusion reports invalid literals when it parses them.
         let micros = value.cast_to(&DataType::Timestamp(TimeUnit::Microsecond, None)).ok()?;
         let own = micros.cast_to(&time).ok()?;
         let is_whole = own.cast_to(&micros.data_type()).is_ok_and(|back| back == micros);
@@ -187,7 +187,7 @@ fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> boo
     changed
 }
 
-/// Makes the parts of a group go together, and tells whether they did not.
+/// Casts a group of operands to their common type. Returns whether any changed.
 fn unify(
     group: Vec<&mut Expr>,
     common: Common,
@@ -226,7 +226,8 @@ pub(crate) fn converted(
     cast_by_position(expr, from, to, functions)
 }
 
-/// Makes what is looked for and what a query returns go together, and tells whether they did not.
+/// Casts an operand and the column of its subquery to their common type. Returns whether either
+/// changed.
 fn unify_with_subquery(
     value: &mut Expr,
     query: &mut Subquery,
@@ -236,7 +237,7 @@ fn unify_with_subquery(
     let Ok(own) = value.get_type(schema) else { return Ok(false) };
     let types = [own, query.subquery.schema().field(0).data_type().clone()];
     let mut agreed = comparison_types(&types).unwrap_or_else(|| types.to_vec());
-    // Other casts are DataFusion's, and refused where nothing can be compared.
+    // DataFusion adds the other casts, and rejects types that are not comparable.
     if agreed.iter().all(DataType::is_numeric)
         && let Some(common) = comparison_coercion(&agreed[0], &agreed[1])
     {
@@ -290,8 +291,8 @@ fn unify_join_keys(mut join: Join, functions: &Registry) -> Result<Transformed<L
     Ok(Transformed::new_transformed(LogicalPlan::Join(join), changed))
 }
 
-/// Undoes the casts that DataFusion has put around the values of a column, where they are not to
-/// their common type.
+/// Removes the casts that DataFusion added to a column of VALUES, unless they are to the common
+/// type.
 fn unify_values(values: Values, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
     let empty = DFSchema::empty();
     let mut rows = values.values.clone();
@@ -299,7 +300,7 @@ fn unify_values(values: Values, functions: &Registry) -> Result<Transformed<Logi
     for (index, field) in values.schema.fields().iter().enumerate() {
         let written = |expr: &Expr| match expr {
             Expr::Cast(cast) if cast.field.data_type() == field.data_type() => (*cast.expr).clone(),
-            // A null of the column's type may have been one of none.
+            // A NULL of the column's type may have been written without a type.
             Expr::Literal(value, metadata) if value.is_null() => {
                 Expr::Literal(ScalarValue::Null, metadata.clone())
             }

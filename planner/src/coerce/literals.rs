@@ -18,7 +18,7 @@ use crate::visit::Rewrite;
 /// If the rows of VALUES have no common type.
 pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> {
     let typed = plan.rewrite_up(|node| match node {
-        // Numbers of rows are looked at as they are.
+        // Row counts must stay BIGINT literals.
         LogicalPlan::Limit(_) => Ok(Transformed::no(node)),
         LogicalPlan::Values(Values { schema, values }) => {
             let rebuilt = with_literals(values, &schema)?;
@@ -39,7 +39,7 @@ pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> 
                 Ok(narrow_literals(expr)?.update_data(|expr| name.restore(expr)))
             };
             let node = node.map_expressions(|expr| match expr {
-                // Each of its parts is a column.
+                // Each of its expressions is an output column.
                 Expr::GroupingSet(_) => expr.map_children(named),
                 expr => named(expr),
             })?;
@@ -49,8 +49,8 @@ pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> 
     Ok(typed.data)
 }
 
-/// Makes the arguments of GROUPING, which are found among the grouping columns, be these columns:
-/// what has got another type has an alias there.
+/// Replaces the arguments of GROUPING with the grouping keys that they match. A key whose type has
+/// changed has an alias.
 ///
 /// # Errors
 /// If grouping sets are mixed with other keys, which binding rules out.
@@ -74,10 +74,10 @@ fn with_groupings(node: LogicalPlan) -> Result<LogicalPlan> {
     Ok(LogicalPlan::Aggregate(aggregate))
 }
 
-/// Builds the rows of a VALUES with literals of their types.
+/// Rebuilds the rows of VALUES with narrowed literals.
 ///
 /// # Errors
-/// Rows whose types have nothing in common.
+/// If the rows have no common type.
 fn with_literals(rows: Vec<Vec<Expr>>, schema: &DFSchema) -> Result<LogicalPlan> {
     let row = |row: Vec<Expr>| {
         let typed = row.into_iter().map(|expr| Ok(narrow_literals(expr)?.data));
@@ -90,8 +90,8 @@ fn with_literals(rows: Vec<Vec<Expr>>, schema: &DFSchema) -> Result<LogicalPlan>
     rebuilt.or_else(|_| LogicalPlanBuilder::values(rows))?.build()
 }
 
-/// Returns a value of a VALUES without what binding has made of it to give it its column's type,
-/// which is that of before the literals had theirs.
+/// Returns an item of VALUES as written. Binding has cast it to the type that its column had before
+/// the literals were narrowed.
 fn written((value, column): (&Expr, &DataType)) -> Expr {
     match value {
         // A NULL with an explicit type would be a cast, not a literal.
@@ -101,7 +101,7 @@ fn written((value, column): (&Expr, &DataType)) -> Expr {
         Expr::Cast(cast) if cast.field.data_type() == column => {
             let inner = cast.expr.get_type(&DFSchema::empty());
             let is_widened = |inner: DataType| inner.is_integer() && *column == DataType::Int64;
-            // A literal is cast to BIGINT only where that is written.
+            // A cast of a literal to BIGINT is always explicit.
             let is_literal = matches!(&*cast.expr, Expr::Literal(..));
             let strip = !is_literal && inner.is_ok_and(is_widened);
             if strip { (*cast.expr).clone() } else { value.clone() }

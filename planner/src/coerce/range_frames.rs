@@ -56,8 +56,8 @@ pub(crate) fn coerce_range_frames(
     computed(&window, calls).map(Transformed::yes)
 }
 
-/// Computes calls over a node's input: those with the same keys in one node, as DataFusion needs
-/// them, and what has become the same once.
+/// Builds the window nodes for calls over an input. Calls with the same keys share a node, as
+/// DataFusion requires, and calls that have become equal are computed once.
 fn computed(window: &Window, calls: Vec<(SavedName, Expr)>) -> Result<LogicalPlan> {
     let mut plan = Arc::clone(&window.input);
     let mut columns: Vec<Expr> = plan.schema().columns().into_iter().map(Expr::Column).collect();
@@ -95,7 +95,7 @@ fn computed(window: &Window, calls: Vec<(SavedName, Expr)>) -> Result<LogicalPla
     Projection::try_new(columns, plan).map(LogicalPlan::Projection)
 }
 
-/// Returns what a call partitions and sorts by.
+/// Returns the partition keys and sort keys of a call.
 fn keys(call: &Expr) -> Option<(&[Expr], &[SortExpr])> {
     match call {
         Expr::WindowFunction(call) => {
@@ -127,7 +127,7 @@ fn of_call(
     Ok(changed)
 }
 
-/// Makes the key and the distances of a RANGE be of types that go together.
+/// Coerces the sort key and the offsets of a RANGE to compatible types.
 fn coerce_range_offsets(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> {
     let [sort] = params.order_by.as_mut_slice() else {
         return internal_err!("a RANGE with distances has {} keys", params.order_by.len());
@@ -139,7 +139,7 @@ fn coerce_range_offsets(params: &mut WindowFunctionParams, schema: &DFSchema) ->
     for ((value, rounding), distance) in distances(frame).zip(&read) {
         *value = reach.distance(distance, rounding, &sort.expr)?;
     }
-    // Months are as long as the row has it, and their frames are found otherwise.
+    // The length of a month depends on the row, so such frames are computed differently.
     if !matches!(reach, RangeKey::Calendar(..)) && is_reversed(frame) {
         let message = "a RANGE that may end before it starts is not supported";
         let help = "use offsets that are no more precise than the ORDER BY key";
@@ -154,7 +154,8 @@ fn in_groups(frame: &WindowFrame) -> WindowFrame {
     WindowFrame::new_bounds(WindowFrameUnits::Groups, start, end)
 }
 
-/// How a distance becomes one that values can be apart: no value may enter the frame by it.
+/// The direction in which an offset is rounded to the key's unit. Rounding must not widen the
+/// frame.
 #[derive(Clone, Copy, PartialEq)]
 enum Rounding {
     /// For a start that precedes the row, or an end that follows it.
@@ -184,7 +185,7 @@ fn distances(frame: &mut WindowFrame) -> impl Iterator<Item = (&mut ScalarValue,
     distances.filter(|(distance, _)| !distance.is_null())
 }
 
-/// Tells whether a frame ends before it starts, for which DataFusion would count rows backwards.
+/// Returns whether a frame ends before it starts, for which DataFusion would count rows backwards.
 fn is_reversed(frame: &WindowFrame) -> bool {
     match (&frame.start_bound, &frame.end_bound) {
         (WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
@@ -195,16 +196,16 @@ fn is_reversed(frame: &WindowFrame) -> bool {
     }
 }
 
-/// How a RANGE with distances sorts.
+/// The sort key of a RANGE with offsets.
 enum RangeKey {
-    /// By integers or decimals, with their precision and scale.
+    /// An integer or decimal, with its precision and scale.
     Exact(u8, i8),
     Double,
-    /// By what a type of times counts, in nanoseconds.
+    /// A time as a count of its type's unit, and that unit in nanoseconds.
     Count(DataType, i64),
-    /// By the calendar, as distances have months: in a type whose unit is so many nanoseconds.
+    /// A time as a calendar value, because an offset has months, and its unit in nanoseconds.
     Calendar(DataType, i64),
-    /// By lengths of intervals.
+    /// The length of an interval.
     Length,
 }
 
@@ -253,7 +254,7 @@ impl RangeKey {
         }
     }
 
-    /// Returns a distance of the type that goes with the key.
+    /// Converts an offset to the type that matches the key.
     fn distance(&self, distance: &Distance, rounding: Rounding, key: &Expr) -> Result<ScalarValue> {
         let unlike = |kind: &str, needs: &str| {
             let message = format!("the offset of a RANGE over {kind} must be {needs}");
@@ -302,7 +303,7 @@ impl RangeKey {
     }
 }
 
-/// How far a frame reaches.
+/// The offset of a frame bound.
 enum Distance {
     Number(String),
     Interval(IntervalMonthDayNano),
@@ -326,7 +327,7 @@ impl Distance {
     }
 }
 
-/// A type that holds values of so many digits, and those that are a distance away.
+/// Returns a type that holds any value of this precision, plus or minus an offset.
 fn wide(digits: u8, scale: i8) -> DataType {
     if digits < DECIMAL128_MAX_PRECISION {
         DataType::Decimal128(DECIMAL128_MAX_PRECISION, scale)

@@ -130,7 +130,7 @@ fn types(join: &Join, word: &str) -> Result<Vec<DataType>> {
         .collect()
 }
 
-/// Which entry of a map comes first depends on how it was made.
+/// The order of a map's entries depends on how it was built.
 fn holds_map(data_type: &DataType) -> bool {
     match data_type {
         DataType::Map(..) => true,

@@ -38,8 +38,8 @@ fn called(function: &Arc<ScalarUDF>, value: &Expr, to: &DataType) -> Option<Expr
     Some(function.call(vec![value.clone(), null]))
 }
 
-/// Hides casts of times to more digits, but where all that is beside them are constants that have
-/// no digits that the time has not: a column may yet turn out to be a constant.
+/// Hides casts of times to a higher precision from DataFusion, because a column may still be folded
+/// to a constant. A cast stays if all other operands are constants that fit the lower precision.
 fn keep_digits(mut parts: Vec<&mut Expr>, schema: &DFSchema, function: &Arc<ScalarUDF>) -> bool {
     let widened: Vec<(usize, DataType)> = parts
         .iter()
@@ -71,7 +71,7 @@ fn keep_digits(mut parts: Vec<&mut Expr>, schema: &DFSchema, function: &Arc<Scal
     changed
 }
 
-/// Returns the type of a time that is cast to more digits.
+/// Returns the original type of a time that is cast to a higher precision.
 fn time_before_cast(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
     let Expr::Cast(Cast { expr, field }) = expr else { return None };
     let from = expr.get_type(schema).ok()?;

@@ -21,19 +21,19 @@ pub(crate) fn annotate_deep_chains(expr: Expr, schema: &DFSchema) -> Transformed
     Transformed::yes(Expr::Cast(Cast::new(Box::new(expr), data_type)))
 }
 
-/// Tells whether an expression is a link: a wrapper that gives part of a long chain its own name.
+/// Returns whether an expression is a link: a wrapper that gives part of a long chain its own name.
 pub(crate) fn is_link(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.func.name() == LINK)
 }
 
-/// Counts the operations of a chain, down to what has its type written on it.
+/// Counts the operations of a chain, down to the first operand with an explicit type.
 fn depth(mut expr: &Expr) -> usize {
     let mut depth = 0;
     while let Expr::BinaryExpr(BinaryExpr { left, op, right }) = expr
         && (op.is_numerical_operators() || *op == Operator::StringConcat)
     {
         depth += 1;
-        // Operators are written from the left; with parentheses also from the right.
+        // Chains are left-deep, or right-deep with parentheses.
         expr = if matches!(**left, Expr::BinaryExpr(_)) { left } else { right };
     }
     depth

@@ -58,7 +58,7 @@ pub(crate) fn widen_conditional_sums(
     }))
 }
 
-/// Tells whether a part of an expression may not be evaluated.
+/// Returns whether a part of an expression may not be evaluated.
 fn chooses(expr: &Expr) -> bool {
     let is_choice = |part: &Expr| match part {
         Expr::Case(_) => true,

@@ -47,7 +47,7 @@ pub(super) fn define_function(
     })
 }
 
-/// Tells whether a body can be cast implicitly to the return type. Numbers convert to other
+/// Returns whether a body can be cast implicitly to the return type. Numbers convert to other
 /// numbers, but a string needs an explicit CAST, because the conversion can fail.
 fn fits(from: &DataType, to: &DataType) -> bool {
     let same_kind = (from.is_numeric() && to.is_numeric())

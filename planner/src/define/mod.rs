@@ -67,7 +67,7 @@ impl Definer<'_> {
         Ok(format!("view {} created", create.name.value))
     }
 
-    /// Binds a view's query, so that what is wrong in it is reported where it is written.
+    /// Binds a view's query, so that its errors are reported at their positions in the script.
     fn check_view(&self, session: &Session, create: &CreateView) -> Result<(), SqlErrors> {
         let context = self.context(session);
         // OR REPLACE must not build a view on its old self.
@@ -162,7 +162,7 @@ fn layer(session: &mut Session, temporary: bool) -> &mut Catalog {
     if temporary { &mut session.temporary } else { &mut session.catalog }
 }
 
-/// Tells whether nothing is to be created because the name is taken and may be.
+/// Returns whether the name is taken and IF NOT EXISTS makes the statement a no-op.
 fn relation_exists(
     session: &Session,
     name: &Ident,

@@ -81,7 +81,7 @@ impl Definer<'_> {
     }
 }
 
-/// Returns the table that LIKE names under the new name, or one without anything.
+/// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
 fn template(context: QueryContext<'_>, create: &CreateTable) -> Result<TableDefinition, SqlErrors> {
     let name = create.name.value.clone();
     let (temporary, comment) = (create.mode.temporary, create.comment.clone());
@@ -129,7 +129,7 @@ fn add_columns(
     SqlErrors::check(errors)
 }
 
-/// Returns the physical columns of a table and of clauses that are added to it.
+/// Returns the physical columns of a table, including those of additional column clauses.
 fn physical_with(table: &TableDefinition, clauses: &[ColumnClause]) -> Schema {
     let mut with = TableDefinition { columns: table.columns.clone(), ..table.clone() };
     for clause in clauses {

@@ -25,7 +25,7 @@ use crate::resolve::constraint;
 use crate::session::QueryContext;
 use crate::visit::{change_expressions, visit, visit_expressions};
 
-/// Expressions that are tried at most: each is bound, and queries can be long.
+/// The maximum number of expressions to try. Each is bound separately, and queries can be long.
 const MAX_TRIES: usize = 300;
 
 /// Finds the smallest expression that fails by itself, and returns its errors.
@@ -41,7 +41,7 @@ pub(super) fn find(context: QueryContext<'_>, query: &Query) -> Option<SqlErrors
 
 struct Trial<'a> {
     context: QueryContext<'a>,
-    /// A query of nothing but a SELECT.
+    /// A query that consists of a bare SELECT.
     template: Query,
     /// WITH queries in scope.
     ctes: Vec<Cte>,
@@ -165,7 +165,7 @@ impl Trial<'_> {
         Found::Break(SqlErrors(errors.into_iter().map(place).collect()))
     }
 
-    /// Tells whether an expression has another meaning, or none, in a SELECT of its own.
+    /// Returns whether an expression is invalid, or changes its meaning, in a SELECT of its own.
     fn cannot_be_alone(&self, expr: &Expr) -> bool {
         let known = |call: &Function| {
             let name = call.name.to_string();
@@ -209,7 +209,7 @@ fn one() -> Expr {
     Expr::Value(Value::Number("1".to_owned(), false).into())
 }
 
-/// Tells whether an error is the expression's own, and not a result of planning it alone.
+/// Returns whether an error is the expression's own, and not a result of planning it alone.
 fn is_of_expression(error: &SqlError) -> bool {
     matches!(error.code, SqlErrorCode::Type | SqlErrorCode::Unsupported)
         && !error.message.contains("GROUP BY")
@@ -247,7 +247,7 @@ impl Visitor for Queries<'_, '_> {
 struct Expressions<'t, 'a, 's> {
     trial: &'t mut Trial<'a>,
     select: &'s Select,
-    /// How many queries the visit is inside of.
+    /// The number of enclosing queries.
     depth: usize,
 }
 

@@ -14,7 +14,7 @@ use sqlparser::tokenizer::Span;
 use crate::resolve::constraint;
 use crate::visit::{visit, visit_expressions};
 
-/// Finds the only literal in `node` that a message about a cast can mean.
+/// Finds the only literal in `node` that a cast error can refer to.
 pub(super) fn literal_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     let literal = message.split_once("cannot cast ")?.1.rsplit_once(" to ")?.0;
     only(node, |expr| match expr {
@@ -35,7 +35,7 @@ pub(super) fn quoted_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     })
 }
 
-/// Finds the only call or operation in `node` that a message can mean.
+/// Finds the only call or operation in `node` that a message can refer to.
 pub(super) fn operation_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     let function = message
         .split_once("function '")
@@ -57,7 +57,7 @@ pub(super) fn operation_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     })
 }
 
-/// Tells whether a word can be a function's name as messages have them.
+/// Returns whether a word of a message can be a function name.
 fn is_name(word: &str) -> bool {
     word.len() > 1 && word.chars().all(|c| c.is_ascii_uppercase() || c == '_')
 }
@@ -96,7 +96,7 @@ pub(super) fn construct_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
         .map(|(_, span)| *span)
 }
 
-/// Names of constructs, those first that say more.
+/// The names of constructs, most specific first.
 const NAMES: &[&str] = &[
     TABLE_FUNCTION,
     SYSTEM_TIME,
@@ -179,7 +179,7 @@ impl Visitor for Constructs {
         if let Some(order_by) = &query.order_by
             && let OrderByKind::Expressions(exprs) = &order_by.kind
         {
-            // A number is what can be wrong about the clause as such.
+            // An error about the clause itself can only concern a column position.
             let number = exprs.iter().find(|by| matches!(by.expr, Expr::Value(_)));
             let span = number.or(exprs.first()).map(|by| by.expr.span());
             self.add(ORDER_BY, span.unwrap_or_else(Span::empty));

@@ -12,7 +12,7 @@ use crate::error::SqlError;
 use crate::script::Script;
 use crate::session::Session;
 
-/// Endless streams `l` and `r`, a plain table `p` and a table to write into.
+/// Unbounded streams `l` and `r`, a bounded table `p`, and a sink table.
 const TABLES: &str = "
     CREATE TABLE l (id BIGINT, ts TIMESTAMP(3), k STRING, v INT, ar ARRAY<ROW<p INT>>,
       WATERMARK FOR ts AS ts - INTERVAL '10' SECOND)
@@ -255,7 +255,7 @@ fn options_of_functions_are_checked_before_anything_runs() {
     ]));
 }
 
-/// Statements that DataFusion refuses, so that every entry of the table is met.
+/// Statements that DataFusion rejects. Together they match every translation.
 const REFUSED: &[&str] = &[
     "SELECT v[1] FROM p",
     "SELECT abs(ts) FROM p",

@@ -56,7 +56,7 @@ fn unknown(code: SqlErrorCode, message: &str) -> Diagnosis {
     Diagnosis::new(code, unless_jargon(tidy(message), instead))
 }
 
-/// Some of DataFusion's plan errors are of other kinds than types.
+/// Some of DataFusion's plan errors are not type errors.
 fn code_of(message: &str) -> SqlErrorCode {
     if message.contains("not supported") || message.contains("Unsupported") {
         SqlErrorCode::Unsupported

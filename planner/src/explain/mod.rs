@@ -91,7 +91,7 @@ fn properties_text(node: &Derived<'_>) -> String {
     parts.join("; ")
 }
 
-/// COUNT(*) is COUNT(1) to DataFusion, which remembers by aliases how it was written.
+/// DataFusion turns COUNT(*) into COUNT(1), and keeps the original spelling in an alias.
 fn in_sql(text: &str) -> String {
     let named = "count(*) AS count(*)";
     with_sql_types(text)

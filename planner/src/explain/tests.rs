@@ -46,7 +46,7 @@ fn graphs(steps: &[Step]) -> String {
     text
 }
 
-/// Returns the graphs of a script after Nexmark's source, two subtasks to a stage.
+/// Returns the graphs of a script over Nexmark's source, with parallelism 2.
 fn nexmark(query: &str) -> String {
     match plan(&format!("{SOURCE}\n{query}"), 2) {
         Ok(steps) => graphs(&steps),
@@ -54,7 +54,7 @@ fn nexmark(query: &str) -> String {
     }
 }
 
-/// Returns the complaints about a script after Nexmark's source.
+/// Returns the errors of a script over Nexmark's source.
 fn complaints(query: &str) -> String {
     match plan(&format!("{SOURCE}{TABLES}{query}"), 2) {
         Ok(steps) => format!("planned:\n{}", graphs(&steps)),
@@ -68,7 +68,7 @@ fn complaints(query: &str) -> String {
     }
 }
 
-/// Returns the graphs of a script after Nexmark's source and the tables below.
+/// Returns the graphs of a script over Nexmark's source and the tables below.
 fn graph(query: &str) -> String {
     nexmark(&format!("{TABLES}{query}"))
 }
@@ -196,7 +196,7 @@ fn filters_without_columns_leave_the_watermark_in_place() {
     }
 }
 
-/// Returns what EXPLAIN says of the logical plan of a query over the tables above.
+/// Returns the logical plan that EXPLAIN shows for a query over the tables above.
 fn logical(query: &str) -> String {
     let steps = plan(&format!("{SOURCE}{TABLES}EXPLAIN {query}"), 1).unwrap();
     let Some(Step::Rows(rows)) = steps.last() else { panic!("rows") };
@@ -291,9 +291,9 @@ fn joins_within_an_interval() {
 fn joins_without_a_bound_keep_every_row() {
     let queries = [
         "SELECT a.k, b.v FROM endless a LEFT JOIN endless b ON a.k = b.v AND a.v < b.k;",
-        // The file ends, after which rows of the stream need not be kept.
+        // The file is bounded. After its end, rows of the stream need not be kept.
         "SELECT e.k, f.b FROM endless e JOIN files f ON e.k = f.a;",
-        // Over updates, whatever else is compared.
+        // Over updating input, regardless of the other predicates.
         "SELECT e.k, n FROM endless e JOIN (SELECT k, ts, COUNT(*) AS n FROM endless GROUP BY k, ts) c
          ON e.k = c.k AND c.ts BETWEEN e.ts AND e.ts + INTERVAL '1' MINUTE;",
         "SELECT k FROM endless WHERE v NOT IN (SELECT k FROM endless WHERE v > 1);",
@@ -400,7 +400,7 @@ fn ids_do_not_depend_on_parallelism() {
         ids.sort_unstable();
         ids
     };
-    // With an exchange there may be halves before it, which keep nothing over a checkpoint.
+    // A partial aggregation may precede an exchange. It has no checkpointed state.
     let (one, three) = (ids(1), ids(3));
     assert!(one.iter().all(|id| three.contains(id)), "{one:?} {three:?}");
 }
@@ -415,7 +415,7 @@ fn inserts_that_change_places_keep_their_states() {
             "INSERT INTO {into} SELECT auction, COUNT(*) FROM bid WHERE price {of} GROUP BY auction;"
         )
     };
-    // By the table that a count is for.
+    // The ids, keyed by the table that each count is written to.
     let ids = |inserts: [String; 2]| -> BTreeMap<String, OperatorId> {
         let text = [SOURCE, &tables.concat(), &inserts.concat()].concat();
         let steps = plan(&text, 1).unwrap();
@@ -435,7 +435,7 @@ fn inserts_that_change_places_keep_their_states() {
     assert_eq!(before.len(), 2);
     assert_ne!(before["some"], before["others"]);
     assert_eq!(ids([others, some]), before);
-    // What has no state may change.
+    // Stateless operators may change.
     assert_eq!(ids([count("some", "> 8"), count("others", "<= 8")]), before);
 }
 
@@ -491,8 +491,8 @@ fn what_is_wrong_is_said() {
     insta::assert_snapshot!(text.join("\n"));
 }
 
-/// What is written into checkpoints goes by these ids: where one changes, checkpoints of the version
-/// before are refused, and the CHANGELOG has to say so.
+/// Checkpoints store state under these ids. If one changes, checkpoints of the previous release are
+/// rejected, and the CHANGELOG must say so.
 #[test]
 fn operators_have_the_ids_that_checkpoints_know() {
     let queries = [

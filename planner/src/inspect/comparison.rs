@@ -3,7 +3,7 @@
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Case, Expr, Operator};
 
-/// Tells whether an operator is one of the six ordinary comparisons.
+/// Returns whether an operator is one of the six ordinary comparisons.
 pub(crate) fn compares(op: Operator) -> bool {
     matches!(
         op,

@@ -30,7 +30,7 @@ fn text(value: &ScalarValue) -> Option<String> {
     value.try_as_str().flatten().map(str::to_owned)
 }
 
-/// The fields of a column that are used; none of a struct's fields listed means all of it.
+/// The used fields of a column. If none are listed, the whole struct is used.
 #[derive(Debug, Default)]
 struct Used {
     whole: bool,

@@ -14,7 +14,7 @@ pub(crate) trait Measure: Copy + Default {
     /// Combines the measures of two alternative definitions of a column, as in a UNION.
     fn either(self, other: Self) -> Self;
 
-    /// Tells whether the measure propagates through a node.
+    /// Returns whether the measure propagates through a node.
     fn passes(_node: &LogicalPlan) -> bool {
         true
     }

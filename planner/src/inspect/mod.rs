@@ -32,18 +32,18 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
     })
 }
 
-/// Tells whether a predicate can be pushed down into a table's source.
+/// Returns whether a predicate can be pushed down into a table's source.
 pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
     connector::enforces(&table.connector, &table.connector_options(), condition)
 }
 
-/// Tells whether a table's sink needs the watermark of its input.
+/// Returns whether a table's sink needs the watermark of its input.
 pub(crate) fn awaits_watermark(table: &TableDefinition) -> bool {
     connector::awaits_watermark(&table.connector, &table.options)
 }
 
-/// Tells whether two tables may share rows. The same files can be declared twice, and one table can
-/// be a part of another.
+/// Returns whether two tables may share rows. The same files can be declared twice, and one table
+/// can be a part of another.
 pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
     let by_place = one.connector == other.connector
         && connector::overlap(&one.connector, &one.options, &other.options);

@@ -11,21 +11,21 @@ use rainstorm_engine::graph::{
     RequiredDistribution, SinkSpec, SinkTarget, Stage,
 };
 
-/// Which rows of a stage are in the same subtask.
+/// The distribution of a stage's rows over its subtasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Colocation {
-    /// All: there is one subtask.
+    /// All rows are in the only subtask.
     All,
-    /// Those that are equal in these columns, of each of which there may be copies.
+    /// Rows with equal keys are in the same subtask. Each key column is listed with its copies.
     Equal(Vec<Vec<usize>>),
     /// Each row is in every subtask.
     Everywhere,
-    /// Any are anywhere.
+    /// The distribution is arbitrary.
     Nowhere,
 }
 
 impl Colocation {
-    /// Tells whether rows that are equal in these columns are together, each once.
+    /// Returns whether rows that are equal in these columns are in exactly one subtask.
     fn has_equal(&self, keys: &[usize]) -> bool {
         match self {
             Self::All => true,
@@ -36,7 +36,7 @@ impl Colocation {
         }
     }
 
-    /// Returns where rows are once columns have moved; `from` tells what each column was.
+    /// Returns the distribution after a projection. `from` gives the source of each output column.
     fn moved(self, from: &[Option<usize>]) -> Self {
         let Self::Equal(columns) = self else { return self };
         let places = |copies: Vec<usize>| -> Vec<usize> {
@@ -74,7 +74,7 @@ pub(super) fn check(graph: &JobGraph) -> Result<()> {
     Ok(())
 }
 
-/// Returns how the rows of each port come.
+/// Returns the distribution of the rows at each input port.
 fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Colocation]) -> Vec<Colocation> {
     let alone = stage.parallelism == 1;
     let mut ports: BTreeMap<usize, Colocation> = BTreeMap::new();
@@ -100,7 +100,7 @@ fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Colocation]) -> Vec<Colo
     ports.into_values().collect()
 }
 
-/// Returns where an operator's rows are; `None` where those that it takes are not together.
+/// Returns the distribution of an operator's output, or `None` if its input is partitioned wrongly.
 fn passed(operator: &OperatorNode, ports: &[Colocation]) -> Option<Colocation> {
     let (first, Facts { needs, origins, .. }) = (ports.first()?, operator.spec.facts());
     let is_met = match needs {
@@ -133,7 +133,7 @@ fn are_partners_together(ports: &[Colocation], on: &[(usize, usize)]) -> bool {
     }
 }
 
-/// Tells whether a sink's input is partitioned correctly: all changes of one key must reach one
+/// Returns whether a sink's input is partitioned correctly: all changes of one key must reach one
 /// writer, in order.
 fn takes(sink: &SinkSpec, rows: &Colocation) -> bool {
     match &sink.target {

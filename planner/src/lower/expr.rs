@@ -31,7 +31,7 @@ fn guarded(expr: &Expr, schema: &DFSchema, asked: Demand) -> Result<Arc<dyn Phys
     create_physical_expr(&expr, schema, &properties, &planning)
 }
 
-/// Renumbers an expression's columns; `place` gives a column's new name and index.
+/// Renumbers an expression's columns. `place` gives a column's new name and index.
 pub(super) fn renumber(
     expr: Arc<dyn PhysicalExpr>,
     place: impl Fn(usize) -> Option<(String, usize)>,

@@ -11,14 +11,14 @@ use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SinkSpec, SourceSpec}
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FlowId(pub(super) usize);
 
-/// The rows that one subtask of an operator must receive together.
+/// The partitioning that an operator requires of its input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Distribution {
-    /// Nothing: rows stay where they are.
+    /// No requirement: rows stay in their subtask.
     Forward,
-    /// Rows that are equal in these columns.
+    /// Hash partitioning by these columns.
     Keys(Vec<usize>),
-    /// All rows.
+    /// All rows in one subtask.
     Single,
     /// All rows, in every subtask.
     Broadcast,
@@ -40,8 +40,8 @@ pub(super) enum FlowKind {
 }
 
 impl FlowKind {
-    /// Tells whether two nodes can be merged. Sinks never are, because both writes must happen, and
-    /// sources have been merged already.
+    /// Returns whether two nodes can be merged. Sinks never are, because both writes must happen,
+    /// and sources have been merged already.
     fn does_the_same(&self, other: &Self) -> bool {
         matches!((self, other), (Self::Operator(one), Self::Operator(other)) if one == other)
     }
@@ -64,7 +64,7 @@ pub(super) struct Flow {
     /// Whether new nodes must run as one task to preserve order. Such a node is never merged with
     /// one that need not, at any parallelism.
     pub(super) in_order: bool,
-    /// The same of each node.
+    /// The value of `in_order` when each node was added.
     were_in_order: Vec<bool>,
 }
 
@@ -124,7 +124,7 @@ impl Flow {
 }
 
 impl FlowNode {
-    /// Returns the nodes that it reads.
+    /// Returns the node's inputs.
     pub(super) fn inputs(&self) -> impl Iterator<Item = FlowId> + '_ {
         self.ports.iter().flat_map(|port| port.from.iter().copied())
     }

@@ -126,14 +126,14 @@ impl<'a> Lowering<'a> {
         Ok((graph, self.bounded, self.warnings))
     }
 
-    /// Refuses something by its name in SQL, by which its place is found.
+    /// Rejects a construct by its SQL name, which is also used to find its position.
     #[expect(clippy::unused_self, reason = "every refusal reads the same")]
     fn unsupported<T>(&self, what: impl Into<String>, help: &str) -> Result<T> {
         let error = unsupported(Span::empty(), format!("{} is not supported", what.into()));
         Err(fail(if help.is_empty() { error } else { error.with_help(help) }))
     }
 
-    /// Returns the parallelism of an operator that divides rows by these keys.
+    /// Returns the parallelism of an operator that is partitioned by these keys.
     fn tasks_for<K>(&self, keys: &[K]) -> usize {
         if keys.is_empty() || self.flow.in_order { 1 } else { self.parallelism }
     }
@@ -209,7 +209,7 @@ impl<'a> Lowering<'a> {
             self.longer_ttl = above;
             return lowered;
         }
-        // A lookup join knows its table. A watermark above more than a table is there already.
+        // The lookup join handles its table, and a watermark outside a scan site already exists.
         let is_passed =
             node_of::<TemporalTable>(plan).is_some() || node_of::<Watermark>(plan).is_some();
         if !is_passed {
@@ -326,7 +326,7 @@ impl<'a> Lowering<'a> {
         Ok(Relation { nodes, columns, pending: None })
     }
 
-    /// Makes the nodes' columns exactly those of a schema, with its names.
+    /// Projects the nodes to exactly the columns and names of a schema.
     fn laid_out(&mut self, input: &Relation, schema: &DFSchemaRef) -> Result<Vec<FlowId>> {
         let node_schema = Arc::clone(input.schema(&self.flow)?);
         let mut layout = Layout::default();

@@ -44,8 +44,8 @@ impl PendingWindow {
     }
 }
 
-/// Rows of a logical node. Projections that only rename and drop columns cost nothing: they
-/// change `columns` and leave the nodes alone.
+/// The rows of a logical node. Projections that only rename or drop columns are free: they change
+/// `columns` and add no operator.
 #[derive(Debug, Clone)]
 pub(super) struct Relation {
     /// Nodes of equal schemas; several are a UNION ALL.
@@ -56,7 +56,7 @@ pub(super) struct Relation {
 }
 
 impl Relation {
-    /// Makes a relation of a node's columns.
+    /// Creates a relation with all columns of a node.
     pub(super) fn of_node(node: FlowId, columns: usize) -> Self {
         Self { nodes: vec![node], columns: (0..columns).map(Slot::Node).collect(), pending: None }
     }
@@ -110,7 +110,7 @@ impl Relation {
         })
     }
 
-    /// Tells whether an expression reads a window that is not assigned yet.
+    /// Returns whether an expression reads a window that is not assigned yet.
     pub(super) fn reads_pending(&self, expr: &Expr, schema: &DFSchema) -> Result<bool> {
         expr.exists(|part| match part {
             Expr::Column(column) => Ok(self.node_column(schema.index_of_column(column)?).is_none()),
@@ -209,14 +209,14 @@ impl Layout {
         })
     }
 
-    /// Returns where a column of the input is kept.
+    /// Returns the output index of an input column.
     pub(super) fn place(&self, index: usize) -> Option<usize> {
         self.outputs.iter().position(|(expr, _)| {
             expr.downcast_ref::<Column>().is_some_and(|column| column.index() == index)
         })
     }
 
-    /// Tells whether the layout keeps all columns with their order, names and nullability.
+    /// Returns whether the layout keeps all columns with their order, names and nullability.
     pub(super) fn is_identity(&self, schema: &SchemaRef) -> bool {
         let columns = schema.fields();
         self.outputs.len() == columns.len()

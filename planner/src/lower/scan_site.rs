@@ -110,7 +110,7 @@ impl ScanSite {
         }
     }
 
-    /// Puts the table's columns in place of the plan's.
+    /// Replaces the plan's columns with their definitions over the table's columns.
     fn substitute(&self, expr: &Expr, schema: &DFSchema) -> Option<Expr> {
         let substituted = expr.clone().rewrite_up(|expr| match &expr {
             Expr::Column(column) => {
@@ -119,11 +119,11 @@ impl ScanSite {
             }
             _ => Ok(Transformed::no(expr)),
         });
-        // Names inside, as those of functions that were expanded, would make equal things differ.
+        // Nested aliases, such as those of inlined functions, would make equal expressions differ.
         substituted.ok().map(|expr| expr.data.unalias_nested().data)
     }
 
-    /// Tells whether an expression would be too deep if it were written over the table's columns.
+    /// Returns whether an expression would be too deep if it were written over the table's columns.
     fn inlines_too_much(&self, expr: &Expr, schema: &DFSchema) -> bool {
         let definition = |column: &Column| {
             let defined = schema.maybe_index_of_column(column).map(|index| &self.columns[index]);
@@ -134,8 +134,8 @@ impl ScanSite {
         Inlined::of(expr, &definition).is_excessive()
     }
 
-    /// Tells whether something costly would be computed more than once, were these expressions
-    /// written over the table's columns.
+    /// Returns whether inlining the plan's columns into these expressions would evaluate a costly
+    /// expression more than once.
     fn repeats_work(&self, exprs: &[Expr], schema: &DFSchema) -> bool {
         let mut uses = vec![0_usize; self.columns.len()];
         for expr in exprs {
@@ -152,8 +152,8 @@ impl ScanSite {
         self.columns.iter().zip(uses).any(|(column, uses)| uses > 1 && !is_cheap(column))
     }
 
-    /// Returns what the source has to produce. What is computed of rows that a later filter leaves
-    /// out is computed after it.
+    /// Returns the columns that the source must produce. If a later filter drops rows, computed
+    /// columns are evaluated after it.
     fn source_columns(&self) -> Vec<Expr> {
         let time = self.watermark.as_ref().map(|(time, _)| time);
         let read = |exprs: &[Expr]| -> Vec<Expr> {
@@ -171,7 +171,7 @@ impl ScanSite {
         columns
     }
 
-    /// Tells whether two sites can be one source.
+    /// Returns whether two sites can share one source.
     fn reads_same_rows(&self, other: &Self) -> bool {
         self.table == other.table
             && self.lookups == other.lookups
@@ -184,15 +184,15 @@ fn holds_subquery(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(is_subquery(expr))).unwrap_or(true)
 }
 
-/// Tells whether an expression costs nothing: a column, a literal or a field of a struct.
+/// Returns whether an expression costs nothing: a column, a literal or a field of a struct.
 pub(super) fn is_cheap(expr: &Expr) -> bool {
     matches!(expr, Expr::Column(_) | Expr::Literal(..)) || leaf(expr).is_some()
 }
 
-/// Returns what an expression reads of a table: its columns, fields of them, and the event time.
+/// Returns the table's columns, nested fields and event time that an expression reads.
 fn leaves(expr: &Expr, time: Option<&Expr>) -> Vec<Expr> {
     let mut columns = Vec::new();
-    // Walking an expression fails only where the visitor does.
+    // The visitor does not fail.
     let _ = expr.apply(|expr| {
         if Some(expr) == time || leaf(expr).is_some() {
             columns.push(expr.clone());
@@ -248,7 +248,7 @@ impl ScanSites {
     }
 }
 
-/// Orders columns as the table has them, what is computed last.
+/// Sorts columns in table order, with computed columns last.
 fn sort(columns: &mut [Expr], table: &TableDefinition) {
     let schema = table.physical_schema();
     columns.sort_by_key(|column| match leaf(column) {

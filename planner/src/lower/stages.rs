@@ -27,7 +27,7 @@ pub(super) fn tidy(nodes: &mut Vec<FlowNode>) -> Result<()> {
 #[derive(Debug, Default, Clone)]
 struct Origins {
     all: BTreeSet<usize>,
-    /// Those that are not read to their end before the first row comes.
+    /// The sources that are streamed, and not loaded completely before the first row.
     streams: BTreeSet<usize>,
 }
 
@@ -92,7 +92,7 @@ fn drop_unused(nodes: &mut Vec<FlowNode>) {
     }
 }
 
-/// Counts how often each node is read.
+/// Counts the consumers of each node.
 fn readers(nodes: &[FlowNode]) -> Vec<usize> {
     let mut readers = vec![0; nodes.len()];
     for FlowId(input) in nodes.iter().flat_map(FlowNode::inputs) {
@@ -123,10 +123,10 @@ fn join_projections(nodes: &mut [FlowNode]) -> Result<()> {
 
 type Exprs = [Arc<dyn PhysicalExpr>];
 
-/// Joined projections are at most this deep, so that workers can decode their expressions.
+/// Merged projections are at most this deep, so that workers can decode their expressions.
 const JOINED_DEPTH_MAX: usize = 30;
 
-/// Returns the most operations on one path through expressions.
+/// Returns the maximum depth of the expressions.
 fn depth<'a>(exprs: impl IntoIterator<Item = &'a Arc<dyn PhysicalExpr>>) -> usize {
     let operands = exprs.into_iter().map(|expr| expr.children());
     operands.filter(|it| !it.is_empty()).map(|it| 1 + depth(it)).max().unwrap_or_default()
@@ -159,7 +159,7 @@ fn is_cheap(expr: &Arc<dyn PhysicalExpr>) -> bool {
         || expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(is_field)
 }
 
-/// Writes an expression over a projection's columns as one over the projection's input.
+/// Rewrites an expression over a projection's output to one over its input.
 fn over_input(expr: &Arc<dyn PhysicalExpr>, inner: &Exprs) -> Result<Arc<dyn PhysicalExpr>> {
     let written = Arc::clone(expr).transform_up(|expr| {
         Ok(match expr.downcast_ref::<Column>() {
@@ -225,7 +225,7 @@ fn connect(
     }
 }
 
-/// Tells which subtask gets which row; rows that are already where they belong stay there.
+/// Returns the partitioning of an edge. Rows that are already partitioned correctly are forwarded.
 fn partitioning(from: &FlowNode, to: &FlowNode, distribution: &Distribution) -> Partitioning {
     let in_place = from.parallelism == to.parallelism;
     match distribution {

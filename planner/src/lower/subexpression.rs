@@ -19,11 +19,11 @@ use super::scan_site::is_cheap;
 pub(crate) use crate::inspect::free_name;
 use crate::visit::Rewrite;
 
-/// Beyond this many nodes of expressions nothing is looked for: the search is quadratic.
+/// Expressions with more nodes are not searched, because the search is quadratic.
 const NODES_MAX: usize = 2000;
 
-/// Expressions and their parts, each once. Equal ones have equal hashes: expressions are compared
-/// where their hashes are equal only, since they can be deep.
+/// The distinct subexpressions seen so far. Expressions can be deep, so they are compared only if
+/// their hashes are equal.
 #[derive(Debug, Default)]
 struct Occurrences<'a> {
     found: Vec<Occurrence<'a>>,
@@ -83,7 +83,7 @@ pub(super) fn extract(
     }
 }
 
-/// How many characters of a part name it.
+/// The maximum number of characters in the name of a subexpression.
 const PART_NAME_MAX: usize = 40;
 
 /// Names a common subexpression after the start of its SQL text, because plans and messages show
@@ -92,7 +92,7 @@ pub(crate) fn part_name(part: &Expr, schema: &DFSchema) -> Result<String> {
     let part = physical(part, schema)?;
     let mut written = written_sql(&part, schema.as_arrow());
     if !written.contains(['(', ' ']) {
-        // A column that is made wider is not the column.
+        // A widening cast of a column must not get the column's name.
         written = expression_sql(&part);
     }
     if let Some((end, _)) = written.char_indices().nth(PART_NAME_MAX) {
@@ -113,7 +113,8 @@ fn replaced(expr: Expr, part: &Expr, column: &Expr) -> Result<Expr> {
 }
 
 impl<'a> Occurrences<'a> {
-    /// Counts an expression and its parts. `certain` tells whether it is evaluated for every row.
+    /// Counts an expression and its parts. `certain` indicates whether it is evaluated for every
+    /// row.
     fn count(&mut self, expr: &'a Expr, certain: bool) -> Result<Counted> {
         let mut hasher = DefaultHasher::new();
         if is_cheap(expr) || expr.is_volatile() {
@@ -127,7 +128,7 @@ impl<'a> Occurrences<'a> {
             part.hash.hash(&mut hasher);
         };
         match expr {
-            // The right side may not be evaluated where the left one says enough.
+            // The right side is skipped if the left side decides the result.
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::And | Operator::Or, right }) => {
                 add(self.count(left, certain)?);
                 add(self.count(right, false)?);

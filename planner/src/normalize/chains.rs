@@ -18,7 +18,7 @@ use rainstorm_engine::function::interval_times;
 
 use crate::visit::Rewrite;
 
-/// How many operators a chain has that stays one.
+/// Chains with more operators than this are rebalanced.
 const LONG_CHAIN: usize = 32;
 
 /// Turns long chains into balanced trees. The operators are associative, and the operands keep
@@ -95,7 +95,7 @@ pub(crate) fn flatten_coalesce(mut expr: Expr) -> Transformed<Expr> {
     Transformed::no(expr)
 }
 
-/// Returns what an interval is added to, and the interval.
+/// Splits `x + interval` into its two operands.
 fn plus_interval(expr: &Expr) -> Option<(&Expr, IntervalMonthDayNano)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = expr else { return None };
     let Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(interval)), _) = right.as_ref() else {
@@ -108,7 +108,7 @@ fn plus_interval(expr: &Expr) -> Option<(&Expr, IntervalMonthDayNano)> {
     }
 }
 
-/// Returns the operator of a long chain that is written from left to right.
+/// Returns the operator of a long left-deep chain.
 fn operator_of_long(expr: &Expr) -> Option<Operator> {
     let Expr::BinaryExpr(BinaryExpr { op, .. }) = expr else { return None };
     let joins = matches!(op, Operator::StringConcat | Operator::And | Operator::Or);

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, Projec
 pub(crate) fn project_grouping_expressions(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(mut aggregate) = plan else { return Ok(Transformed::no(plan)) };
     if aggregate.aggr_expr.iter().any(asks_for_expression) {
-        // It is looked for in the sets as it is written.
+        // The argument of GROUPING is matched with the sets as written.
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     }
     let mut computed = Vec::new();
@@ -42,12 +42,12 @@ pub(crate) fn project_grouping_expressions(plan: LogicalPlan) -> Result<Transfor
     Ok(Transformed::yes(LogicalPlan::Aggregate(grouped)))
 }
 
-/// Tells whether an aggregate is GROUPING of more than columns.
+/// Returns whether an aggregate is a GROUPING with an argument that is not a plain column.
 fn asks_for_expression(aggregate: &Expr) -> bool {
     let asks = |part: &Expr| {
         matches!(part, Expr::AggregateFunction(call) if call.func.name() == "grouping"
             && call.params.args.iter().any(|arg| !matches!(arg, Expr::Column(_))))
     };
-    // Looking fails only where the visitor does.
+    // The visitor does not fail.
     aggregate.exists(|part| Ok(asks(part))).unwrap_or(false)
 }

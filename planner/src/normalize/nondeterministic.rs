@@ -80,7 +80,7 @@ fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
     calls
 }
 
-/// Returns the calls of the filters and OVERs that a plan begins with.
+/// Returns the calls of the filters and OVERs at the top of a plan.
 fn calls_of_clauses(plan: &LogicalPlan) -> Vec<&Expr> {
     let (exprs, input) = match plan {
         LogicalPlan::Filter(filter) => (std::slice::from_ref(&filter.predicate), &filter.input),

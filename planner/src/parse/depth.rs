@@ -13,21 +13,21 @@ use crate::error::{SqlError, SqlErrorCode};
 /// suffices.
 pub(super) const OPERATORS_MAX: usize = 1000;
 
-/// Parentheses, brackets and CASEs inside each other.
+/// The maximum nesting of parentheses, brackets and CASEs.
 const NESTED_MAX: usize = 200;
 
 /// The limit of sqlparser's own recursion, which the other limits keep it from reaching. A level of
 /// nesting takes up to three calls, and an operator takes one.
 pub(super) const RECURSION_MAX: usize = 3 * NESTED_MAX + OPERATORS_MAX + 10;
 
-/// Items of one IN list, rows of one VALUES, or items of any other list.
+/// The maximum length of an IN list, of VALUES, or of any other list.
 const ITEMS_MAX: usize = 250_000;
 
 /// The maximum number of set operations and joins on one path through a query. Plans need more
 /// stack than expressions.
 pub(super) const QUERIES_MAX: usize = 200;
 
-/// Refuses a statement that is nested too deeply.
+/// Rejects a statement that is nested too deeply.
 pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     let mut levels = vec![Level::default()];
     let mut after_period = false;
@@ -135,25 +135,25 @@ impl Depth {
 /// The state of one level of parentheses.
 #[derive(Debug, Default)]
 struct Level {
-    /// Operators of the expression that has begun, and set operations and joins of the query.
+    /// The operators of the current expression, and the set operations and joins of the query.
     own: Depth,
     /// The multiplications and divisions in the current term, and in the longest one.
     /// `a * b + c * d` is no deeper than `a * b + c`.
     factors: usize,
     most_factors: usize,
-    /// ANDs and ORs of the expression that has begun.
+    /// The ANDs and ORs of the current expression.
     logical: usize,
-    /// BETWEENs whose AND is to come.
+    /// The BETWEENs whose AND has not been seen yet.
     betweens: usize,
-    /// The depth of what was in parentheses in the operand that has begun.
+    /// The depth of the parenthesized parts of the current operand.
     inner: Depth,
-    /// The depth of the deepest operand of an AND or OR that has ended.
+    /// The depth of the deepest completed operand of an AND or OR.
     operand: Depth,
-    /// The depth of the deepest expression that has ended.
+    /// The depth of the deepest completed expression.
     ended: Depth,
-    /// Whether a comma joins.
+    /// Whether the current clause is FROM, in which a comma is a join.
     in_from: bool,
-    /// Commas of the list that has begun.
+    /// The commas of the current list.
     commas: usize,
 }
 
@@ -163,18 +163,18 @@ impl Level {
         self.last_operand().max(&self.operand).plus(&logical).max(&self.ended)
     }
 
-    /// Returns the depth of the operand of an AND or OR that has begun.
+    /// Returns the depth of the current operand of an AND or OR.
     fn last_operand(&self) -> Depth {
         let factors = Depth { operators: self.most_factors, queries: 0 };
         self.own.plus(&self.inner).plus(&factors)
     }
 
-    /// Returns how deep what comes in parentheses lies in this level.
+    /// Returns the depth at which a parenthesized part starts within this level.
     fn outside(&self) -> Depth {
         Depth { operators: self.own.operators + self.factors + self.logical, ..self.own }
     }
 
-    /// `a = 1 OR a = 2` is deeper by its ORs, not by all its operators.
+    /// The depth of `a = 1 OR a = 2` grows with its ORs, not with all its operators.
     fn end_operand(&mut self) {
         self.operand = self.operand.max(&self.last_operand());
         self.own.operators = 0;
@@ -196,20 +196,20 @@ impl Level {
 enum Role {
     Open,
     Close,
-    /// Makes a term one deeper.
+    /// Adds one level to a term.
     Factor,
-    /// Makes an expression one deeper.
+    /// Adds one level to an expression.
     Operator,
-    /// As an operator, with an AND of its own.
+    /// An operator that consumes the next AND.
     Between,
     /// AND or OR.
     And,
-    /// Makes a query one deeper.
+    /// Adds one level to a query.
     Query,
     Comma,
     /// Begins another expression of a CASE or a join.
     Branch,
-    /// Begins a clause of a query, which is FROM or not.
+    /// Begins a clause of a query. The flag is true for FROM.
     Clause(bool),
     /// Begins another statement of a set.
     Statement,
@@ -271,7 +271,7 @@ mod tests {
     use super::{ITEMS_MAX, NESTED_MAX, OPERATORS_MAX, QUERIES_MAX, check};
     use crate::parse::split::split;
 
-    /// Repeats a part of a statement as often as may be, then once more.
+    /// Checks that a repeated part of a statement is accepted at the limit and rejected above it.
     #[track_caller]
     fn check_limit(before: &str, part: &str, after: &str, times: usize) {
         let fits = |times: usize| {

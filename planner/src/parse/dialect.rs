@@ -60,7 +60,7 @@ impl Dialect for RainstormDialect {
         }
     }
 
-    /// sqlparser takes all that follows `IS DISTINCT FROM` for the other side, AND and OR included.
+    /// sqlparser would parse everything after `IS DISTINCT FROM` as its operand, even AND and OR.
     fn parse_infix(
         &self,
         parser: &mut Parser,
@@ -164,8 +164,8 @@ fn parse_table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
     Ok(Expr::Prefixed { prefix, value })
 }
 
-/// Parses a cast to one of Flink's types, which sqlparser does not know all of. The type is kept
-/// as its text, which [`types::FlinkTypePlanner`] reads again.
+/// Parses a cast to a Flink type, some of which sqlparser lacks. The type is kept as a string,
+/// which [`types::FlinkTypePlanner`] parses again.
 fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> {
     parser.next_token();
     parser.expect_token(&Token::LParen)?;
@@ -176,10 +176,10 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     Ok(Expr::Cast { kind, expr, data_type, array: false, format: None })
 }
 
-/// Tells whether `map[…]` is an element of a column: there is one thing in the brackets.
+/// Returns whether `map[…]` is a subscript of a column, which has a single item in its brackets.
 fn is_element(parser: &mut Parser) -> bool {
     let mut found = false;
-    // Failing leaves the parser where it was.
+    // A failure does not advance the parser.
     let _ = parser.maybe_parse(|parser| {
         parser.next_token();
         parser.expect_token(&Token::LBracket)?;

@@ -12,7 +12,7 @@ use sqlparser::parser::{Parser, ParserError};
 
 #[derive(Default)]
 struct Failures {
-    /// By the index of the operand's first token.
+    /// The errors, keyed by the index of the operand's first token.
     errors: BTreeMap<usize, ParserError>,
     /// Whether the next call comes from [`parse_operand`] itself.
     is_delegated: bool,
@@ -31,7 +31,7 @@ pub(super) fn remembered<T>(parse: impl FnOnce() -> T) -> T {
     parsed
 }
 
-/// Parses an operand with sqlparser, unless that has failed at this place before. Returns `None`
+/// Parses an operand with sqlparser, unless that has failed at this position before. Returns `None`
 /// if sqlparser is to continue by itself.
 pub(super) fn parse_operand(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
     let start = parser.index();

@@ -53,7 +53,7 @@ fn ends_in_text(place: Location) -> SqlError {
         .with_help("a comment ends at the first */, even inside a string")
 }
 
-/// Takes the hints out of a statement's tokens.
+/// Removes the hints from a statement's tokens and returns them.
 pub(super) fn take(tokens: Vec<TokenWithSpan>) -> (Vec<TokenWithSpan>, Vec<Comment>) {
     let mut others: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     let mut comments = Vec::new();
@@ -68,7 +68,7 @@ pub(super) fn take(tokens: Vec<TokenWithSpan>) -> (Vec<TokenWithSpan>, Vec<Comme
     (others, comments)
 }
 
-/// Parses what hints say.
+/// Parses the contents of hints.
 pub(super) fn parse(source: &Source, comments: Vec<Comment>) -> Result<Vec<Hint>, SqlError> {
     comments.into_iter().map(|comment| parse_comment(source, comment)).collect()
 }
@@ -76,7 +76,7 @@ pub(super) fn parse(source: &Source, comments: Vec<Comment>) -> Result<Vec<Hint>
 fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {
     let Comment { text, span, after } = comment;
     let text = text.strip_prefix('+').unwrap_or_default();
-    // Behind the slash, the star and the plus.
+    // Skip the opening `/*+`.
     let start = Location::new(span.start.line, span.start.column + 3);
     let mut tokenizer = Tokenizer::new(&RainstormDialect, text);
     let tokenized = tokenizer.tokenize_with_location();

@@ -23,7 +23,7 @@ use crate::interval::interval_ms;
 const UNITS: &[&str] =
     &["YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND"];
 
-/// Units that ranges are made of, each group from the longest.
+/// The units that can form a range, each group from largest to smallest.
 const RANGES: &[&[&str]] = &[&["YEAR", "MONTH"], &["DAY", "HOUR", "MINUTE", "SECOND"]];
 
 /// Parses `INTERVAL 'value' unit [TO unit]`, or a value with its units inside.
@@ -71,7 +71,7 @@ fn no_unit(text: &str, parser: &Parser) -> Result<Expr, ParserError> {
     )))
 }
 
-/// Skips the digits that a unit may have: they limit nothing here.
+/// Skips a unit's precision, which is not enforced.
 fn skip_precision(parser: &mut Parser) -> Result<(), ParserError> {
     if parser.consume_token(&Token::LParen) {
         parser.parse_comma_separated(Parser::parse_literal_uint)?;
@@ -91,14 +91,14 @@ fn literal(text: &str, span: Span, unit: Option<DateTimeField>) -> Expr {
     })
 }
 
-/// Writes quarters of a year, a unit that Arrow does not know.
+/// Converts quarters, a unit that Arrow lacks.
 fn quarters(text: &str, span: Span) -> Option<Expr> {
     let month = parse_interval_month_day_nano(&format!("{text} MONTH")).ok()?;
     times(month, 3, span)
 }
 
-/// Writes a value of a range with its units: `1 02:03:04` of DAY TO SECOND is
-/// `1 DAY 02 HOUR 03 MINUTE 04 SECOND`.
+/// Spells out a value of a unit range: `1 02:03:04` DAY TO SECOND becomes `1 DAY 02 HOUR 03 MINUTE
+/// 04 SECOND`.
 fn in_units(text: &str, first: &str, last: &str) -> Option<String> {
     let units = RANGES.iter().find_map(|units| {
         let place = |wanted: &str| units.iter().position(|unit| *unit == wanted);
@@ -184,7 +184,7 @@ fn duration(number: &Expr, length: IntervalMonthDayNano) -> Option<Expr> {
         array: false,
         format: None,
     };
-    // As an INT it would hold the milliseconds of 24 days.
+    // An INT would overflow after 24 days of milliseconds.
     let factor = as_bigint(value(Value::Number(milliseconds.to_string(), false)));
     let product = Expr::BinaryOp {
         left: Box::new(Expr::Nested(Box::new(number.clone()))),

@@ -119,7 +119,7 @@ const FIRST_WORDS: &[&str] = &[
     "SELECT", "SET", "SHOW", "VALUES", "WITH",
 ];
 
-/// Parses one statement: its own grammar around sqlparser's of queries and expressions.
+/// Parses one statement, and delegates its queries and expressions to sqlparser.
 struct StatementParser<'a> {
     parser: Parser<'a>,
     source: &'a Source<'a>,
@@ -313,7 +313,7 @@ impl StatementParser<'_> {
         Ok(name)
     }
 
-    /// Takes a word, whatever its case, if it comes next.
+    /// Consumes the next token if it is this word, ignoring case.
     fn accept(&mut self, wanted: &str) -> bool {
         let found = self.next_is(wanted);
         if found {
@@ -429,7 +429,7 @@ const SUGGESTION: &str = "; did you mean ";
 const UNKNOWN_TYPE: &str = "there is no type '";
 
 impl From<ParserError> for SqlError {
-    /// sqlparser writes the place into its message; it is taken out again.
+    /// Extracts the position that sqlparser appends to its message.
     fn from(error: ParserError) -> Self {
         let text = match error {
             ParserError::ParserError(text) | ParserError::TokenizerError(text) => text,

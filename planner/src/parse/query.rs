@@ -43,7 +43,7 @@ impl StatementParser<'_> {
         Ok(partition)
     }
 
-    /// Tells a list of columns from a query in parentheses.
+    /// Distinguishes a column list from a parenthesized query.
     fn columns_follow(&self) -> bool {
         let [first, second] = self.parser.peek_tokens();
         first == Token::LParen
@@ -110,7 +110,7 @@ impl StatementParser<'_> {
             return Ok(Statement::AnalyzeJob(self.parse_job_name()?));
         }
         let explained = if analyzes { Statement::Analyze } else { Statement::Explain };
-        // Flink shows changes only where they are asked for.
+        // Flink shows changelog modes only on request. We always do.
         self.accept("CHANGELOG_MODE");
         if self.accept("PLAN") {
             self.expect("FOR")?;

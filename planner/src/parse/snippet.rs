@@ -22,7 +22,7 @@ pub(crate) fn expression(text: &str, values: &[Expr], rows: Option<&Query>) -> E
     expr
 }
 
-/// Tokens have no places: these would be taken for places in the statement.
+/// The tokens get no positions, because those would be mistaken for positions in the script.
 fn parser(text: &str) -> Parser<'static> {
     let tokens = Tokenizer::new(&GenericDialect, text).tokenize().expect("our own SQL is right");
     Parser::new(&GenericDialect).with_tokens(tokens)

@@ -22,7 +22,7 @@ pub(crate) fn split(text: &str) -> Result<Vec<Vec<TokenWithSpan>>, SqlErrors> {
     Ok(tokens.filter(|tokens| !tokens.is_empty()).map(adapt_tokens).collect())
 }
 
-/// Tells whether the text is empty or ends with a complete statement. Invalid text counts as
+/// Returns whether the text is empty or ends with a complete statement. Invalid text counts as
 /// complete if more input cannot repair it.
 pub(crate) fn is_complete(text: &str) -> bool {
     match tokenize(text) {
@@ -85,7 +85,7 @@ struct Statement {
 }
 
 impl Statement {
-    /// Tells whether a semicolon now separates the INSERTs of a statement set.
+    /// Returns whether a semicolon now separates the INSERTs of a statement set.
     fn is_open(&self) -> bool {
         let words = ["EXECUTE", "STATEMENT", "SET", "BEGIN"];
         let is_set = self.begins_with(&words) || self.begins_with(&["BEGIN", "STATEMENT", "SET"]);

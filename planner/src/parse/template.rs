@@ -6,16 +6,16 @@ use sqlparser::tokenizer::Location;
 
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 
-/// The most bytes of one statement, after variables are replaced.
+/// The maximum size of one statement, after variables are substituted.
 const STATEMENT_BYTES_MAX: usize = 16 << 20;
 
-/// The most bytes of one script.
+/// The maximum size of one script.
 const SCRIPT_BYTES_MAX: usize = 64 << 20;
 
 /// A script with its variables substituted, and a map from each character to its original position.
 pub(crate) struct Template {
     text: String,
-    /// Place in the script of each character of `text`, and of its end.
+    /// The position in the script of each character of `text`, and of its end.
     places: Vec<Location>,
     /// Index in `places` of each line of `text`.
     lines: Vec<usize>,
@@ -117,17 +117,17 @@ impl State {
                 Some(quote @ ('\'' | '"' | '`')) => Self::Quoted(quote),
                 _ => Self::Code,
             },
-            // A doubled quote ends and begins again, which comes to the same.
+            // A doubled quote closes and reopens the string, which has the same effect.
             Self::Quoted(quote) if c == Some(quote) => Self::Code,
             Self::LineComment if c == Some('\n') => Self::Code,
-            // Left at the slash; the star before it has been seen.
+            // The comment ends at the slash that follows a star.
             Self::BlockComment | Self::Hint if rest.starts_with("*/") => Self::Code,
             other => other,
         }
     }
 }
 
-/// Refuses a text that is obviously too long, without scanning it character by character.
+/// Rejects a text that is obviously too long, without scanning it character by character.
 fn check_written_length(script: &str) -> Result<(), SqlError> {
     let mut start = 0;
     for part in script.split(';') {

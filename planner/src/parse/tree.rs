@@ -32,7 +32,7 @@ pub(crate) fn named_type(data_type: &arrow::datatypes::DataType) -> SqlType {
     custom_type(type_sql(data_type))
 }
 
-/// Wraps the text of a type as a type of sqlparser's.
+/// Wraps the name of a type as a custom sqlparser type.
 pub(super) fn custom_type(text: String) -> SqlType {
     SqlType::Custom(ObjectName::from(vec![Ident::new(text)]), Vec::new())
 }

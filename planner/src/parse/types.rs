@@ -41,7 +41,7 @@ const TYPE_NAMES: &[&str] = &[
     "VARCHAR",
 ];
 
-/// Types of Flink's that columns cannot have.
+/// Flink types that are not supported for columns.
 const UNSUPPORTED_TYPES: &[&str] = &["INTERVAL", "MULTISET", "RAW", "VARIANT"];
 
 /// Makes DataFusion map Flink's types to the same Arrow types that table columns have.
@@ -58,7 +58,7 @@ impl TypePlanner for FlinkTypePlanner {
     }
 }
 
-/// Returns a type whose rows, arrays and maps may have nulls: any value can be cast to it.
+/// Makes all nested fields of a type nullable, so that any value can be cast to it.
 fn nullable(data_type: &DataType) -> DataType {
     let inside = |field: &FieldRef, is_nullable: bool| {
         let data_type = nullable(field.data_type());

@@ -23,7 +23,8 @@ use crate::show;
 use crate::statement::{Insert, ObjectKind, ParsedStatement, Show, Statement};
 use crate::visit::{CancelScope, check_cancelled};
 
-/// The least time that parsing gets, so that a tiny `statement-timeout` cannot prevent its own RESET.
+/// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
+/// RESET.
 const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Plans SQL scripts. The [crate documentation](crate) has an example.
@@ -45,7 +46,7 @@ impl Planner {
         &self.functions
     }
 
-    /// Tells whether `text` is empty or ends with a complete statement.
+    /// Returns whether `text` is empty or ends with a complete statement.
     #[must_use]
     pub fn is_complete(text: &str) -> bool {
         parse::is_complete(text)
@@ -229,7 +230,7 @@ impl<'a> ScriptPlanner<'a> {
         timeout.filter(|_| !is_setting || !self.pending.is_empty())
     }
 
-    /// INSERTs before it are bound already, so that nothing is taken away from them.
+    /// Earlier INSERTs are already bound, so a new definition does not affect them.
     fn define(&mut self, statement: &Statement, checked: bool) -> Result<(), SqlErrors> {
         let definer = Definer {
             functions: &self.planner.functions,
@@ -248,7 +249,7 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    /// A job has one value of each setting, so that one that changes ends the job before it.
+    /// A job has one value for each setting, so a change starts a new job.
     fn set(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
         let refused = |key: &Ident, error: InvalidSetting| SqlError::from(error).or_at(key.span);
         let mut settings = self.session.settings.clone();
@@ -281,7 +282,7 @@ impl<'a> ScriptPlanner<'a> {
         check_set(&bound)?;
         let waits =
             |insert: &BoundInsert| self.pending.iter().any(|before| insert.waits_for(before));
-        // One that has enough rows at some time ends then, whatever others do.
+        // An INSERT with a LIMIT must be able to finish independently of the others.
         let alone = bound.iter().any(BoundInsert::is_alone);
         if alone || bound.iter().any(waits) {
             self.flush()?;
@@ -307,7 +308,7 @@ impl<'a> ScriptPlanner<'a> {
         SqlErrors::check(errors).map(|()| bound)
     }
 
-    /// Plans the INSERTs that have been gathered as one job.
+    /// Plans the pending INSERTs as one job.
     fn flush(&mut self) -> Result<(), SqlErrors> {
         if self.pending.is_empty() {
             return Ok(());
@@ -399,7 +400,7 @@ fn never_reached(span: Span, tables: &str) -> SqlErrors {
 fn check_set(inserts: &[BoundInsert]) -> Result<(), SqlErrors> {
     let mut errors = Vec::new();
     for insert in inserts {
-        // One alone may read what it writes.
+        // A single INSERT may read the table that it writes.
         let mut others = inserts.iter().filter(|_| inserts.len() > 1);
         if let Some(table) = others.find_map(|other| insert.reads_of(other)) {
             let name = &table.name;

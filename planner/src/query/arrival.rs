@@ -40,7 +40,7 @@ struct Names {
     weight: String,
     /// The net number of copies of the row.
     copies: String,
-    /// How many insertions of the row there are from this line on.
+    /// The number of insertions of the row from this line on.
     later_copies: String,
 }
 
@@ -79,7 +79,7 @@ pub(super) fn order_by_position(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(rewritten.data)
 }
 
-/// Tells whether an aggregate of the plan depends on the order in which its input is read.
+/// Returns whether an aggregate of the plan depends on the order in which its input is read.
 pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
     let walked = plan.apply_with_subqueries(|node| match node {
         LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {

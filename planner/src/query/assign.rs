@@ -145,7 +145,7 @@ fn evaluate(value: &Expr) -> Result<ArrayRef, DataFusionError> {
     physical(value, &DFSchema::empty())?.evaluate(&row)?.into_array(1)
 }
 
-/// Makes a value what a column takes.
+/// Casts a value to the type of its target column.
 fn assigned(
     context: QueryContext<'_>,
     value: Expr,
@@ -186,8 +186,8 @@ fn written_columns<'a>(table: &'a TableDefinition, insert: &'a Insert) -> Vec<&'
     columns.map(|column| column.name.as_str()).collect()
 }
 
-/// Returns the expression that is written for one of `count` columns, in this row of VALUES, where
-/// the query says it.
+/// Returns the expression that the query has for one of `count` columns in this row of VALUES, if
+/// any.
 fn text_of(query: &Query, row: usize, index: usize, count: usize) -> Option<&SqlExpr> {
     let mut body = query.body.as_ref();
     loop {
@@ -207,7 +207,7 @@ fn selected(select: &Select, index: usize, count: usize) -> Option<&SqlExpr> {
     }
 }
 
-/// Expressions that are repeated in a message are at most so long.
+/// The maximum length of an expression that is quoted in a message.
 const REPEATED_CHARS: usize = 40;
 
 fn does_not_fit(
@@ -258,7 +258,7 @@ fn can_cast(from: &DataType, to: &DataType) -> bool {
     same_shape(from, to) && can_cast_types(&renamed(from, to), to)
 }
 
-/// Tells whether values are numbers, or hold them at the same places, of which some may not fit.
+/// Returns whether an assignment converts numbers, possibly nested ones, that may overflow.
 fn assigns(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (from, to) if from.is_numeric() && to.is_numeric() => true,
@@ -277,7 +277,7 @@ fn assigns(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether every number of a type is one of another, as nearly as that has it.
+/// Returns whether every number of one type is within the range of another, allowing rounding.
 fn always_fits(from: &DataType, to: &DataType) -> bool {
     use DataType::{Decimal128, Decimal256, Float32, Float64};
     let whole_digits = |precision: u8, scale: i8| i16::from(precision) - i16::from(scale);
@@ -301,13 +301,13 @@ fn always_fits(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether a type can be assigned to another without silently losing values.
+/// Returns whether a type can be assigned to another without silently losing values.
 pub(super) fn fits(from: &DataType, to: &DataType) -> bool {
     from == to || loses_nothing(from, to)
 }
 
-/// Tells whether every value of a type is one of another, or fails aloud: decimals and times may
-/// be rounded, as in Flink.
+/// Returns whether a cast either preserves every value or fails with an error. Decimals and times
+/// may be rounded, as in Flink.
 fn loses_nothing(from: &DataType, to: &DataType) -> bool {
     use DataType::{
         Binary, BinaryView, Date32, Decimal128, Decimal256, Float32, Float64, LargeBinary,
@@ -316,7 +316,7 @@ fn loses_nothing(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (Null, _) => true,
         (from, to) if from.is_integer() && to.is_integer() => {
-            // Unsigned ones are only counts of DataFusion's; a cast that does not fit fails.
+            // Only DataFusion's counts are unsigned. A cast that overflows fails.
             integer_bytes(from) <= integer_bytes(to)
         }
         (from, Float64 | Decimal128(..) | Decimal256(..)) if from.is_integer() => true,

@@ -151,7 +151,8 @@ fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
 /// The prefix of DataFusion's names for common subexpressions.
 const NUMBERED_PART: &str = "__common_expr_";
 
-/// Makes no rows with columns of a row that is left out: the message for no rows has no columns.
+/// Replaces an empty relation with one row that is filtered out, because the protobuf message for
+/// an empty relation has no schema.
 fn without_empty_relations(plan: LogicalPlan) -> Result<LogicalPlan> {
     let replaced = plan.rewrite_up(|node| {
         let LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }) = &node
@@ -195,7 +196,7 @@ fn with_filters_at_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(moved.data)
 }
 
-/// Gives scans what they read of the tables of the catalog.
+/// Replaces the catalog tables in scans with the sources that read them.
 fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
     let replaced = plan.rewrite_up(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
@@ -224,8 +225,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(replaced.data)
 }
 
-/// Optimises a plan, and refuses what is left of subqueries once DataFusion has made joins of
-/// those that it can.
+/// Optimizes a plan, and rejects the subqueries that DataFusion could not decorrelate.
 fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     let optimized = rewrite::run(batch_rules(plan)?, plan.clone())?;
     let mut left = None;
@@ -262,7 +262,7 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     Err(fail(unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)))
 }
 
-/// Refuses our own nodes, which only streams know.
+/// Rejects our extension nodes, which only the streaming engine supports.
 fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some() {
@@ -280,7 +280,8 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     Ok(())
 }
 
-/// Refuses two scans of what comes once: streams share a source, and batch does not.
+/// Rejects two scans of an input that can be read only once. Streaming shares a source between
+/// scans, but batch does not.
 fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
     let mut read = Vec::new();
     plan.apply_with_subqueries(|node| {

@@ -16,7 +16,7 @@ pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {
     of_plan(plan, false)
 }
 
-/// Rewrites a subtree. `may_be_null` tells whether it is on the nullable side of an outer join.
+/// Rewrites a subtree. `may_be_null` indicates whether it is on the nullable side of an outer join.
 fn of_plan(plan: LogicalPlan, may_be_null: bool) -> Result<LogicalPlan> {
     let plan = match plan {
         LogicalPlan::Join(mut join) => {
@@ -48,7 +48,7 @@ fn of_plan(plan: LogicalPlan, may_be_null: bool) -> Result<LogicalPlan> {
     Ok(walked.data)
 }
 
-/// Tells which sides of a join get rows of nulls.
+/// Returns which sides of a join are padded with NULLs.
 fn null_sides(join: JoinType) -> (bool, bool) {
     match join {
         JoinType::Left => (false, true),
@@ -58,7 +58,7 @@ fn null_sides(join: JoinType) -> (bool, bool) {
     }
 }
 
-/// Tells whether both sides of an equality read the same column.
+/// Returns whether both sides of an equality read the same column.
 fn is_of_itself(condition: &Expr) -> bool {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
         return false;
@@ -73,7 +73,7 @@ fn in_disguise(condition: Expr) -> Expr {
     }
 }
 
-/// Writes literals as if they were made of a column.
+/// Rewrites literals so that they appear to depend on a column.
 fn with_varying_literals(projection: Projection) -> Result<Projection> {
     let Some((qualifier, field)) = projection.input.schema().iter().next() else {
         return Ok(projection);

@@ -40,9 +40,9 @@ pub(crate) struct BoundInsert {
     overwrite: bool,
     /// The folders that the PARTITION clause of an overwrite names.
     partition: Vec<String>,
-    /// The rows; their columns are the table's physical ones.
+    /// The query's plan. Its columns are the table's physical columns.
     rows: Planned<StreamRows, BatchPlan>,
-    /// The tables that are read, also through views.
+    /// The tables that are read, directly or through views.
     reads: Vec<Arc<TableDefinition>>,
     /// The query as it is written.
     source: Query,
@@ -50,13 +50,13 @@ pub(crate) struct BoundInsert {
     span: Span,
 }
 
-/// Rows that a job of streams makes.
+/// The query of an INSERT that runs as a streaming job.
 #[derive(Debug)]
 struct StreamRows {
-    /// The plan, rewritten.
+    /// The optimized plan.
     plan: LogicalPlan,
     results: Results,
-    /// How many rows are wanted.
+    /// LIMIT and OFFSET.
     first_rows: Option<LimitSpec>,
 }
 
@@ -113,7 +113,7 @@ impl BoundInsert {
             }
             let insert = made(Planned::Stream(StreamRows { plan, results, first_rows }));
             if inputs.unbounded.is_none() && settings.runtime_mode() == RuntimeMode::Automatic {
-                // Whether streams support it is known once it is lowered.
+                // Only lowering shows whether the streaming engine supports the query.
                 job(settings, std::slice::from_ref(&insert), share)?;
             }
             Ok(insert)
@@ -140,7 +140,7 @@ impl BoundInsert {
         self.span
     }
 
-    /// Tells whether the INSERT needs its own job, because it stops at a LIMIT or runs in batch
+    /// Returns whether the INSERT needs its own job, because it stops at a LIMIT or runs in batch
     /// mode.
     pub(crate) fn is_alone(&self) -> bool {
         match &self.rows {
@@ -154,13 +154,13 @@ impl BoundInsert {
         self.reads.iter().find(|table| overlap(table, &other.table)).map(Arc::as_ref)
     }
 
-    /// Tells whether this INSERT must wait for an earlier one to finish.
+    /// Returns whether this INSERT must wait for an earlier one to finish.
     pub(crate) fn waits_for(&self, before: &Self) -> bool {
         let replaces = self.overwrite || before.overwrite;
         self.reads_of(before).is_some() || (replaces && overlap(&self.table, &before.table))
     }
 
-    /// Returns what the sink must know if it is an INSERT OVERWRITE.
+    /// Returns the sink's overwrite options, if this is an INSERT OVERWRITE.
     fn overwrite_clause(&self) -> Option<OverwriteClause> {
         let is_batch = matches!(self.rows, Planned::Batch(_));
         let sources = self.reads.iter().filter(|source| overlap(source, &self.table));
@@ -181,7 +181,7 @@ impl BoundInsert {
     }
 }
 
-/// Takes LIMIT and OFFSET off a query, where rows need not be sorted before.
+/// Separates LIMIT and OFFSET from a query, unless its rows must be sorted first.
 fn limited(plan: LogicalPlan) -> Result<(LogicalPlan, Option<LimitSpec>), DataFusionError> {
     if !matches!(plan, LogicalPlan::Limit(_)) {
         return Ok((plan, None));

@@ -56,7 +56,7 @@ pub(crate) fn plan_select(context: QueryContext<'_>, query: &Query) -> Result<St
     })
 }
 
-/// A plan of streams, what is asked of it, and the job that it becomes.
+/// A streaming plan, the kind of output that it must produce, and its job.
 type Streamed = (LogicalPlan, Results, JobPlan);
 
 fn select(
@@ -241,7 +241,7 @@ fn select_job(
     plan().map_err(|error| from_datafusion_in(&error, query))
 }
 
-/// Refuses ORDER BY, or LIMIT of rows that are updated, where there is no end.
+/// Rejects ORDER BY over unbounded input, and LIMIT over unbounded updating input.
 fn needs_an_end(is_limit: bool) -> SqlError {
     let what = if is_limit {
         "LIMIT over an unbounded updating input"

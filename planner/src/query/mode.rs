@@ -82,7 +82,8 @@ impl Inputs {
         Ok(inputs)
     }
 
-    /// Tells whether FIRST_VALUE or LAST_VALUE picks a row of a bounded changelog by its position.
+    /// Returns whether FIRST_VALUE or LAST_VALUE picks a row of a bounded changelog by its
+    /// position.
     fn picks_by_position(&self) -> bool {
         self.ordered_calls.iter().any(|name| name == "first_value" || name == "last_value")
     }
@@ -93,7 +94,7 @@ impl Inputs {
     }
 }
 
-/// Tells whether rows are ordered by processing time: in batch all have the same.
+/// Returns whether rows are ordered by processing time: in batch all have the same.
 fn orders_by_arrival(node: &LogicalPlan) -> DataFusionResult<bool> {
     let (order_by, input) = match node {
         LogicalPlan::Sort(sort) => (&sort.expr, &sort.input),
@@ -108,8 +109,8 @@ fn orders_by_arrival(node: &LogicalPlan) -> DataFusionResult<bool> {
     Ok(goes_by_arrival(order_by, input.schema(), &derive(input, Results::Changes)?.properties))
 }
 
-/// Tells whether a node has grouping sets or scalar subqueries. In a stream, each change of a total
-/// or of a subquery's value touches all rows.
+/// Returns whether a node has grouping sets or scalar subqueries. In a stream, each change of a
+/// total or of a subquery's value touches all rows.
 fn suits_batch(node: &LogicalPlan) -> DataFusionResult<bool> {
     let is_total = |part: &Expr| Ok(matches!(part, Expr::GroupingSet(_) | Expr::ScalarSubquery(_)));
     let mut found = false;
@@ -136,7 +137,7 @@ pub(super) fn choose<S, B>(
     batch: impl FnOnce() -> Result<B, BatchError>,
 ) -> Result<Planned<S, B>, SqlErrors> {
     match (mode, &inputs.unbounded) {
-        // A stream accepts these only if the changelog's rows come all at its end, in no order.
+        // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
         (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
         {
             Ok(streamed) => Ok(batch().map_or(Planned::Stream(streamed), Planned::Batch)),

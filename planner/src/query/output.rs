@@ -20,7 +20,7 @@ use crate::stream::{Results, derive, unaliased};
 pub(super) struct Output {
     /// The plan, with extra columns for sort keys.
     pub(super) plan: LogicalPlan,
-    /// How many columns the query has.
+    /// The number of columns that the query selects.
     pub(super) visible: usize,
     pub(super) order_by: Vec<SortColumn>,
     pub(super) offset: usize,
@@ -90,7 +90,7 @@ fn take_limit(limit: Limit) -> Result<(usize, Option<usize>, LogicalPlan)> {
     }
 }
 
-/// Puts columns for what rows are sorted by behind the visible ones.
+/// Appends columns for the sort keys after the visible columns.
 fn take_sort(sort: Sort, mut columns: Vec<Expr>) -> Result<(LogicalPlan, Vec<SortColumn>)> {
     let visible = columns.len();
     let mut order_by = Vec::with_capacity(sort.expr.len());

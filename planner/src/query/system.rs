@@ -47,7 +47,7 @@ pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> R
     Ok(filled.data)
 }
 
-/// Returns a table with its rows, if it is one of these.
+/// Returns a session system table with its rows filled in, or `None` for other tables.
 fn filled(context: QueryContext<'_>, table: &TableDefinition) -> Option<TableDefinition> {
     table.options.get("rows").filter(|rows| rows.is_empty())?;
     let line = |row: &Value| {
@@ -62,7 +62,7 @@ fn filled(context: QueryContext<'_>, table: &TableDefinition) -> Option<TableDef
     })
 }
 
-/// Returns the rows of a table, each an array.
+/// Returns the rows of a table, each as an array.
 fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
     let session = context.session;
     let relations = relations(session);
@@ -90,7 +90,7 @@ fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
     })
 }
 
-/// A table or view with its schema and its name in that.
+/// A table or view with its schema name and its unqualified name.
 type Named<'a> = (&'a str, &'a str, &'a Relation);
 
 fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
@@ -110,7 +110,7 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
     }
 }
 
-/// Returns a row for each column. A view that cannot be read any more has none.
+/// Returns a row for each column. A view that no longer binds has none.
 fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Vec<Value> {
     let row = |place: usize, column: &str, nullable: bool, data_type: &str| {
         let nullable = if nullable { "YES" } else { "NO" };

@@ -91,8 +91,8 @@ fn is_written_down(expr: &Expr) -> bool {
     constructs || constant(expr).is_some()
 }
 
-/// Tells whether a value can be cast: a number is no time and no truth, and one that becomes an
-/// integer must be whole.
+/// Returns whether a value can be assigned. A number cannot become a time or a boolean, and it can
+/// become an integer only if it has no fraction.
 fn value_keeps(value: &ScalarValue, to: &DataType) -> bool {
     let from = value.data_type();
     if value.is_null() {
@@ -108,7 +108,7 @@ fn value_keeps(value: &ScalarValue, to: &DataType) -> bool {
     !may_lose || cast.cast_to(&from).is_ok_and(|back| back == *value)
 }
 
-/// Returns the value of a literal, negated or with an exponent.
+/// Returns the value of a literal, which may be negated or have an exponent.
 fn constant(expr: &Expr) -> Option<ScalarValue> {
     match unaliased(expr) {
         Expr::Literal(value, _) => Some(value.clone()),

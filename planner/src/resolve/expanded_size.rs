@@ -12,10 +12,10 @@ use crate::error::{SqlError, unsupported};
 use crate::session::Session;
 use crate::visit::visit;
 
-/// The most SELECTs that a query may expand to.
+/// The maximum number of SELECTs that a query may expand to.
 const SELECTS_MAX: usize = 5000;
 
-/// Refuses a query that expands to too many SELECTs. This takes time in proportion to its text.
+/// Rejects a query that expands to too many SELECTs. This takes time in proportion to its text.
 ///
 /// # Errors
 /// `Unsupported`, naming the limit.
@@ -40,7 +40,7 @@ struct Counter<'a> {
     session: &'a Session,
     /// The sizes of the views that have been counted.
     views: &'a mut BTreeMap<String, usize>,
-    /// The queries that the visit is inside of.
+    /// The enclosing queries.
     open: Vec<OpenQuery>,
     /// The size of the largest WITH query. It is bound even if nothing uses it.
     largest: usize,

@@ -55,14 +55,14 @@ const SPECIAL_FUNCTIONS: &[&str] = &[
     "ROW",
 ];
 
-/// Resolves the expressions of a part of a statement in one scope; queries inside are resolved in
-/// scopes of their own.
+/// Resolves the expressions of a part of a statement in one scope. Subqueries are resolved in their
+/// own scopes.
 pub(super) struct ExpressionVisitor<'r, 'a, 's> {
     resolver: &'r mut Resolver<'a>,
     scope: &'s Scope<'s>,
-    /// How many queries the visit is inside of; they are resolved already.
+    /// The number of enclosing subqueries, which are already resolved.
     depth: usize,
-    /// Places of names that are fields of an expression and not columns.
+    /// The positions of names that are field accesses and not columns.
     fields: BTreeSet<(u64, u64)>,
 }
 
@@ -214,7 +214,7 @@ impl Resolver<'_> {
         self.errors.push(error.with_better_help(unreadable));
     }
 
-    /// Refuses `count(DISTINCT *)`, which DataFusion takes for a constant's number of values.
+    /// Rejects `count(DISTINCT *)`, which DataFusion treats as a distinct count of a constant.
     fn distinct_rows(&mut self, function: &Function) {
         let FunctionArguments::List(list) = &function.args else { return };
         let rows = list.args.iter().find_map(|argument| match argument {
@@ -229,7 +229,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Refuses FILTER and DISTINCT of functions that are no aggregates, which DataFusion ignores.
+    /// Rejects FILTER and DISTINCT on scalar functions, which DataFusion ignores.
     fn of_single_values(&mut self, function: &Function) {
         let name = function.name.to_string();
         let functions = self.context.functions;
@@ -250,7 +250,7 @@ impl Resolver<'_> {
         self.errors.push(SqlError::at(SqlErrorCode::Type, function.name.span(), message));
     }
 
-    /// Tells whether the binder is to expand an expression, so that its operands are not copied.
+    /// Returns whether the binder is to expand an expression, so that its operands are not copied.
     fn leaves_unexpanded(&self, expr: &Expr) -> bool {
         let has_its_arguments = || match expr {
             Expr::Function(call) => definition_of(self.context, call)
@@ -331,7 +331,7 @@ fn special_functions<'a>() -> impl Iterator<Item = &'a str> {
     WINDOW_FUNCTIONS.iter().chain(SPECIAL_FUNCTIONS).copied().chain(rewritten).chain(renamed)
 }
 
-/// Tells whether a name is that of a built-in function.
+/// Returns whether a name is that of a built-in function.
 pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
     // Internal functions that replace operators cannot be called from SQL.
     let name = &name.to_lowercase();

@@ -80,7 +80,7 @@ pub(crate) fn resolve_expression(
     resolver.finish(node)
 }
 
-/// Views nested more deeply than this refer to themselves.
+/// Views nested more deeply than this are assumed to be recursive.
 const MAX_VIEW_DEPTH: usize = 64;
 
 struct Resolver<'a> {
@@ -98,7 +98,7 @@ impl<'a> Resolver<'a> {
         Self { context, errors: Vec::new(), ctes: Vec::new(), view_depth: 0, is_stored: false }
     }
 
-    /// Starts with what is not supported of a part of a statement.
+    /// Creates a resolver that starts with the errors for unsupported syntax in `node`.
     fn over<T: Visit>(context: QueryContext<'a>, node: &T) -> Self {
         Self { errors: unsupported::unsupported(node), ..Self::new(context) }
     }
@@ -151,7 +151,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// Reports what cannot be said in PARTITION (…).
+    /// Reports invalid entries in PARTITION (…).
     fn insert_partition(&mut self, insert: &Insert, partitioned_by: &[String]) {
         for (name, _) in &insert.partition {
             let is_known = |known: &String| known.eq_ignore_ascii_case(&name.value);
@@ -228,7 +228,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// Reports the first row of VALUES that is longer or shorter than the first of all.
+    /// Reports the first row of VALUES whose length differs from that of the first row.
     fn row_lengths(&mut self, values: &Values, width: usize) {
         let mut rows = values.rows.iter().enumerate();
         let Some((index, row)) = rows.find(|(_, row)| row.content.len() != width) else { return };
@@ -306,7 +306,7 @@ impl<'a> Resolver<'a> {
                     other => output::written(other),
                 };
                 let data_type = self.typed_expression(expr, scope);
-                // A field is named after itself, other expressions after what was written.
+                // A field access is named after the field, and other expressions after their SQL.
                 let alias = match &*expr {
                     Expr::Identifier(_) => None,
                     Expr::CompoundIdentifier(_) => output::field_name(expr, scope),
@@ -366,7 +366,7 @@ impl<'a> Resolver<'a> {
         let _ = visit_mut(node, &mut ExpressionVisitor::new(self, scope));
     }
 
-    /// Reports functions of several rows in a clause that is about single ones.
+    /// Reports aggregates and window functions in a clause that does not allow them.
     fn reject_aggregates<T: Visit>(&mut self, node: &T, clause: &str) {
         self.errors.extend(unsupported::misplaced_aggregates(node, clause, self.context.functions));
     }

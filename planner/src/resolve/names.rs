@@ -13,8 +13,8 @@ use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::types::type_sql;
 use crate::visit::visit_expressions;
 
-/// Queries between a name and the one that it is a column of: DataFusion makes joins of those
-/// subqueries alone that look one query out.
+/// The maximum number of query levels between an outer reference and its relation. DataFusion
+/// decorrelates only references to the immediately enclosing query.
 const MAX_LEVEL: usize = 1;
 
 /// Qualifies a column that USING has merged. DataFusion would find it ambiguous in predicates.
@@ -131,7 +131,7 @@ impl Resolver<'_> {
     }
 
     /// Resolves the rest of a name that starts with a relation `level` queries up. `is_column`
-    /// tells whether an inner query has a column with the relation's name.
+    /// indicates whether an inner query has a column with the relation's name.
     fn of_relation(
         &mut self,
         expr: &mut Expr,
@@ -167,7 +167,7 @@ impl Resolver<'_> {
         found
     }
 
-    /// Refuses what would be planned as if the column were there, and then not be found.
+    /// Rejects an outer reference that is too many levels up. It would bind and then fail later.
     fn check_level(&mut self, level: usize, name: &Ident) {
         if level > MAX_LEVEL {
             let message = format!(
@@ -233,8 +233,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Takes the column out of `relation.column['key']`, which is parsed as an access to fields of
-/// `relation`.
+/// Extracts the column from `relation.column['key']`, which parses as a field access on `relation`.
 pub(super) fn column_of_relation(root: &mut Expr, chain: &mut Vec<AccessExpr>, scope: &Scope<'_>) {
     let Expr::Identifier(first) = root else { return };
     let Some(AccessExpr::Dot(Expr::Identifier(column))) = chain.first() else { return };
@@ -253,7 +252,7 @@ pub(super) fn column_of_relation(root: &mut Expr, chain: &mut Vec<AccessExpr>, s
     }
 }
 
-/// Tells whether a column is known to have a field.
+/// Returns whether a column is known to have a field.
 fn has_field(column: &OutputColumn, name: &Ident) -> bool {
     match &column.data_type {
         Some(DataType::Struct(fields)) => find_field(fields, &name.value).is_some(),
@@ -261,8 +260,8 @@ fn has_field(column: &OutputColumn, name: &Ident) -> bool {
     }
 }
 
-/// Writes the fields of another query's column as accesses to fields: DataFusion knows its columns
-/// alone. The first `count` names are the column's.
+/// Rewrites the nested fields of an outer reference as field accesses, because DataFusion resolves
+/// only the columns of an outer query. The first `count` names identify the column.
 fn outer_fields(expr: &mut Expr, count: usize, level: usize) {
     let Expr::CompoundIdentifier(names) = expr else { return };
     if level == 0 || names.len() <= count {

@@ -20,7 +20,7 @@ pub(super) fn name_apart(items: &mut [SelectItem], starts: &[usize], columns: &m
     if taken.len() == columns.list.len() {
         return;
     }
-    // The last item that begins here: one before it may have no columns.
+    // Take the last item that begins here, because earlier ones may have no columns.
     let item_at = |index: usize| starts.iter().rposition(|start| *start == index);
     let is_wildcard = |items: &[SelectItem], index: usize| match item_at(index) {
         Some(item) => {
@@ -64,7 +64,7 @@ pub(super) fn written(expr: &Expr) -> String {
     expr.to_string()
 }
 
-/// Writes `MAP[key, value, …]`, which is parsed as a call with an array of either.
+/// Formats `MAP[key, value, …]`, which is parsed as a call with arrays of keys and of values.
 fn map_written(expr: &Expr) -> Option<String> {
     let call_of = |expr: &Expr, wanted: &str| match expr {
         Expr::Function(call) if call.name.to_string() == wanted => plain_arguments(&call.args),
@@ -97,7 +97,7 @@ pub(super) fn order_by_selected(items: &[SelectItem], order_by: &mut OrderBy) {
     }
 }
 
-/// Returns the name of the field that an expression takes out of a column.
+/// Returns the name of the nested field that an expression selects.
 pub(super) fn field_name(expr: &Expr, scope: &Scope<'_>) -> Option<String> {
     let Expr::CompoundIdentifier(names) = expr else { return None };
     let [first, rest @ ..] = names.as_slice() else { return None };
@@ -128,7 +128,7 @@ pub(super) fn written_out(item: SelectItem, scope: &Scope<'_>) -> Vec<SelectItem
     items.unwrap_or_else(|| vec![item])
 }
 
-/// Writes FETCH FIRST n ROWS ONLY as LIMIT n.
+/// Rewrites FETCH FIRST n ROWS ONLY to LIMIT n.
 pub(super) fn fetch_as_limit(query: &mut Query) {
     let Some(fetch) = query.fetch.take() else { return };
     let one = || Expr::value(Value::Number("1".to_owned(), false));

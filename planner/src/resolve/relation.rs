@@ -68,7 +68,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Resolves a relation, adds its columns to the scope, and returns those that `*` gives of it.
+    /// Resolves a relation, adds its columns to the scope, and returns those that `*` expands to.
     fn table_factor(&mut self, factor: &mut TableFactor, scope: &mut Scope<'_>) -> Vec<StarColumn> {
         let span = factor.span();
         let (qualifier, columns, alias) = match factor {
@@ -139,7 +139,7 @@ impl Resolver<'_> {
         shown
     }
 
-    /// Applies an alias, with names for columns where it has them.
+    /// Applies an alias, including its column names if it has any.
     pub(super) fn aliased(
         &mut self,
         qualifier: Option<String>,
@@ -204,7 +204,8 @@ impl Resolver<'_> {
         self.relation_columns(relation)
     }
 
-    /// Finds the WITH query that a name means, where the catalog has what it has of that name.
+    /// Finds the WITH query that a name refers to. `found` is the catalog's match for the name; if
+    /// that is exact, it takes precedence over a case-insensitive match.
     fn common(&self, name: &str, found: Option<&Relation>) -> Option<(String, Columns)> {
         let mut ctes = self.ctes.iter().rev();
         let exact = ctes.clone().find(|(cte, _)| cte == name);
@@ -238,7 +239,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Returns a view's columns. What is wrong inside it is reported when it is bound.
+    /// Returns a view's columns. Errors inside the view are reported when it is bound.
     fn view_columns(&mut self, view: &ViewDefinition) -> Columns {
         let is_too_large = || check_expanded_size(self.context.session, &view.query).is_err();
         if self.view_depth >= MAX_VIEW_DEPTH || self.view_depth == 0 && is_too_large() {
@@ -274,7 +275,7 @@ impl Resolver<'_> {
         Columns::open()
     }
 
-    /// Resolves the table that a windowing table function takes.
+    /// Resolves the table argument of a windowing table function.
     fn table_argument(&mut self, table: &mut Expr, hints: &mut [Expr]) -> Columns {
         system::name_argument(table);
         match table {

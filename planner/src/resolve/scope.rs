@@ -24,11 +24,11 @@ pub(super) struct Columns {
 /// The result of looking up a column name.
 #[derive(Debug)]
 pub(super) enum Match<'a> {
-    /// Nothing.
+    /// No column matches.
     None,
-    /// A column.
+    /// Exactly one column matches.
     One(&'a OutputColumn),
-    /// Several columns, in relations or spellings named here.
+    /// Several columns match. The strings are their relations or spellings.
     Several(Vec<String>),
 }
 
@@ -42,7 +42,7 @@ impl<'a> Match<'a> {
 }
 
 impl Columns {
-    /// Columns of which nothing is known.
+    /// Returns a set of columns that is unknown until binding.
     pub(super) fn open() -> Self {
         Self { list: Vec::new(), open: true }
     }
@@ -64,7 +64,7 @@ impl Columns {
         self.open |= other.open;
     }
 
-    /// Gives the first columns other names.
+    /// Renames the leading columns.
     pub(super) fn renamed<'i>(mut self, names: impl Iterator<Item = &'i Ident>) -> Self {
         for (index, name) in names.enumerate() {
             match self.list.get_mut(index) {
@@ -109,16 +109,16 @@ pub(super) struct RelationScope {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scope<'a> {
     pub(super) relations: Vec<RelationScope>,
-    /// The columns that `*` gives.
+    /// The columns that `*` expands to.
     pub(super) shown: Vec<StarColumn>,
-    /// Names given in the SELECT list, where they can be used.
+    /// The aliases of the SELECT list, in clauses that can use them.
     pub(super) aliases: Columns,
-    /// Whether a join has merged columns of one name.
+    /// Whether a join has merged columns with the same name.
     pub(super) merged: bool,
     /// The merged keys of joins that were rewritten to ON, oldest first. DataFusion does not know
     /// them.
     pub(super) keys: Vec<StarColumn>,
-    /// The scope of the query around this one.
+    /// The scope of the enclosing query.
     pub(super) outer: Option<&'a Scope<'a>>,
 }
 
@@ -197,17 +197,17 @@ impl Scope<'_> {
         })
     }
 
-    /// Tells whether every column can be named here.
+    /// Returns whether every column can be named here.
     pub(super) fn is_known(&self) -> bool {
         !self.is_open() && self.relations.iter().all(|relation| relation.qualifier.is_some())
     }
 
-    /// Tells whether binding may know columns that are not known here.
+    /// Returns whether binding may know columns that are not known here.
     pub(super) fn is_open(&self) -> bool {
         self.relations.iter().any(|relation| relation.columns.open)
     }
 
-    /// Returns this scope and those around it, inner ones first.
+    /// Returns this scope and the enclosing ones, innermost first.
     pub(super) fn chain(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |scope| scope.outer)
     }

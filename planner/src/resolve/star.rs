@@ -7,7 +7,7 @@ use super::relation::constraint;
 use super::scope::{RelationScope, Scope};
 use crate::parse::call;
 
-/// A column that `*` gives.
+/// A column that `*` expands to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StarColumn {
     /// The index of the column's relation in the scope. A key of FULL JOIN … USING has several, and
@@ -17,7 +17,7 @@ pub(super) struct StarColumn {
 }
 
 impl StarColumn {
-    /// Returns its value; `None` where a relation has no name.
+    /// Returns the column's expression, or `None` if one of its relations has no name.
     pub(super) fn value(&self, scope: &Scope<'_>, span: Span) -> Option<Expr> {
         let columns =
             self.relations.iter().map(|index| named(&scope.relations[*index], &self.name, span));
@@ -34,7 +34,7 @@ impl StarColumn {
     }
 }
 
-/// Returns all columns of a relation, the one at `index` of its scope.
+/// Returns all columns of the relation at `index` in its scope.
 pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<StarColumn> {
     let names = relation.columns.names();
     names.map(|name| StarColumn { relations: vec![index], name: name.to_owned() }).collect()

@@ -36,7 +36,7 @@ pub(super) fn misplaced_aggregates<T: Visit>(
 struct MisplacedAggregates<'a> {
     clause: &'a str,
     functions: &'a Registry,
-    /// How many queries the visit is inside of.
+    /// The number of enclosing queries.
     depth: usize,
     errors: Vec<SqlError>,
 }
@@ -138,8 +138,8 @@ impl Visitor for Refusals {
         if let Some(into) = &select.into {
             self.add_with_help(into.name.span(), "SELECT INTO", "write INSERT INTO … SELECT");
         }
-        // Which of several rows is the first depends on an order that streams do not have, and
-        // DataFusion's rule for it panics on plans of ours.
+        // DISTINCT ON depends on a row order that streams do not have, and DataFusion's rule for it
+        // panics on our plans.
         if let Some(Distinct::On(exprs)) = &select.distinct {
             let span = exprs.first().map_or(token, Spanned::span);
             let help = "use GROUP BY, with FIRST_VALUE or MIN for the others";

@@ -41,7 +41,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
         // give them different values.
         "eliminate_join" => !is_volatile,
         ELIMINATE_CROSS_JOIN => !compares_nulls,
-        // They name fields of rows in ways that do not survive being shipped.
+        // The names that they give to nested fields do not survive serialization.
         "extract_leaf_expressions" | "push_down_leaf_projections" => false,
         _ => true,
     };
@@ -61,7 +61,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     Ok(rules)
 }
 
-/// Tells whether an expression with AND or OR can fail.
+/// Returns whether an expression with AND or OR can fail.
 fn has_guards(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
@@ -78,7 +78,7 @@ fn has_guards(plan: &LogicalPlan) -> Result<bool> {
     Ok(found)
 }
 
-/// Tells whether a plan uses IS NOT DISTINCT FROM.
+/// Returns whether a plan uses IS NOT DISTINCT FROM.
 pub(super) fn compares_nulls(plan: &LogicalPlan) -> Result<bool> {
     has_expression(
         plan,

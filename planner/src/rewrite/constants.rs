@@ -42,7 +42,7 @@ fn through(projection: Projection) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn substitute(expr: Expr, constants: &[(Column, ScalarValue)]) -> Result<Expr> {
-    // A column that is passed on as it is stays one: the source may not have to make it.
+    // A plain column is not replaced, because the source may not have to produce it.
     if matches!(expr, Expr::Column(_)) {
         return Ok(expr);
     }

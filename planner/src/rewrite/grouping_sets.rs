@@ -75,7 +75,7 @@ fn ids(sets: &GroupingSet, keys: &[&Expr]) -> Result<Vec<u64>> {
     Ok(ids)
 }
 
-/// Tells whether it may come to be known that there are no rows.
+/// Returns whether the input can turn out to be empty, because it is bounded or retracts rows.
 fn may_be_empty(input: &LogicalPlan) -> Result<bool> {
     let known = derive(input, Results::Changes)?.properties;
     Ok(known.bounded || known.changes == ChangelogMode::Retract)
@@ -88,7 +88,7 @@ struct Sets<'a> {
 }
 
 impl Sets<'_> {
-    /// Gives an id the type of its column.
+    /// Casts a set id to the type of its column.
     fn id(&self, id: u64) -> Result<ScalarValue> {
         ScalarValue::from(id).cast_to(self.aggregate.schema.field(self.keys.len()).data_type())
     }
@@ -120,7 +120,7 @@ impl Sets<'_> {
         numbered(grouped, columns)
     }
 
-    /// Returns the row that a set without keys has while there are no rows to repeat.
+    /// Returns the row that the empty grouping set produces while the input is empty.
     fn total_of_nothing(&self, id: u64) -> Result<LogicalPlan> {
         const ROWS: &str = "rows in all";
         let Aggregate { input, aggr_expr, schema, .. } = self.aggregate;
@@ -137,7 +137,7 @@ impl Sets<'_> {
     }
 }
 
-/// Names columns by their places, as a UNION needs them: it knows no tables.
+/// Names columns by position, because a UNION drops their qualifiers.
 fn numbered(input: LogicalPlanBuilder, columns: Vec<Expr>) -> Result<LogicalPlan> {
     let columns = columns.into_iter().zip(1..);
     input.project(columns.map(|(column, place)| column.alias(format!("column {place}"))))?.build()

@@ -90,7 +90,8 @@ fn last_rules() -> Rules {
     ]
 }
 
-/// Optimizes an analyzed plan for streaming. `awaited` tells whether the sink needs a watermark.
+/// Optimizes an analyzed plan for streaming. `awaited` indicates whether the sink needs a
+/// watermark.
 ///
 /// # Errors
 /// If one of DataFusion's rules or [`stream::check`] rejects the plan.
@@ -100,7 +101,7 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
     // A Top-N emits retractions even if the OVER that it replaced did not.
     let plan = volatile::project_volatile_calls(top_n::detect_top_n(plan, results)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
-    // Only now subqueries are joins, which may wait for watermarks.
+    // Subqueries have only now become joins, which may need watermarks.
     let plan = watermarks::drop_unused_watermarks(&plan, awaited)?;
     let plan = watermarks::push_filters_below_watermarks(plan)?;
     let plan = run(vec![Arc::new(PushDownFilters::default())], plan)?;

@@ -58,7 +58,7 @@ pub(super) fn drop_unused_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(rewritten.data)
 }
 
-/// Tells whether a LIMIT needs a Top-N, because its input is unbounded and either ordered or
+/// Returns whether a LIMIT needs a Top-N, because its input is unbounded and either ordered or
 /// updating. Bounded input is sorted once at its end, unless the order is that of arrival, which no
 /// column holds.
 pub(crate) fn needs_top_n(order_by: &[SortExpr], schema: &DFSchema, input: &Properties) -> bool {
@@ -111,7 +111,7 @@ pub(crate) fn first_rows(
 fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan>> {
     let (window, columns) = match filter.input.as_ref() {
         LogicalPlan::Window(window) => (window, None),
-        // Columns that are passed on, and no others.
+        // Only a projection of plain columns qualifies.
         LogicalPlan::Projection(projection)
             if projection.expr.iter().all(|expr| matches!(expr, Expr::Column(_))) =>
         {
@@ -157,8 +157,8 @@ fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan
     }))
 }
 
-/// Tells whether a running count is better than a Top-N, because it never retracts. That holds for
-/// arrival order, and for event-time order if the sink cannot take updates.
+/// Returns whether a running count is better than a Top-N, because it never retracts. That holds
+/// for arrival order, and for event-time order if the sink cannot take updates.
 fn is_counted(window: &Window, results: Results) -> Result<bool> {
     let input = derive(&window.input, results)?.properties;
     let may_wait = results == Results::Final && !input.bounded;
@@ -166,7 +166,7 @@ fn is_counted(window: &Window, results: Results) -> Result<bool> {
         .is_some_and(|running| running.order_by.is_empty() || may_wait))
 }
 
-/// Returns how rows are numbered, and the column with the number, where nothing else is computed.
+/// Returns the ranking function and its output column, if the node computes nothing else.
 fn numbering(window: &Window) -> Option<(Ranking, Column)> {
     let [expr] = window.window_expr.as_slice() else { return None };
     let Expr::WindowFunction(call) = unaliased(expr) else { return None };
@@ -193,7 +193,7 @@ fn bound(condition: &Expr, number: &Column) -> Option<(u64, bool)> {
     let (last, is_all) = match op {
         Operator::LtEq => (limit, true),
         Operator::Lt => (limit.saturating_sub(1), true),
-        // Numbers begin with 1.
+        // Ranks begin at 1.
         Operator::Eq => (limit, limit <= 1),
         _ => return None,
     };

@@ -52,7 +52,7 @@ fn computes_over_updates(node: &LogicalPlan, results: Results) -> Result<bool> {
         .any(|it| it.properties.changes == ChangelogMode::Retract))
 }
 
-/// Calls that have been taken out of expressions.
+/// The volatile calls that have been extracted from expressions.
 #[derive(Default)]
 struct Values {
     calls: Vec<Expr>,
@@ -68,7 +68,7 @@ impl Values {
         internal_name(format!("drawn value {}", self.appended + place + 1), &taken)
     }
 
-    /// Puts columns in the place of the volatile calls that can be computed of an input's rows.
+    /// Replaces with columns the volatile calls that can be evaluated over an input's rows.
     fn take(&mut self, expr: Expr, input: &DFSchema) -> Result<Expr> {
         let replaced = expr.transform_down(|part| {
             if !part.is_volatile_node() || !part.column_refs().iter().all(|it| input.has_column(it))
@@ -83,7 +83,7 @@ impl Values {
         Ok(replaced?.data)
     }
 
-    /// Returns that input with these columns.
+    /// Appends the extracted calls to their input as columns.
     fn append_to(&mut self, input: &LogicalPlan) -> Result<LogicalPlan> {
         if self.calls.is_empty() {
             return Ok(input.clone());

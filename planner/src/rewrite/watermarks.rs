@@ -15,12 +15,12 @@ use crate::inspect::enforces;
 use crate::stream::{Derived, Results, Watermark, derive, node_of, plan_of};
 use crate::visit::Rewrite;
 
-/// Removes the watermarks that no node needs. `awaited` tells whether the sink needs one.
+/// Removes the watermarks that no node needs. `awaited` indicates whether the sink needs one.
 pub(super) fn drop_unused_watermarks(plan: &LogicalPlan, awaited: bool) -> Result<LogicalPlan> {
     without_unused(&derive(plan, Results::Changes)?, awaited)
 }
 
-/// `awaited` tells whether a node above needs this node's watermark.
+/// `awaited` indicates whether a node above needs this node's watermark.
 fn without_unused(node: &Derived<'_>, awaited: bool) -> Result<LogicalPlan> {
     let inputs = node.inputs.iter().zip(node.awaited(awaited));
     let inputs = inputs.map(|(input, awaited)| without_unused(input, awaited));
@@ -62,7 +62,7 @@ fn through_filter(filter: Filter) -> Result<Transformed<LogicalPlan>> {
     }))
 }
 
-/// Tells whether a predicate can be pushed down into the source below a plan.
+/// Returns whether a predicate can be pushed down into the source below a plan.
 fn is_enforced(condition: Expr, plan: &LogicalPlan) -> bool {
     let bare = |column: Column| Expr::Column(Column::new_unqualified(column.name));
     let (input, columns) = match plan {
@@ -83,7 +83,7 @@ fn is_enforced(condition: Expr, plan: &LogicalPlan) -> bool {
     over(condition, plan.schema(), &columns).is_ok_and(|condition| is_enforced(condition, input))
 }
 
-/// Puts expressions in place of a schema's columns.
+/// Substitutes expressions for a schema's columns.
 fn over(condition: Expr, schema: &DFSchema, columns: &[Expr]) -> Result<Expr> {
     let written = condition.rewrite_up(|expr| match &expr {
         Expr::Column(column) => {

@@ -153,7 +153,7 @@ pub(super) fn accept(key: &str, value: &str) -> Option<Result<String, InvalidSet
     Some(Err(InvalidSetting { message, help: Some((*help).to_owned()) }))
 }
 
-/// Tells whether a key is one of [`KEYS`].
+/// Returns whether a key is one of [`KEYS`].
 pub(super) fn is_known(key: &str) -> bool {
     find(key).is_some()
 }
@@ -161,7 +161,7 @@ pub(super) fn is_known(key: &str) -> bool {
 fn find(key: &str) -> Option<&'static FlinkKey> {
     let key = key.to_lowercase();
     if super::find(&key).is_ok() {
-        // One of a family makes a difference.
+        // One key in an ignored family does have an effect.
         return None;
     }
     KEYS.iter().find(|known| {

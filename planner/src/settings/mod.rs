@@ -165,7 +165,7 @@ impl Settings {
         self.fixed_parallelism = Some(parallelism);
     }
 
-    /// Tells whether `jobmanager.scheduler` makes jobs rescale with the available slots.
+    /// Returns whether `jobmanager.scheduler` makes jobs rescale with the available slots.
     #[must_use]
     pub fn adapts(&self) -> bool {
         self.value(SCHEDULER).eq_ignore_ascii_case("adaptive")
@@ -304,7 +304,7 @@ fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
     })
 }
 
-/// Tells whether a time zone is UTC, as Java names time zones: by an identifier, or by an offset
+/// Returns whether a time zone is UTC, as Java names time zones: by an identifier, or by an offset
 /// that may follow a name.
 fn is_utc(zone: &str) -> bool {
     let zone = zone.to_uppercase();

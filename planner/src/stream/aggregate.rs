@@ -48,7 +48,7 @@ impl GroupWindow {
     }
 }
 
-/// Returns the input's column that each grouping expression is.
+/// Returns the input column of each grouping expression, if it is a plain column.
 fn grouping_columns(aggregate: &Aggregate) -> Vec<Option<usize>> {
     let schema = aggregate.input.schema();
     aggregate.group_expr.iter().map(|expr| column_of(expr, schema)).collect()
@@ -74,7 +74,7 @@ pub(super) fn properties(
     let mut groups = grouping_columns(aggregate);
     let emit = emission(groups.len(), aggregate.aggr_expr.len(), input, results);
     if let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() {
-        // Only keys of all sets are never made null.
+        // Only keys that all sets share are never NULL-padded.
         let is_common = |key: &Expr| match sets {
             GroupingSet::GroupingSets(sets) => sets.iter().all(|set| set.contains(key)),
             GroupingSet::Rollup(_) | GroupingSet::Cube(_) => false,

@@ -57,7 +57,7 @@ fn table_as_of(node: &Derived<'_>, is_looked_up: bool) -> Result<()> {
     Ok(())
 }
 
-/// Nothing waits for a watermark that does not come before the end.
+/// Rejects a node that waits for a watermark which never arrives before the end of the input.
 fn awaited_watermark(node: &Derived<'_>) -> Result<()> {
     let Properties { waits, bounded, .. } = node.properties;
     let comes = |input: &Derived<'_>| input.properties.watermark.domain().is_some();
@@ -124,7 +124,7 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
                     format!("{name}() over an updating query is not supported in this position");
                 let help = "a retraction would get a different value than its row; compute \
                     it as a column of a subquery";
-                // Nor is it what was asked for that batch has one value at the end.
+                // Batch mode is no alternative: it would compute a single value at the end.
                 let code = SqlErrorCode::InvalidStatement;
                 Err(fail(SqlError::at(code, Span::empty(), message).with_help(help)))
             }

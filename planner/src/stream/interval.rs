@@ -38,18 +38,18 @@ impl Bounds {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Time {
     pub(super) side: JoinSide,
-    /// Its place in the side.
+    /// The column's index in its side.
     pub(super) column: usize,
-    /// Whether two of its values may lie less than a millisecond apart.
+    /// Whether the column has sub-millisecond precision.
     pub(super) is_fine: bool,
 }
 
-/// Tells whether values of a type may lie less than a millisecond apart.
+/// Returns whether a type has sub-millisecond precision.
 pub(super) fn is_fine(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
 }
 
-/// A time's column plus a length of time.
+/// A time column plus a constant offset.
 #[derive(Clone, Copy)]
 struct Term {
     time: Time,
@@ -97,7 +97,7 @@ pub(super) fn bounds(
             rest.push(condition.clone());
         }
     }
-    // Equal times bound their distance; the equality stays where it is.
+    // Equal times bound their difference. The equality remains a join key.
     for (left, right) in on {
         if let Some(equal) = comparison(left, Operator::Eq, right, &time_of)
             && found.is_none_or(|known| known == (equal.left_time, equal.right_time))
@@ -139,9 +139,9 @@ fn comparison(
         (JoinSide::Right, JoinSide::Left) => (second, op.swap()?, first),
         _ => return None,
     };
-    // first.time + a <op> second.time + b says first.time - second.time <op> b - a.
+    // first.time + a <op> second.time + b means first.time - second.time <op> b - a.
     let distance = second.plus_ms.checked_sub(first.plus_ms)?;
-    // Less than a millisecond apart is apart: there the next millisecond would be too far.
+    // With sub-millisecond precision, a strict bound cannot move to the next millisecond.
     let is_fine = first.time.is_fine || second.time.is_fine;
     let next_ms = i64::from(!is_fine);
     let (lower_ms, upper_ms) = match op {
@@ -170,7 +170,7 @@ fn term(expr: &Expr, time_of: &impl Fn(&Column) -> Option<Time>) -> Option<Term>
             let DataType::Timestamp(_, None) = field.data_type() else { return None };
             later(term(expr, time_of)?, 0, 1)
         }
-        // A cast to fewer digits.
+        // A cast to a lower precision.
         Expr::ScalarFunction(call) if call.func.name() == TO_COARSER => {
             later(term(call.args.first()?, time_of)?, 0, 1)
         }
@@ -188,7 +188,7 @@ fn term(expr: &Expr, time_of: &impl Fn(&Column) -> Option<Time>) -> Option<Term>
     }
 }
 
-/// Adds a length of time that may be off by some milliseconds.
+/// Adds an offset, which may be inexact by some milliseconds.
 fn later(term: Term, ms: i64, off_ms: i64) -> Option<Term> {
     let plus_ms = term.plus_ms.checked_add(ms)?;
     Some(Term { plus_ms, off_ms: term.off_ms + off_ms, ..term })

@@ -66,7 +66,7 @@ impl JoinMethod {
     }
 }
 
-/// Tells whether the right side of a join has FOR SYSTEM_TIME AS OF.
+/// Returns whether the right side of a join has FOR SYSTEM_TIME AS OF.
 pub(crate) fn is_lookup(join: &Join) -> bool {
     as_of(&join.right).is_some()
 }
@@ -87,9 +87,9 @@ pub(crate) fn conditions(join: &Join) -> Vec<Expr> {
     all.into_iter().cloned().collect()
 }
 
-/// A part of a window that an equality of a join compares with the same part of the other side's.
+/// A window column that a join equates with the same window column of the other side.
 struct Compared {
-    /// The equality's place in `Join::on`; a plan that is bound only has it in the filter.
+    /// The equality's index in `Join::on`. Before optimization it is in the filter instead.
     on: Option<usize>,
     part: WindowPart,
     left: RowWindow,
@@ -181,7 +181,7 @@ pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> 
         JoinMethod::Lookup => Properties {
             changes: left.changes,
             bounded: left.bounded,
-            // The table's columns say nothing of the stream's time.
+            // The lookup table's columns are not time attributes.
             ..joined(left_times, vec![None; right.times.len()], left.watermark, false, State::Table)
         },
         JoinMethod::Window(pairs) => {
@@ -202,7 +202,7 @@ pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> 
                 watermark.domain().map_or(OutputWatermark::None, OutputWatermark::Delayed);
             joined(left_times, right_times, delayed, true, State::Interval)
         }
-        // A row may meet one of any age.
+        // A row may match one of any age.
         JoinMethod::Unbounded(horizon) => Properties {
             changes: changes_of(join.join_type, changes),
             upsert_keys: upsert_keys(join, left, right),
@@ -252,7 +252,7 @@ fn upsert_keys(join: &Join, left: &Properties, right: &Properties) -> Vec<Vec<us
             return left.upsert_keys.clone();
         }
         JoinType::RightSemi | JoinType::RightAnti => return right.upsert_keys.clone(),
-        // A row without a left one may look like one without a right one.
+        // A row padded on the left may equal one padded on the right.
         JoinType::Full | JoinType::RightMark => return Vec::new(),
         JoinType::Inner | JoinType::Left | JoinType::Right => (first(left), first(right)),
     };
@@ -291,7 +291,7 @@ fn shifted(times: Vec<Option<TimeColumn>>, by: usize) -> Vec<Option<TimeColumn>>
     times.into_iter().map(|time| time.map(shift)).collect()
 }
 
-/// Puts both sides' columns together. What may be null says nothing of time.
+/// Concatenates the time attributes of both sides. A NULL-padded side has none.
 fn output_times(
     join: &Join,
     left: Vec<Option<TimeColumn>>,

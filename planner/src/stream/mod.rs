@@ -48,14 +48,14 @@ pub(crate) struct Derived<'a> {
 }
 
 impl Derived<'_> {
-    /// Tells for each input whether its watermark is needed. `above` tells whether this node's
+    /// Returns for each input whether its watermark is needed. `above` is true if this node's
     /// watermark is needed.
     pub(crate) fn awaited(&self, above: bool) -> Vec<bool> {
         let awaited = above || self.properties.waits;
         match self.plan {
-            // A lookup reads its table to the end first, whatever the time is there.
+            // A lookup join loads its whole table first, regardless of its watermark.
             LogicalPlan::Join(join) if is_lookup(join) => vec![above, false],
-            // The clock tells of the windows above, not the rows below.
+            // Processing-time windows are closed by the clock, not by the input's watermark.
             plan if node_of::<WindowTable>(plan).is_some_and(|table| table.time.is_none()) => {
                 vec![false]
             }
@@ -63,7 +63,7 @@ impl Derived<'_> {
         }
     }
 
-    /// Tells whether this node or one below it keeps state that no watermark frees.
+    /// Returns whether this node or one below it keeps state that no watermark frees.
     pub(crate) fn has_unbounded_state(&self) -> bool {
         matches!(self.properties.state, State::EveryKey | State::EveryRow)
             || self.inputs.iter().any(Self::has_unbounded_state)
@@ -91,7 +91,7 @@ pub(crate) fn times_of(plan: &LogicalPlan) -> Result<Vec<Option<TimeColumn>>> {
     Ok(derived.properties.times)
 }
 
-/// Tells whether a bound plan emits retractions, or would if its input were unbounded.
+/// Returns whether a bound plan emits retractions, or would if its input were unbounded.
 ///
 /// # Errors
 /// As [`derive`].

@@ -155,7 +155,7 @@ impl UserDefinedLogicalNodeCore for Watermark {
         vec![self.time.clone(), self.expr.clone()]
     }
 
-    /// Nothing goes below: rows that a filter leaves out show how far time is, too.
+    /// No predicate may be pushed down, because the rows that it drops also advance the watermark.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         self.input.schema().fields().iter().map(|field| field.name().clone()).collect()
     }
@@ -202,7 +202,7 @@ impl Node for WindowTable {
             Some(time) => column_of(time, self.input.schema()).and_then(|time| input.times[time]),
             None => Some(TimeColumn::Processing),
         };
-        // A row comes once per window.
+        // A row is emitted once per window.
         let mut known = Properties { upsert_keys: Vec::new(), ..input.passed() };
         if self.time.is_some() && input.keeps_windows_open() {
             known.times.extend(WindowPart::ALL.map(|_| None));
@@ -211,7 +211,7 @@ impl Node for WindowTable {
         let domain = if self.time.is_some() {
             time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event)
         } else {
-            // From here on the watermark is the clock's, and says nothing of other times.
+            // From here on the watermark is in processing time, and does not bound other times.
             known.watermark = OutputWatermark::Passes(TimeDomain::Clock);
             for time in &mut known.times {
                 *time = time.filter(|time| *time == TimeColumn::Processing);

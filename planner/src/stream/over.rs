@@ -56,13 +56,13 @@ impl RunningCalls {
     }
 }
 
-/// Tells whether ordering by an expression means ordering by arrival.
+/// Returns whether ordering by an expression means ordering by arrival.
 pub(crate) fn is_arrival(expr: &Expr, schema: &DFSchema, input: &Properties) -> bool {
     is_processing_time(expr)
         || column_of(expr, schema).is_some_and(|it| input.times[it] == Some(TimeColumn::Processing))
 }
 
-/// Tells whether any sort key orders by arrival.
+/// Returns whether any sort key orders by arrival.
 pub(crate) fn goes_by_arrival(
     order_by: &[SortExpr],
     schema: &DFSchema,
@@ -71,7 +71,7 @@ pub(crate) fn goes_by_arrival(
     order_by.iter().any(|sort| is_arrival(&sort.expr, schema, input))
 }
 
-/// Returns the time that a RANGE with distances has made a number of.
+/// Returns the time column that coercion turned into an integer for a RANGE with offsets.
 fn uncounted<'a>(key: &'a Expr, schema: &DFSchema) -> &'a Expr {
     let Expr::Cast(cast) = unaliased(key) else { return key };
     match key.get_type(schema).ok() {
@@ -129,7 +129,7 @@ fn frame_of(params: &WindowFunctionParams, schema: &DFSchema) -> Option<RunningF
     let distance = |bound: &WindowFrameBound| match bound {
         WindowFrameBound::CurrentRow => Some(Distance::default()),
         _ if frame.units == WindowFrameUnits::Groups => None,
-        // As it is written, in a plan that is only bound.
+        // The offset as written, before coercion.
         WindowFrameBound::Preceding(ScalarValue::Utf8(_)) => Some(Distance::default()),
         WindowFrameBound::Preceding(ScalarValue::IntervalMonthDayNano(Some(interval))) => {
             let unit = nanos_of_unit(&params.order_by.first()?.expr.get_type(schema).ok()?);
@@ -147,7 +147,7 @@ fn frame_of(params: &WindowFunctionParams, schema: &DFSchema) -> Option<RunningF
     let start =
         if frame.start_bound.is_unbounded() { None } else { Some(distance(&frame.start_bound)?) };
     let is_range = frame.units != WindowFrameUnits::Rows;
-    // Rows leave a range by their time alone.
+    // Rows leave a RANGE frame by their time alone.
     let is_by_time = !is_range || start.is_none() || params.order_by.len() == 1;
     is_by_time.then_some(RunningFrame { is_range, start, end: distance(&frame.end_bound)? })
 }
@@ -170,7 +170,7 @@ pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
         running.order_by.first().and_then(|it| column_of(&it.expr, window.input.schema()))
     {
         known.waits = true;
-        // Other times may pass while a row waits, and a window's own time lies before its end.
+        // The watermark may pass a buffered row's other times, and `window_time` precedes the end.
         for (column, other) in known.times.iter_mut().enumerate() {
             *other = other.filter(|other| column == time || *other == TimeColumn::Processing);
             *other = other

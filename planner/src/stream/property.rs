@@ -51,7 +51,7 @@ pub(crate) struct WindowKind {
 }
 
 impl WindowKind {
-    /// Tells whether one window column is enough to identify a window.
+    /// Returns whether one window column is enough to identify a window.
     pub(crate) fn one_part_names_it(self) -> bool {
         self.length_ms().is_some()
     }
@@ -200,7 +200,7 @@ impl Properties {
         Self { waits: false, state: State::None, ..self.clone() }
     }
 
-    /// Tells whether windows over these rows never close. Their bounds are then ordinary columns,
+    /// Returns whether windows over these rows never close. Their bounds are then ordinary columns,
     /// and aggregations by them are updating.
     pub(crate) fn keeps_windows_open(&self) -> bool {
         self.changes == ChangelogMode::Retract
@@ -222,7 +222,7 @@ impl Properties {
         windows.map(|(_, window)| window.number + 1).max().unwrap_or(0)
     }
 
-    /// Tells whether a window contains another, which then ends no later.
+    /// Returns whether a window contains another, which then ends no later.
     pub(crate) fn contains(&self, outer: RowWindow, inner: usize) -> bool {
         let windows = || self.times.iter().filter_map(|time| time.and_then(TimeColumn::window));
         let mut next = Some(outer);

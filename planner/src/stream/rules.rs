@@ -42,7 +42,7 @@ pub(super) fn properties(
         LogicalPlan::Unnest(unnest) => unnested(unnest, only(inputs)?),
         LogicalPlan::Window(window) => over::properties(window, only(inputs)?),
         LogicalPlan::Extension(extension) => nodes::properties(extension, inputs, results)?,
-        // Nothing of these is done to streams, or nothing of time survives them.
+        // Streaming does not support these nodes, or they preserve no time attribute.
         LogicalPlan::Distinct(Distinct::On(_))
         | LogicalPlan::RecursiveQuery(_)
         | LogicalPlan::Statement(_)
@@ -73,7 +73,7 @@ fn is_bounded(table: &TableScan) -> Result<bool> {
     }
 }
 
-/// A row comes once for each element, with its times.
+/// A row is emitted once per element, and keeps its time attributes.
 fn unnested(unnest: &Unnest, input: &Properties) -> Properties {
     let times = unnest.dependency_indices.iter().map(|column| input.times[*column]).collect();
     Properties { times, upsert_keys: Vec::new(), ..input.passed() }
@@ -85,7 +85,7 @@ fn held_to_end(input: &Properties) -> Properties {
     Properties { watermark, ..input.passed() }
 }
 
-/// Times and keys follow columns that are passed on under whatever name.
+/// Time attributes and keys follow the columns that are passed through, even if renamed.
 fn projected(exprs: &[Expr], schema: &DFSchema, input: &Properties) -> Properties {
     let origins: Vec<Option<usize>> = exprs.iter().map(|expr| column_of(expr, schema)).collect();
     let times = exprs.iter().zip(&origins).map(|(expr, origin)| match origin {
@@ -117,13 +117,13 @@ pub(crate) fn unaliased(expr: &Expr) -> &Expr {
     }
 }
 
-/// Tells whether an expression is PROCTIME().
+/// Returns whether an expression is PROCTIME().
 pub(super) fn is_processing_time(expr: &Expr) -> bool {
     matches!(unaliased(expr), Expr::ScalarFunction(call)
         if call.func.name().eq_ignore_ascii_case("proctime"))
 }
 
-/// A union's column is what it is in all of its inputs.
+/// A union's column has only the properties that it has in all inputs.
 fn united(union: &Union, inputs: &[&Properties]) -> Properties {
     let columns = union.schema.fields().len();
     let Some((first, others)) = inputs.split_first() else {

@@ -69,10 +69,10 @@ impl Node for SessionTable {
         let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event);
         let kind = WindowKind { window: WindowShape::Session { gap_ms: self.gap_ms }, domain };
         let window = RowWindow { kind, number: input.next_window(), over: None };
-        // Rows wait until their session is over, so that other times are behind the watermark.
+        // Rows are held until their session closes, so other times fall behind the watermark.
         let mut times = vec![None; input.times.len()];
         if self.is_of_lines {
-            // Whoever groups by it has a window that is over with that millisecond.
+            // Grouping by it acts like a window that closes after that millisecond.
             let instant = WindowShape::Aligned(Window::Tumble { size_ms: 1, offset_ms: 0 });
             let instant = RowWindow { kind: WindowKind { window: instant, domain }, ..window };
             times.extend([None, None, None, Some(TimeColumn::Window(WindowPart::Time, instant))]);

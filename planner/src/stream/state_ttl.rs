@@ -28,7 +28,7 @@ impl StateTtl {
             LogicalPlan::Projection(projection) => Self::of(&projection.input),
             LogicalPlan::Filter(filter) => Self::of(&filter.input),
             LogicalPlan::Unnest(unnest) => Self::of(&unnest.input),
-            // It is what a subquery in WHERE has become.
+            // This join is a decorrelated subquery from WHERE.
             LogicalPlan::Join(join)
                 if matches!(
                     join.join_type,

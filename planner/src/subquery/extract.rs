@@ -95,7 +95,8 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     ))))
 }
 
-/// Makes a value a column of the input that has all that it needs, and tells whether there is one.
+/// Appends a value as a column to the input that has all its columns. Returns whether there is such
+/// an input.
 fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
     let needed = columns_of(value);
     let schemas: Vec<_> = inputs.iter().map(|input| input.schema().as_ref()).collect();
@@ -134,13 +135,13 @@ pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
     columns.into_iter().cloned().collect()
 }
 
-/// Tells whether a sort key is random and reads no column. The rows might otherwise be left without
-/// any column.
+/// Returns whether a sort key is random and reads no column. The rows might otherwise be left
+/// without any column.
 fn is_random_sort_key(plan: &LogicalPlan, expr: &Expr) -> bool {
     matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
 }
 
-/// Tells whether a predicate of an inner join must become a filter above it. An equality can be a
+/// Returns whether a predicate of an inner join must become a filter above it. An equality can be a
 /// join key, and is never duplicated.
 fn must_filter_above(condition: &Expr) -> bool {
     let is_equality = matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }));

@@ -54,7 +54,7 @@ impl<'a> Elements<'a> {
         if !(join.join_type == JoinType::Inner || join.join_type == JoinType::Left && is_cross) {
             return None;
         }
-        // Names of the relation and of its columns come on top.
+        // Skip the aliases of the relation and of its columns.
         let mut right = join.right.as_ref();
         loop {
             right = match right {
@@ -70,7 +70,8 @@ impl<'a> Elements<'a> {
         Some(Self { array, element, columns: &projection.expr })
     }
 
-    /// Builds it over the left side, `None` where it is not the right side's array.
+    /// Builds the UNNEST over the left side. Returns `None` if the left side cannot supply the
+    /// array.
     fn over(&self, join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
         let left = join.left.schema();
         let name = &internal_name(ELEMENT, &[left]);
@@ -111,13 +112,13 @@ impl<'a> Elements<'a> {
 /// The name of the internal element column.
 const ELEMENT: &str = "__element";
 
-/// Makes an array without elements NULL, of which a row stays where nulls are preserved.
+/// Replaces an empty array with NULL, so that an UNNEST that preserves NULLs keeps the row.
 fn null_if_empty(array: Expr, functions: &Registry) -> Result<Expr> {
     let is_empty = functions.udf("cardinality")?.call(vec![array.clone()]).eq(lit(0_u64));
     when(is_empty, Expr::Literal(ScalarValue::Null, None)).otherwise(array)
 }
 
-/// Tells whether a projection gives names alone.
+/// Returns whether a projection only renames columns.
 fn is_renaming(projection: &Projection) -> bool {
     let columns = projection.input.schema().columns();
     let is_column = |(expr, column): (&Expr, Column)| match expr {
@@ -129,7 +130,7 @@ fn is_renaming(projection: &Projection) -> bool {
     is_same && !unnests && projection.expr.iter().zip(columns).all(is_column)
 }
 
-/// Returns the one array that is unnested, over no rows, and what its elements are called.
+/// Returns the array and the element column of an UNNEST of a single array without input rows.
 fn array_of(unnest: &Unnest) -> Option<(&Expr, &Column)> {
     let [(index, list)] = unnest.list_type_columns.as_slice() else { return None };
     let LogicalPlan::Projection(arrays) = unnest.input.as_ref() else { return None };
@@ -140,7 +141,7 @@ fn array_of(unnest: &Unnest) -> Option<(&Expr, &Column)> {
         .flatten()
 }
 
-/// Reads the columns of an outer query as those of the left side.
+/// Replaces outer references with the columns of the left side.
 fn of_left(expr: Expr) -> Result<Expr> {
     let replaced = expr.unalias_nested().data.rewrite_up(|part| match part {
         Expr::OuterReferenceColumn(_, column) => Ok(Transformed::yes(Expr::Column(column))),

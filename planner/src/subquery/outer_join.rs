@@ -76,14 +76,14 @@ pub(crate) fn decorrelate_outer_join(join: &Join) -> Result<Option<LogicalPlan>>
     Ok(Some(LogicalPlan::Projection(columns)))
 }
 
-/// Returns the values that these columns of a side have together, each once.
+/// Returns the distinct combinations of values in these columns of a side.
 fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuilder> {
     LogicalPlanBuilder::from(Arc::clone(side))
         .project(columns.iter().cloned().map(Expr::from))?
         .distinct()
 }
 
-/// Tells whether the rows of a plan are independent of randomness, the clock and arrival order.
+/// Returns whether the rows of a plan are independent of randomness, the clock and arrival order.
 fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     let mut varies = false;
     plan.apply_with_subqueries(|node| {

@@ -132,7 +132,7 @@ impl PredicateRewriter<'_> {
             Expr::Exists(test) => exists(test),
             Expr::SetComparison(test) => self.compared(test),
             Expr::InSubquery(test) => self.is_in(test, place),
-            // NOT (x IN (…)) is another way to write it.
+            // NOT (x IN (…)) is the same as NOT IN.
             Expr::Not(inner) => match *inner {
                 Expr::InSubquery(test) => {
                     self.is_in(InSubquery { negated: !test.negated, ..test }, place)
@@ -166,7 +166,7 @@ impl PredicateRewriter<'_> {
             let matches = self.matches(&test, |equal| equal)?;
             return Ok(Transformed::yes(if test.negated { !matches } else { matches }));
         }
-        // The join is by a column, and not by a constant.
+        // The join key must be a column, not a constant.
         let is_joined =
             self.engine == Engine::Batch && !is_correlated && !test.expr.column_refs().is_empty();
         match place {
@@ -307,8 +307,8 @@ fn exists(test: Exists) -> Result<Transformed<Expr>> {
     Ok(Transformed::no(Expr::Exists(test)))
 }
 
-/// Tells whether a correlated query aggregates all that belongs to a row: it answers with one row,
-/// also where nothing does, which a join would not find.
+/// Returns whether a correlated subquery is a global aggregation. It returns one row even if no
+/// input row matches, which a join would miss.
 fn is_one_row(subquery: &Subquery) -> Result<bool> {
     let mut plan = subquery.subquery.as_ref();
     let mut is_chosen = false;
@@ -332,14 +332,14 @@ fn is_one_row(subquery: &Subquery) -> Result<bool> {
     }
 }
 
-/// Refuses queries whose rows are numbered or counted off among those that belong to one row of the
-/// query around: joins would do so among all.
+/// Rejects a correlated subquery with OVER or LIMIT. These apply to the matches of one outer row,
+/// but after decorrelation they would apply to all rows.
 fn refuse_numbered(subquery: &Subquery, exists: bool) -> Result<()> {
     subquery.subquery.apply(|node| {
         let what = match node {
             LogicalPlan::Window(_) => "OVER in a correlated subquery",
             LogicalPlan::Limit(limit) => match (limit.get_skip_type()?, limit.get_fetch_type()?) {
-                // The first row is enough to be there.
+                // EXISTS needs only the first row.
                 (SkipType::Literal(0), FetchType::Literal(Some(1..) | None)) if exists => {
                     return Ok(TreeNodeRecursion::Continue);
                 }

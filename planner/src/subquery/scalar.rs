@@ -55,21 +55,21 @@ fn joined(
     let name =
         internal_name(format!("subquery {}", input.schema().fields().len()), &[input.schema()]);
     let rows = rows.project([value.alias(&name)])?.build()?;
-    // A total is waited for: a null in its place would be a value that it never has.
+    // Wait for a global aggregate: padding with NULL would emit a value that it never has.
     let join_type = if is_global_aggregate(query) { JoinType::Inner } else { JoinType::Left };
     let joined =
         LogicalPlanBuilder::from(Arc::clone(input)).join_on(rows, join_type, [lit(true)])?;
     Ok((Expr::Column(Column::new_unqualified(name)), joined.build()?))
 }
 
-/// Tells whether an aggregation collects the rows of a scalar subquery, which may return at most
+/// Returns whether an aggregation collects the rows of a scalar subquery, which may return at most
 /// one.
 pub(crate) fn collects_scalar_subquery(aggregate: &Aggregate) -> bool {
     // Only a key can have a name that a user chose.
     aggregate.group_expr.is_empty() && aggregate.schema.has_column_with_unqualified_name(ROWS)
 }
 
-/// Tells whether a query aggregates all rows into one.
+/// Returns whether a query aggregates all rows into one.
 fn is_global_aggregate(query: &LogicalPlan) -> bool {
     match query {
         LogicalPlan::Projection(node) => is_global_aggregate(&node.input),

@@ -3,7 +3,7 @@
 /// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
 /// other path is a local file, relative to `base`.
 pub(crate) fn absolute_url(path: &str, base: &str) -> String {
-    // The standard input is nowhere.
+    // Standard input has no URL.
     if path == "-" {
         return path.to_owned();
     }
@@ -32,7 +32,7 @@ pub(crate) fn absolute_url(path: &str, base: &str) -> String {
     format!("file:///{}{directory}", parts.join("/"))
 }
 
-/// Tells whether a path depends on the current directory.
+/// Returns whether a path depends on the current directory.
 pub(super) fn is_relative(path: &str) -> bool {
     match scheme(path) {
         Some(("file", rest)) => !rest.starts_with('/'),
@@ -44,7 +44,7 @@ pub(super) fn is_relative(path: &str) -> bool {
 /// The supported URL schemes.
 const SCHEMES: [&str; 2] = ["file", "sdfs"];
 
-/// Finds the scheme of a path and what comes behind its colon. A file's name may have a colon, too.
+/// Splits a path into its scheme and the rest. A file name may contain a colon too.
 fn scheme(path: &str) -> Option<(&str, &str)> {
     let (scheme, rest) = path.split_once(':')?;
     let is_name = scheme.starts_with(|first: char| first.is_ascii_alphabetic())

@@ -20,12 +20,12 @@ use sqlparser::ast::{
 pub(crate) use self::cancel::{CancelScope, check_cancelled};
 use crate::error::fail;
 
-/// Makes the function that has a visitor of any kind walk through a tree.
+/// Defines a function that traverses a tree with a type-erased visitor.
 macro_rules! walk {
     ($(#[$doc:meta])* $walk:ident($node:ty) $visitor:ident { $($method:ident: $part:ty,)* }) => {
         $(#[$doc])*
         pub(crate) fn $walk<V: $visitor>(node: $node, visitor: &mut V) -> ControlFlow<V::Break> {
-            /// Keeps what a visitor breaks with, so that all of them break with the same.
+            /// Stores a visitor's break value, so that all visitors have the same `Break` type.
             struct Kept<'v, V: $visitor>(&'v mut V, Option<V::Break>);
 
             impl<V: $visitor> $visitor for Kept<'_, V> {
@@ -53,7 +53,7 @@ macro_rules! walk {
 }
 
 walk! {
-    /// Shows a visitor all parts of a tree.
+    /// Calls a visitor on all parts of a tree.
     visit(&impl Visit) Visitor {
         pre_visit_query: &Query,
         post_visit_query: &Query,
@@ -147,7 +147,7 @@ pub(crate) trait Rewrite: Sized {
     ) -> Result<Transformed<Self>>;
 }
 
-/// A rule behind a pointer.
+/// A type-erased rule.
 type Rule<'r, T> = &'r mut dyn FnMut(T) -> Result<Transformed<T>>;
 
 /// Makes a rule fail once planning is cancelled.

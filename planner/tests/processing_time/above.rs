@@ -11,15 +11,15 @@ use super::job::{START_MS, run};
 use super::{bidders, paced_source, time_of_bid};
 
 const WINDOW_MS: i64 = 1_000;
-/// The first three windows end before.
+/// The first three windows end before this time.
 const END_MS: TimestampMs = START_MS + 3_500;
-/// The source has more events than come until then, and bids among the first ones suffice.
+/// More events than the source emits until then. The first ones contain enough bids.
 const ENDLESS: u64 = 1_000_000_000;
 const EVENTS_SEEN: u64 = 40_000;
-/// What may lie between the end of a window and its rows: each stage gathers for some time.
+/// The maximum delay from the end of a window to its rows, because each stage buffers briefly.
 const DELAY_MS: i64 = 200;
 
-/// Bids per half and window; of three subtasks at least one never has a row. Bids per window.
+/// Bids per half and window, and bids per window. At least one of three subtasks never gets a row.
 const VIEWS: &str = "
     CREATE VIEW b AS SELECT *, PROCTIME() AS p_time FROM bid;
     CREATE VIEW w AS SELECT MOD(bidder, 2) AS half, COUNT(*) AS n, window_start, window_end
@@ -31,8 +31,8 @@ const VIEWS: &str = "
 
 type Rows = Vec<(TimestampMs, Vec<i64>)>;
 
-/// Runs a query, whose first column is the end of a window and the others numbers, until its input
-/// would go on, and returns its rows in order.
+/// Runs an unbounded query until `END_MS`, and returns its rows in order. Its first column is the
+/// end of a window, and the others are numbers.
 async fn rows(query: &str, parallelism: usize) -> Rows {
     let script = format!("{}\n{VIEWS}\n{query};", paced_source());
     let mut rows = Vec::new();

@@ -13,11 +13,11 @@ use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
 
-/// The clock's time when the first row comes: between two ticks a window of ten seconds ends,
-/// 3,995 ms later.
+/// The time at which the first row arrives. A ten-second window ends 3,995 ms later, between two
+/// ticks.
 pub(crate) const START_MS: TimestampMs = 1_704_067_206_005;
 
-/// Keeps what comes, with the clock's time when it came.
+/// Records each batch with its arrival time.
 #[derive(Debug, Clone)]
 struct Watch {
     clock: Arc<QuietClock>,
@@ -32,8 +32,8 @@ impl ClientSink for Watch {
     }
 }
 
-/// Runs the query that a script ends with until its input ends or the clock shows `until`;
-/// returns the batches with the times when they came.
+/// Runs a script's last query until its input ends or the clock reaches `until`. Returns the
+/// batches with their arrival times.
 pub(crate) async fn run(
     script: &str,
     events: u64,

@@ -18,11 +18,11 @@ const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 const Q12: &str = include_str!("../../../sql-examples/nexmark/q12.sql");
 const EVENTS: u64 = 200_000;
 const WINDOW_MS: i64 = 10_000;
-/// The pace: so many events come every [`TICK_MS`].
+/// The number of events that arrive every [`TICK_MS`].
 const EVENTS_PER_TICK: u64 = 100;
 const TICK_MS: i64 = 10;
 
-/// Makes the source hand its events out at the pace.
+/// Makes the source emit its events at that rate.
 fn paced_source() -> String {
     let pace = 1000 / TICK_MS as u64 * EVENTS_PER_TICK;
     let paced = format!("'connector' = 'nexmark',\n  'rows-per-second' = '{pace}',");
@@ -39,7 +39,7 @@ async fn bidders(events: u64) -> Vec<i64> {
     bids.iter().flat_map(|(_, batch)| column(batch)).collect()
 }
 
-/// Returns the time by the clock at which a bid comes, given its number.
+/// Returns the arrival time of a bid, given its number.
 fn time_of_bid(bid: u64) -> TimestampMs {
     // Of every 50 events the last 46 are bids.
     let event = bid / 46 * 50 + 4 + bid % 46;

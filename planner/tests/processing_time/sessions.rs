@@ -10,9 +10,9 @@ use super::job::{START_MS, run};
 use super::{bidders, paced_source, time_of_bid};
 
 const GAP_MS: i64 = 100;
-/// Sessions that end by then are looked at.
+/// Only sessions that end by this time are checked.
 const LAST_MS: TimestampMs = START_MS + 2_000;
-/// What may lie between the end of a session and its row: each stage gathers for some time.
+/// The maximum delay from the end of a session to its row, because each stage buffers briefly.
 const DELAY_MS: i64 = 200;
 
 /// The bidder, the start, the end and the number of bids.

@@ -32,7 +32,7 @@ pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<Lo
     standing(lines, row, weight, functions)
 }
 
-/// Returns each row as often as the weights of its lines come to.
+/// Repeats each row by the sum of the weights of its lines.
 fn standing(
     lines: LogicalPlanBuilder,
     row: Vec<Expr>,
@@ -50,14 +50,14 @@ fn standing(
         .project(row)
 }
 
-/// Tells whether an aggregation is the sum of weights that [`rows`] builds.
+/// Returns whether an aggregation is the sum of weights that [`rows`] builds.
 pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
     let is_weight =
         |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(it) if it.name() == CHANGE_WEIGHT));
     aggregate.aggr_expr.iter().any(|call| call.exists(is_weight).unwrap_or(false))
 }
 
-/// Tells whether a node turns the lines of a changelog into rows, like Flink's
+/// Returns whether a node turns the lines of a changelog into rows, like Flink's
 /// `ChangelogNormalize`.
 pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
     match plan {
@@ -66,7 +66,7 @@ pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
     }
 }
 
-/// Tells whether the rows of a plan are the lines of a table of upserts.
+/// Returns whether the rows of a plan are the lines of an upsert table.
 fn reads_upserts(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::TableScan(scan) => {

@@ -99,7 +99,7 @@ pub(super) fn last_column(plan: &LogicalPlan, name: String) -> Expr {
     if *last.1.name() == name { ident(name) } else { Expr::from(last).alias(name) }
 }
 
-/// Returns what [`rows`](super::rows) adds up.
+/// Returns the plan of the lines that [`rows`](super::rows) sums.
 fn scanned(rows: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     // A projection and a filter lie between the UNNEST and the sum.
     let mut nodes = std::iter::successors(Some(rows), |plan| plan.inputs().pop());

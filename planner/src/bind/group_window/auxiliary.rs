@@ -50,7 +50,7 @@ impl VisitorMut for WindowColumns<'_> {
 }
 
 impl WindowColumns<'_> {
-    /// Refuses a call that means another window than the query's.
+    /// Rejects a call that refers to a different window than the one in GROUP BY.
     fn check(&self, call: &Function, function: &'static str) -> Result<(), SqlError> {
         let wrong = |message: String, help: String| {
             let span = call.name.span();
@@ -80,7 +80,7 @@ enum Part {
 }
 
 impl Part {
-    /// Returns the window's column, and what must hold of the window's time.
+    /// Returns the window column, and the kind of time attribute that the call requires.
     fn column(self) -> (&'static str, Option<&'static str>) {
         match self {
             Self::Start => ("window_start", None),
@@ -107,8 +107,8 @@ fn parts(call: &Function) -> Option<(&'static str, Part)> {
     Some((function, part))
 }
 
-/// Tells whether two calls are of the same window: of the same time, where both name one, and of
-/// lengths that are equal however they are written.
+/// Returns whether two calls denote the same window. They must have the same time column, if both
+/// name one, and equal intervals, however these are written.
 fn same(call: &Function, other: &Function) -> bool {
     let (Some((time, lengths)), Some((other_time, other_lengths))) =
         (arguments(call), arguments(other))
@@ -119,14 +119,14 @@ fn same(call: &Function, other: &Function) -> bool {
     same_time && lengths == other_lengths
 }
 
-/// An argument after the time.
+/// An argument after the time column.
 #[derive(PartialEq, Eq)]
 enum Length {
     Milliseconds(i64),
     Written(String),
 }
 
-/// Returns the time that a window is of, without the table's name, and the rest.
+/// Returns a window's unqualified time column and its other arguments.
 fn arguments(call: &Function) -> Option<(Option<String>, Vec<Length>)> {
     let FunctionArguments::List(list) = &call.args else { return None };
     let mut time = None;

@@ -49,7 +49,7 @@ impl VisitorMut for GroupWindows {
     }
 }
 
-/// Rewrites the SELECTs of a query's body; returns the window where the body is one SELECT.
+/// Rewrites the SELECTs of a query's body. Returns the window if the body is a single SELECT.
 fn rewrite_body(body: &mut SetExpr) -> Result<Option<Function>> {
     match body {
         SetExpr::Select(select) => rewrite_select(select),
@@ -58,7 +58,7 @@ fn rewrite_body(body: &mut SetExpr) -> Result<Option<Function>> {
             rewrite_body(right)?;
             Ok(None)
         }
-        // Queries are visited by themselves.
+        // Nested queries are visited separately.
         _ => Ok(None),
     }
 }
@@ -77,7 +77,7 @@ fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
         GroupByExpr::Expressions(keys, _) if kind(&call) == Some("SESSION") => keys.clone(),
         _ => Vec::new(),
     };
-    // A row that WHERE leaves out keeps no session going.
+    // A row that WHERE drops must not extend a session.
     let is_filtered = kind(&call) == Some("SESSION") && select.selection.is_some();
     if is_filtered || !matches!(select.from.as_slice(), [from] if from.joins.is_empty()) {
         select.from = vec![TableWithJoins { relation: take_rows(select), joins: Vec::new() }];
@@ -91,7 +91,7 @@ fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
     Ok(Some(call))
 }
 
-/// Takes the window out of a SELECT's GROUP BY.
+/// Removes the window from a SELECT's GROUP BY and returns it.
 fn take_window(select: &mut Select) -> Result<Option<Function>> {
     let GroupByExpr::Expressions(keys, _) = &mut select.group_by else { return Ok(None) };
     for key in keys.iter_mut() {
@@ -129,7 +129,7 @@ fn break_with(flow: ControlFlow<DataFusionError>) -> Result<()> {
     }
 }
 
-/// Makes one table of FROM and WHERE.
+/// Combines FROM and WHERE into one derived table.
 fn take_rows(select: &mut Select) -> TableFactor {
     let mut subquery = snippet::query("SELECT 1");
     if let SetExpr::Select(rows) = &mut *subquery.body {
@@ -174,7 +174,7 @@ fn wrap(
     Ok(())
 }
 
-/// Names the arguments of a group window: the time, which may be left out, and lengths.
+/// Names the arguments of a group window: the optional time column and the intervals.
 fn by_name(function: &str, span: Span, written: Vec<FunctionArg>) -> Result<Vec<FunctionArg>> {
     let is_length = |arg: &FunctionArg| {
         matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Interval(_))))

@@ -39,9 +39,9 @@ pub(super) fn replace_deep(context: QueryContext<'_>, node: &mut impl VisitMut, 
 struct Finder<'a> {
     context: QueryContext<'a>,
     replace: Replace<'a>,
-    /// The GROUP BY expressions of each query that the visit is inside of.
+    /// The GROUP BY expressions of each enclosing query.
     keys: Vec<Vec<Expr>>,
-    /// The expressions that the visit is inside of.
+    /// The enclosing expressions.
     open: Vec<Open>,
 }
 
@@ -51,7 +51,7 @@ struct Open {
     operands: Vec<Cost>,
 }
 
-/// The place of an expression. Conjuncts and their comparisons stay visible, because they may be
+/// The position of an expression. Conjuncts and their comparisons stay visible, because they may be
 /// join keys, time bounds or filters to push down.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -180,7 +180,7 @@ fn is_chain(operand: &Cost) -> bool {
     matches!(operand.shape, Some(Shape::Operator(_))) && !operand.is_parenthesized
 }
 
-/// The condition of a boolean CASE is copied. The type of a result is derived twice, unless the
+/// The predicate of a boolean CASE is copied. The type of a result is derived twice, unless the
 /// result is a CASE too; that of ELSE is needed only if all other results are NULL.
 fn added_by_case(case: &Expr, index: usize, is_case: bool) -> (usize, usize) {
     let Expr::Case { operand, conditions, .. } = case else { return (0, 0) };

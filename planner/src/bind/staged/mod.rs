@@ -118,7 +118,7 @@ impl StagedExpression {
         ScalarUDF::from(Self { definition, typing: Some(typing), typed: Mutex::default() })
     }
 
-    /// Returns a short text that identifies the expression.
+    /// Returns a short string that identifies the expression.
     pub(crate) fn description(&self) -> &str {
         &self.definition.description
     }

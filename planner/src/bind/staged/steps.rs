@@ -48,7 +48,7 @@ pub(super) struct Split {
     pub(super) arguments: Vec<Expr>,
 }
 
-/// Tells whether the query around an expression has to compute it: a column, an aggregate, a
+/// Returns whether the query around an expression has to compute it: a column, an aggregate, a
 /// subquery or a non-deterministic value.
 pub(super) fn is_argument(context: QueryContext<'_>, expr: &Expr) -> bool {
     match expr {
@@ -77,7 +77,7 @@ pub(super) fn is_argument(context: QueryContext<'_>, expr: &Expr) -> bool {
     }
 }
 
-/// Tells whether DataFusion may copy the operands of an expression, or derive their types twice.
+/// Returns whether DataFusion may copy the operands of an expression, or derive their types twice.
 fn repeats_operands(expr: &Expr) -> bool {
     match expr {
         Expr::Case { .. } | Expr::Between { .. } | Expr::InList { .. } => true,
@@ -95,7 +95,7 @@ struct Splitter<'a> {
     split: Split,
     /// The input for each argument and step so far. Equal expressions share one.
     known: HashMap<Expr, Input>,
-    /// The expressions that the visit is inside of.
+    /// The enclosing expressions.
     open: Vec<Open>,
 }
 

@@ -31,7 +31,7 @@ fn planned(mode: &str, sql: &str) -> Result<String, String> {
     thread.expect("a thread").join().expect("no panic")
 }
 
-/// Puts `level` around `inner` so many times; `@` is the place of the operand.
+/// Nests `inner` in `level` the given number of times. `@` marks the operand.
 fn nested(level: &str, inner: &str, depth: usize) -> String {
     (0..depth).fold(inner.to_owned(), |inner, _| level.replace('@', &inner))
 }

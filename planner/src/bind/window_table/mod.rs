@@ -51,9 +51,9 @@ struct Call {
 
 /// Marks a call that was a group window. Users cannot write this or the following argument names.
 pub(super) const GROUPED: &str = "GROUP BY";
-/// The window's time must be an event time: TUMBLE_ROWTIME is asked for.
+/// Requires an event-time window, because the query uses TUMBLE_ROWTIME.
 pub(super) const ROWTIME: &str = "its ROWTIME";
-/// The window's time must be a processing time: TUMBLE_PROCTIME is asked for.
+/// Requires a processing-time window, because the query uses TUMBLE_PROCTIME.
 pub(super) const PROCTIME: &str = "its PROCTIME";
 
 /// Carries the other GROUP BY keys of a group window, which partition its sessions.
@@ -126,7 +126,7 @@ impl Call {
         Ok(plan_of(WindowTable::try_new(input, window, time.map(Expr::Column))?))
     }
 
-    /// Returns what rows are divided by: PARTITION BY, or the other keys of GROUP BY.
+    /// Returns the partition keys: those of PARTITION BY, or the other keys of GROUP BY.
     fn keys(&self) -> &[SqlExpr] {
         for arg in &self.args {
             match arg {
@@ -177,7 +177,7 @@ impl Call {
         Ok(())
     }
 
-    /// Refuses a table that has a column of the windows already.
+    /// Rejects a table that already has a window column.
     fn check_names(&self, input: &LogicalPlan) -> Result<()> {
         let is_taken = |name: &&str| input.schema().fields().iter().any(|it| it.name() == *name);
         let Some(name) = WINDOW_COLUMNS.iter().copied().find(|name| is_taken(name)) else {
@@ -198,12 +198,12 @@ impl Call {
         )
     }
 
-    /// Tells whether it was written in GROUP BY.
+    /// Returns whether the call was written as a group window in GROUP BY.
     fn is_grouped(&self) -> bool {
         self.asked(GROUPED).is_some()
     }
 
-    /// Returns where a group window asks for something.
+    /// Returns the position of a group window's marker argument, if it is present.
     fn asked(&self, wanted: &str) -> Option<Span> {
         self.args.iter().find_map(|arg| match arg {
             FunctionArg::Named { name, .. } if name.value == wanted => Some(name.span),
@@ -211,7 +211,7 @@ impl Call {
         })
     }
 
-    /// Refuses TUMBLE_ROWTIME and its relatives where the window's time is of the other kind.
+    /// Rejects TUMBLE_ROWTIME and similar calls if the window has the other kind of time attribute.
     fn check_kind(&self, is_event_time: bool) -> Result<()> {
         let (wrong, kind, right) = if is_event_time {
             (PROCTIME, "event", "ROWTIME")
@@ -226,7 +226,7 @@ impl Call {
         Err(fail(error.with_help(format!("write {function}_{right}"))))
     }
 
-    /// Finds an argument by its name or its place.
+    /// Finds an argument by name or position.
     fn argument(&self, wanted: &str) -> Result<Option<&SqlExpr>> {
         let place = self.names.iter().position(|name| *name == wanted);
         for (index, arg) in self.args.iter().enumerate() {
@@ -298,8 +298,7 @@ impl Call {
         }
     }
 
-    /// Returns the column by which rows fall into windows, `None` where the clock decides, and
-    /// whose time it is.
+    /// Returns the time column, or `None` for processing time, and the time domain.
     fn time(&self, input: &LogicalPlan) -> Result<(Option<Column>, TimeDomain)> {
         let Some(argument) = self.argument("TIMECOL")? else {
             let length = if self.function == "SESSION" { "GAP" } else { "SIZE" };
@@ -325,7 +324,7 @@ impl Call {
         let is_timestamp = matches!(input.schema().data_type(&column)?, DataType::Timestamp(..));
         match time.and_then(cut_by) {
             Some(domain) => Ok((Some(column), domain)),
-            // Windows of updated rows wait for no watermark.
+            // Windows over updating input do not wait for a watermark.
             None if is_timestamp && is_updated(input)? => Ok((Some(column), TimeDomain::Event)),
             None => Err(fail(
                 SqlError::at(
@@ -343,8 +342,8 @@ impl Call {
 }
 
 impl Call {
-    /// Returns the event time of a table that has one: `GROUP BY tumble(interval …)`, as Arroyo has
-    /// it, does not name it.
+    /// Returns a table's only event-time column, which Arroyo's `GROUP BY tumble(interval …)` uses
+    /// implicitly.
     fn only_event_time(&self, input: &LogicalPlan) -> Result<Column> {
         let times = times_of(input)?;
         let columns = input.schema().columns().into_iter().zip(times);

@@ -32,7 +32,7 @@ fn does_not_take(name: &str, types: &str) -> Diagnosis {
     of_types(format!("{} does not take {types}", sql_name(name)))
 }
 
-/// Tells whether there is a comma outside of all parentheses.
+/// Returns whether there is a comma outside of all parentheses.
 fn has_several(types: &str) -> bool {
     let mut depth = 0;
     types.chars().any(|character| {

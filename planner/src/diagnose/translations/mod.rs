@@ -28,7 +28,7 @@ pub(super) struct Translation {
 pub(super) enum Place {
     /// The position that DataFusion reports, or else that of the expression that fails by itself.
     Expression,
-    /// At the clause or construct that our words name: DataFusion says the whole query.
+    /// The clause or construct that our message names, because DataFusion reports the whole query.
     Clause,
 }
 
@@ -121,7 +121,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         Expression,
     ),
     reworded(Type, "The window {} is not defined", "there is no WINDOW '{0r}'", "", Expression),
-    // Groups.
+    // Grouping.
     made("olumn \"{}\" must appear in the GROUP BY clause", not_grouped),
     reworded(
         Type,
@@ -141,7 +141,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         "use WHERE to filter individual rows",
         Expression,
     ),
-    // Order and number of rows.
+    // ORDER BY and LIMIT.
     made("column out of bounds, specified: {}, max: {}", order_position),
     reworded(
         Type,
@@ -166,7 +166,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         "",
         Clause,
     ),
-    // Conditions.
+    // Predicates.
     reworded(
         Type,
         "annot create filter with non-boolean predicate '{}' returning {}",
@@ -181,7 +181,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         "",
         Expression,
     ),
-    // Queries in queries.
+    // Subqueries and set operations.
     made("{} queries have different number of columns", set_columns),
     reworded(
         Type,

@@ -25,7 +25,7 @@ use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
 use crate::subquery::scalar::collects_scalar_subquery;
 
-/// The input of an aggregate, laid out for it.
+/// The input of an aggregation, projected to the columns that it needs.
 struct Prepared {
     input: Relation,
     keys: Vec<usize>,
@@ -88,7 +88,7 @@ impl Lowering<'_> {
             let call = call_of(expr)?;
             let name = aggregate_name(call.func.name());
             let help = match name {
-                // Its accumulator takes rows to be in that order already.
+                // Its accumulator assumes that the input is already sorted.
                 "nth_value" if !call.params.order_by.is_empty() => {
                     return self.unsupported("NTH_VALUE with ORDER BY over streams", BY_ARRAY);
                 }
@@ -109,7 +109,7 @@ impl Lowering<'_> {
         Ok(())
     }
 
-    /// Lays the input out: keys, what the aggregates read, the window's time.
+    /// Projects the input to the keys, the aggregates' arguments and the window's time column.
     fn prepare(
         &mut self,
         aggregate: &Aggregate,
@@ -147,7 +147,7 @@ impl Lowering<'_> {
             None => None,
             Some(window) => Some(window_spec(window, &input, known, &mut layout, &schema)?),
         };
-        // Without columns there would be nothing to count.
+        // Rows without any column could not be counted.
         if layout.outputs.is_empty() && !schema.fields().is_empty() {
             layout.keep(0, &schema);
         }
@@ -250,8 +250,8 @@ impl Lowering<'_> {
         Ok(Relation::of_node(node, columns))
     }
 
-    /// Adds an operator that keeps state by keys. Its columns are the keys, then the calls', then
-    /// `more`.
+    /// Adds an operator with keyed state. Its output columns are the keys, the calls' results, and
+    /// then `more`.
     fn keyed(
         &mut self,
         input: &Relation,
@@ -304,7 +304,7 @@ fn exprs_of(call: &AggregateCall) -> impl Iterator<Item = &Arc<dyn PhysicalExpr>
     call.args.iter().chain(&call.filter).chain(order_by)
 }
 
-/// Moves a call's columns to where a layout has them.
+/// Remaps a call's columns to their indices in a layout.
 fn moved(call: AggregateCall, layout: &Layout) -> Result<AggregateCall> {
     let moved = |expr: Arc<dyn PhysicalExpr>| {
         renumber(expr, |index| {
@@ -324,7 +324,7 @@ fn moved(call: AggregateCall, layout: &Layout) -> Result<AggregateCall> {
     })
 }
 
-/// Lays out what tells of each row its window.
+/// Adds the columns that determine a row's window to the layout.
 fn window_spec(
     group: &GroupWindow,
     input: &Relation,

@@ -23,11 +23,11 @@ use crate::stream::{
     Bounds, Derived, JoinMethod, StateTtl, WindowPairs, WindowPart, conditions, unaliased,
 };
 
-/// Both sides of a join, with nothing in them that the join does not need.
+/// Both sides of a join, projected to the columns that it needs.
 struct Sides {
     left: Relation,
     right: Relation,
-    /// Equal columns of the nodes, as (left, right).
+    /// The equi-join keys, as (left, right) column indices of the nodes.
     on: Vec<(usize, usize)>,
 }
 
@@ -48,7 +48,7 @@ impl Lowering<'_> {
             return self.lookup_join(join, stream, table, left.properties.changes);
         }
         if join.join_type == JoinType::LeftMark && self.share == Coverage::Preferred {
-            // Batch does not keep the rows that are marked.
+            // The batch engine does not keep the marked rows.
             return self.unsupported(join_sql(join), "use a join");
         }
         let inputs = (self.lower(left)?, self.lower(right)?);
@@ -62,7 +62,7 @@ impl Lowering<'_> {
         }
     }
 
-    /// Lowers the table of a lookup join, past the node that marks it.
+    /// Lowers the table of a lookup join, skipping the node that marks it.
     fn lookup_table(&mut self, right: &Derived<'_>) -> Result<Relation> {
         if !right.properties.bounded {
             return self.unsupported(
@@ -79,8 +79,8 @@ impl Lowering<'_> {
         table?.assign_windows(&mut self.flow)
     }
 
-    /// Lays both sides out, with columns for what is compared. `leave_out` are equalities that
-    /// something else takes care of.
+    /// Projects both sides, and adds columns for the join keys. `leave_out` lists the equalities
+    /// that are handled elsewhere.
     fn sides(
         &mut self,
         join: &Join,
@@ -101,7 +101,7 @@ impl Lowering<'_> {
         Ok(Sides { left, right, on: left_on.into_iter().zip(right_on).collect() })
     }
 
-    /// Gives rows of which only the number counts something to be counted by on their way.
+    /// Adds a dummy column to rows that have none, so that their count survives an exchange.
     fn with_a_column(&mut self, mut side: Relation) -> Result<Relation> {
         let schema = Arc::clone(side.schema(&self.flow)?);
         if schema.fields().is_empty() {
@@ -371,7 +371,7 @@ impl Lowering<'_> {
     }
 }
 
-/// Tells whether a join's output has the left and the right columns.
+/// Returns whether a join's output has the left and the right columns.
 fn outputs(join_type: JoinType) -> (bool, bool) {
     match join_type {
         JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => (true, false),

@@ -23,7 +23,7 @@ pub(in crate::lower) fn join_sql(join: &Join) -> &'static str {
     }
 }
 
-/// Tells whether a side of a join is what DataFusion makes of a subquery.
+/// Returns whether a side of a join is a decorrelated subquery.
 fn is_subquery(side: &LogicalPlan) -> bool {
     match side {
         LogicalPlan::SubqueryAlias(alias) => alias.alias.table().starts_with("__correlated_sq"),

@@ -51,7 +51,7 @@ impl Lowering<'_> {
         Ok(Ordered { input, keys: keys.to_vec(), order_by: order_by.collect() })
     }
 
-    /// Adds such an operator.
+    /// Adds an operator that appends columns to partitioned and ordered input.
     pub(in crate::lower) fn append_by_keys(
         &mut self,
         input: Relation,

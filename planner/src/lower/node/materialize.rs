@@ -89,7 +89,7 @@ fn logical_name(place: usize, input: &DFSchema) -> String {
     internal_name(name_of(place), &[input])
 }
 
-/// Puts columns in the place of volatile calls, and returns these.
+/// Replaces volatile calls with columns, and returns the calls.
 fn take_volatile(exprs: &mut [Expr], input: &DFSchema) -> Result<Vec<Expr>> {
     let mut calls = Vec::new();
     for expr in exprs {

@@ -37,7 +37,7 @@ impl Lowering<'_> {
         let is_by_arrival = running.as_ref().is_some_and(|it| it.order_by.is_empty())
             || goes_by_arrival(&first.order_by, window.input.schema(), &below.properties);
         if self.share == Coverage::Preferred && node.properties.bounded && !is_by_arrival {
-            // Batch computes it once as well, and spares the bytes by which rows are kept in order.
+            // The batch engine also computes it once, and needs no encoded sort keys.
             return self.refuse(node.plan);
         }
         let outputs = &window.schema.fields()[window.input.schema().fields().len()..];

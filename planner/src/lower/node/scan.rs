@@ -118,13 +118,13 @@ fn chain(flow: &mut Flow, node: FlowId, steps: Vec<(OperatorSpec, SchemaRef)>) -
     steps.into_iter().fold(node, chained)
 }
 
-/// Returns a column to read where only the number of rows matters.
+/// Returns the cheapest column to read if only the row count matters.
 fn cheapest(schema: &SchemaRef) -> SchemaRef {
     let width = |field: &&FieldRef| field.data_type().primitive_width().unwrap_or(usize::MAX);
     schema_of(schema.fields().iter().min_by_key(width).into_iter().cloned().collect())
 }
 
-/// Returns what is done to a source's rows for one of its sites.
+/// Returns the operators that follow a source for one of its sites.
 fn later_steps(
     site: &ScanSite,
     source: &ScanSite,
@@ -169,7 +169,7 @@ fn steps(
     Ok(steps.steps)
 }
 
-/// Operators, each over the columns that the one before leaves.
+/// A chain of operators, each over the output columns of the previous one.
 struct Steps {
     steps: Vec<(OperatorSpec, SchemaRef)>,
     schema: SchemaRef,
@@ -181,7 +181,7 @@ impl Steps {
         self.steps.push((spec, Arc::clone(&self.schema)));
     }
 
-    /// Returns the columns that the next step reads. It finds them by their names.
+    /// Returns the input columns of the next step, which looks them up by name.
     fn read(&self) -> Result<DFSchema> {
         let read = DFSchema::try_from(Arc::clone(&self.schema))?;
         read.check_names()?;
@@ -249,7 +249,7 @@ fn name_of(expr: &Expr) -> String {
     }
 }
 
-/// Writes the watermark over the prepared columns.
+/// Rewrites the watermark expression over the prepared columns.
 fn watermark(site: &ScanSite, prepared: &SchemaRef) -> Result<Option<WatermarkSpec>> {
     let Some((time, expr)) = &site.watermark else { return Ok(None) };
     let place = |expr: &Expr| site.columns.iter().position(|column| column == expr);
@@ -259,7 +259,7 @@ fn watermark(site: &ScanSite, prepared: &SchemaRef) -> Result<Option<WatermarkSp
     Ok(Some(WatermarkSpec { time, expr }))
 }
 
-/// Writes an expression over a table's columns over those of `schema`, which hold `columns`.
+/// Rewrites an expression over a table's columns to one over `schema`, which holds `columns`.
 fn over_columns(expr: Expr, columns: &[Expr], schema: &SchemaRef) -> Result<Expr> {
     let over = expr.rewrite_down(|expr| {
         Ok(match columns.iter().position(|column| *column == expr) {

@@ -35,7 +35,7 @@ impl Lowering<'_> {
                 OperatorSpec::SessionAssign(SessionAssignSpec { keys: keys.clone(), time, gap_ms });
             return self.append_by_keys(input, &keys, spec, &window_fields(), changes);
         }
-        // No session is ever over: a row that comes may join two, and one that goes may split its own.
+        // No session is ever final: an insertion may merge two, and a retraction may split one.
         let schema = Arc::clone(input.schema(&self.flow)?);
         if !node.properties.bounded {
             self.warn_of_over(&keys, schema.fields());

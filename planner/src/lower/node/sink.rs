@@ -110,7 +110,7 @@ impl Lowering<'_> {
         Ok(())
     }
 
-    /// Returns what a table takes.
+    /// Returns the changelog mode that a table's sink accepts.
     fn sink_mode(&self, table: &TableDefinition, overwrite: bool) -> Result<SinkMode> {
         let Some(mode) = takes(table)? else {
             let message = format!(
@@ -183,7 +183,7 @@ impl Lowering<'_> {
         Ok((changelog, upsert_key))
     }
 
-    /// Writes changes into the lines of a changelog. Without a key none is known to be an update.
+    /// Converts changes to changelog lines. Without a key, no change can be marked as an update.
     fn add_changelog(
         &mut self,
         lines: &TableDefinition,
@@ -221,12 +221,12 @@ impl Lowering<'_> {
     }
 }
 
-/// Returns what a table takes, `None` where it is not written.
+/// Returns the changes that a table accepts, or `None` if it is not writable.
 fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
     Ok(table.lines().map(|_| SinkMode::Changelog).or(describe(table)?.sink))
 }
 
-/// Returns the sink of a table that takes insertions.
+/// Returns the sink of an append-only table.
 fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
     let mut options = table.connector_options();
     if let Some(clause) = overwrite {
@@ -242,7 +242,7 @@ fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> Sink
             partition_by: options.partition_by,
             primary_key: options.primary_key,
         },
-        // The table's columns: they may refuse nulls that the query's do not.
+        // Use the table's schema, which may be NOT NULL where the query's is nullable.
         schema: options.table_schema,
         changelog: ChangelogMode::AppendOnly,
         upsert_key: None,

@@ -48,8 +48,8 @@ impl Lowering<'_> {
         self.limit(rows, limit)
     }
 
-    /// Lowers what the first `count` rows are wanted of, also where they are computed from those in
-    /// order.
+    /// Lowers a plan of which only the first `count` rows are needed, including a projection above
+    /// a sort.
     fn wanted(&mut self, input: &Derived<'_>, count: u64) -> Result<Relation> {
         match (input.plan, input.inputs.as_slice()) {
             (LogicalPlan::Sort(sort), [input]) => self.sort(sort, input, count),
@@ -63,7 +63,7 @@ impl Lowering<'_> {
         }
     }
 
-    /// Lowers an ORDER BY of which the first `count` rows are wanted.
+    /// Lowers an ORDER BY of which only the first `count` rows are needed.
     pub(in crate::lower) fn sort(
         &mut self,
         sort: &Sort,
@@ -94,13 +94,13 @@ impl Lowering<'_> {
         self.single(rows, OperatorSpec::Sort(spec))
     }
 
-    /// Tells whether an input is bounded and append-only.
+    /// Returns whether an input is bounded and append-only.
     fn ends(input: &Derived<'_>) -> bool {
         let known = &input.properties;
         known.bounded && known.changes == ChangelogMode::AppendOnly
     }
 
-    /// Adds an operator in one subtask that leaves columns as they are.
+    /// Adds an operator with parallelism 1 that does not change the columns.
     fn single(&mut self, input: Relation, spec: OperatorSpec) -> Result<Relation> {
         let schema = Arc::clone(input.schema(&self.flow)?);
         let node = self.flow.add(FlowNode {

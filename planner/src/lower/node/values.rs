@@ -52,7 +52,7 @@ impl Lowering<'_> {
         Ok(Relation { nodes, ..Relation::of_node(numbers, columns) })
     }
 
-    /// Adds a source of the numbers from 1.
+    /// Adds a source that generates the integers from 1.
     fn numbers(&mut self, rows: usize) -> crate::lower::FlowId {
         let schema = Arc::new(Schema::new(vec![Field::new(NUMBER, DataType::Int64, false)]));
         let option = |key: &str, value: String| (key.to_owned(), value);

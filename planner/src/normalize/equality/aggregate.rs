@@ -24,7 +24,7 @@ const SORTING: [&str; 2] = ["median", "percentile_cont"];
 enum Call {
     Same,
     Changed,
-    /// Its result is a key.
+    /// The call returns a sort key that contains the interval.
     Key,
 }
 
@@ -65,7 +65,7 @@ impl Equality {
         if !changed {
             return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
         }
-        // Grouping sets have a column more than there are expressions.
+        // Grouping sets add one column, the grouping id.
         let more = schema.fields().len().saturating_sub(kinds.len());
         let place = kinds.len() - calls.len();
         kinds.splice(place..place, std::iter::repeat_n(Call::Same, more));
@@ -91,7 +91,7 @@ impl Equality {
         self.without_keys(plan, &kinds).map(Transformed::yes)
     }
 
-    /// Puts the intervals in place of keys.
+    /// Converts results that are sort keys back to intervals.
     fn without_keys(&self, plan: LogicalPlan, kinds: &[Call]) -> Result<LogicalPlan> {
         if !kinds.contains(&Call::Key) {
             return Ok(plan);
@@ -189,7 +189,7 @@ impl Equality {
     }
 }
 
-/// Refuses what would have to be made the same within GROUPING SETS.
+/// Rejects GROUPING SETS whose keys would need canonicalization.
 fn refuse_in_sets(equivalence: Option<Equivalence>) -> Result<()> {
     let what = match equivalence {
         Some(Equivalence::Intervals) => "an INTERVAL",

@@ -114,8 +114,7 @@ impl Equality {
         Ok(Transformed::yes(LogicalPlan::Filter(filter)))
     }
 
-    /// Makes of expressions that are compared with each other, by an operator or by hashes, such
-    /// that equal values are the same.
+    /// Canonicalizes expressions that are compared with each other, by an operator or by hashing.
     fn compare(
         &self,
         mut exprs: Vec<&mut Expr>,
@@ -166,7 +165,7 @@ impl Equality {
         if !self.as_operand(&mut column, inner.schema())? {
             return Ok(true);
         }
-        // Without a qualifier DataFusion takes it for a second column beside that of its join.
+        // Without a qualifier, DataFusion treats it as a duplicate of the join's column.
         let plan = LogicalPlanBuilder::from(Arc::clone(&inner))
             .project([column.alias(field.name())])?
             .alias("compared values")?;
@@ -232,7 +231,7 @@ impl Equality {
     }
 }
 
-/// Returns the duration that an interval was made of: it may be too long for one.
+/// Returns the duration that was cast to an interval. It may be too long for an interval.
 fn without_cast(expr: Expr, schema: &DFSchema) -> Expr {
     match expr {
         Expr::Cast(Cast { expr, .. })
@@ -279,12 +278,12 @@ fn duration(expr: &Expr, unit: TimeUnit, schema: &DFSchema) -> Option<Expr> {
     }
 }
 
-/// Tells whether an expression is an equality with a column of the query around.
+/// Returns whether an expression is an equality with a column of the outer query.
 fn is_correlation(expr: &Expr) -> bool {
     matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. })) && expr.contains_outer()
 }
 
-/// Tells whether an expression is a column of floats, or a cast of one.
+/// Returns whether an expression is a column of floats, or a cast of one.
 fn is_float_column(expr: &Expr, schema: &DFSchema) -> bool {
     let column = if let Expr::Cast(cast) = expr { &*cast.expr } else { expr };
     matches!(column, Expr::Column(_)) && column.get_type(schema).is_ok_and(|of| of.is_floating())

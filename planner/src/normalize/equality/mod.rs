@@ -46,12 +46,12 @@ pub(crate) struct Equality {
     array: Arc<ScalarUDF>,
 }
 
-/// Values that may be equal and not the same.
+/// The kinds of values that can be equal and have different representations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Equivalence {
     Intervals,
     Floats,
-    /// Rows, arrays and maps that hold some.
+    /// Rows, arrays and maps that contain floats.
     NestedFloats,
 }
 
@@ -85,7 +85,7 @@ impl Equality {
             LogicalPlan::Sort(mut sort) => {
                 let schema = sort.input.schema();
                 let mut changed = self.sort_keys(&mut sort.expr, schema)?;
-                // For a LIMIT DataFusion compares rows and arrays as if a NULL within them were least.
+                // With a LIMIT, DataFusion sorts NULLs inside rows and arrays first.
                 for key in sort.expr.iter_mut().filter(|key| key.asc != key.nulls_first) {
                     changed |= self.as_bytes(key, schema);
                 }
@@ -111,7 +111,7 @@ impl Equality {
         self.as_compared(key, schema)
     }
 
-    /// Makes what is sorted by or looked for such that equal values are the same.
+    /// Canonicalizes a value that is sorted or looked up.
     fn as_compared(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
         Ok(self.canonicalize(key, equivalence(key, schema)?))
     }
@@ -155,8 +155,7 @@ impl Equality {
         changes
     }
 
-    /// Returns the function that makes equal values of an expression the same one of them, unless
-    /// that has been done.
+    /// Returns the function that canonicalizes an expression, unless it is already canonical.
     fn grouping(&self, expr: &Expr, schema: &DFSchema) -> Result<Option<&Arc<ScalarUDF>>> {
         let function = match equivalence(expr, schema)? {
             Some(Equivalence::Intervals) => &self.in_days,
@@ -174,7 +173,7 @@ impl Equality {
         Ok(changed)
     }
 
-    /// Makes bytes of the rows or arrays that are sorted by, and tells whether they are such.
+    /// Encodes a row or array sort key as bytes. Returns whether the key had such a type.
     fn as_bytes(&self, key: &mut SortExpr, schema: &DFSchema) -> bool {
         let is_nested = key.expr.get_type(schema).is_ok_and(|of| of.is_nested());
         if is_nested {
@@ -187,7 +186,7 @@ impl Equality {
     fn of_join(&self, mut join: Join) -> Result<Transformed<LogicalPlan>> {
         let mut changed = false;
         for (left, right) in &mut join.on {
-            // A duration beside an interval is cast to one before.
+            // A duration that is compared with an interval is cast to an interval first.
             let kinds =
                 [equivalence(left, join.left.schema())?, equivalence(right, join.right.schema())?];
             if kinds[0] == kinds[1] {
@@ -198,7 +197,7 @@ impl Equality {
         Ok(Transformed::new_transformed(LogicalPlan::Join(join), changed))
     }
 
-    /// Makes equal values of what is to be distinct the same.
+    /// Canonicalizes the columns of a DISTINCT.
     fn of_distinct(&self, input: Arc<LogicalPlan>) -> Result<Transformed<LogicalPlan>> {
         let is_done = |index: usize, function: &Arc<ScalarUDF>| match input.as_ref() {
             LogicalPlan::Projection(projection) => is_call(&projection.expr[index], function),
@@ -237,21 +236,21 @@ fn is_interval_type(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Interval(IntervalUnit::MonthDayNano))
 }
 
-/// Tells whether an expression is a call of a function.
+/// Returns whether an expression is a call of a function.
 fn is_call(expr: &Expr, function: &Arc<ScalarUDF>) -> bool {
     matches!(unaliased(expr), Expr::ScalarFunction(call) if call.func == *function)
 }
 
-/// Tells whether an expression is an interval.
+/// Returns whether an expression is an interval.
 fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
     // A type error is reported by a later check.
     expr.get_type(schema).is_ok_and(|data_type| is_interval_type(&data_type))
 }
 
-/// Tells which values that are compared may be equal and not the same.
+/// Returns the kind of canonicalization that compared values need, if any.
 ///
 /// # Errors
-/// `Unsupported` where they are rows or arrays that hold intervals.
+/// `Unsupported` for rows or arrays that contain intervals.
 fn equivalence(expr: &Expr, schema: &DFSchema) -> Result<Option<Equivalence>> {
     refuse_holding(expr, schema)?;
     // A type error is reported by a later check.
@@ -264,7 +263,7 @@ fn equivalence(expr: &Expr, schema: &DFSchema) -> Result<Option<Equivalence>> {
     })
 }
 
-/// Refuses rows and arrays that hold intervals, where they would be compared.
+/// Rejects comparisons of rows and arrays that contain intervals.
 ///
 /// # Errors
 /// `Unsupported`.

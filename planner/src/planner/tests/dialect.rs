@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Sums up so many columns.
+/// Builds a sum of the given number of columns.
 fn sum(count: usize) -> String {
     format!("SELECT {} FROM numbers", vec!["n"; count].join(" + "))
 }
@@ -11,8 +11,8 @@ fn union(count: usize) -> String {
     vec!["SELECT n FROM numbers"; count].join(" UNION ALL ")
 }
 
-/// The stack that is used grows with the depth and the time with its square, so this looks at a
-/// fifth of what is taken with a fifth of the stack.
+/// Stack use is linear in the depth and time is quadratic, so this tests a fifth of the limit with
+/// a fifth of the stack.
 #[test]
 fn the_deepest_expressions_and_queries_that_are_taken_can_be_planned() {
     with_less_stack(|| {
@@ -30,7 +30,7 @@ fn with_less_stack(work: impl FnOnce() + Send + 'static) {
     thread.expect("a thread").join().expect("no panic");
 }
 
-/// Writes CASEs inside of each other.
+/// Builds nested CASEs.
 fn cases(count: usize) -> String {
     let open = "CASE WHEN 1 > 2 THEN 3 ELSE ".repeat(count);
     format!("SELECT {open}4{}", " END".repeat(count))

@@ -297,7 +297,7 @@ const PIPELINE: &str = "
     CREATE TABLE b (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/b', 'format' = 'csv');
     CREATE VIEW doubled AS SELECT n * 2 AS n FROM a;";
 
-/// Returns the steps after the definitions: the tables that jobs write, or what else is done.
+/// Checks the steps after the definitions: the tables that each job writes, or the kind of step.
 #[track_caller]
 fn check_steps(text: &str, expected: &[&str]) {
     let mut session = Session::default();
@@ -519,7 +519,7 @@ fn a_table_that_is_declared_twice_is_waited_for() {
     check("/a", "INSERT INTO again SELECT n FROM numbers;", &[created, "job(a again)"]);
     let replaces = "INSERT OVERWRITE again SELECT n FROM numbers;";
     check("/a/", replaces, &[created, "job(a)", "job(again)"]);
-    // Another table of the name is another table.
+    // A new table with the same name is a different table.
     let text = format!(
         "INSERT INTO a SELECT n FROM numbers; {} INSERT INTO b SELECT n FROM a;",
         again("a", "/new")

@@ -22,10 +22,10 @@ use crate::visit::{visit_expressions, visit_mut};
 /// Operands with more nodes than this are not copied in a query.
 const COPIED_NODES_MAX: usize = 1000;
 
-/// The most nodes that an expression may expand to.
+/// The maximum number of nodes that an expression may expand to.
 const EXPANDED_NODES_MAX: usize = 200_000;
 
-/// Tells whether an expression is of a kind that [`expansion`] expands.
+/// Returns whether an expression is of a kind that [`expansion`] expands.
 pub(crate) fn is_unexpanded(context: QueryContext<'_>, expr: &Expr) -> bool {
     match expr {
         Expr::Function(call) => definition_of(context, call).is_some(),
@@ -50,7 +50,7 @@ pub(in crate::resolve) fn definition_of<'a>(
     context.session.function(&name.value).map(AsRef::as_ref)
 }
 
-/// Tells whether the operands of an expression are too large to be copied in a query.
+/// Returns whether the operands of an expression are too large to be copied in a query.
 pub(in crate::resolve) fn has_large_operands(expr: &Expr) -> bool {
     nodes(expr) > COPIED_NODES_MAX
 }
@@ -69,7 +69,7 @@ pub(in crate::resolve) fn expanded_nodes(
     count
 }
 
-/// Refuses an expression that expands to too many nodes.
+/// Rejects an expression that expands to too many nodes.
 ///
 /// # Errors
 /// `Unsupported`, naming the limit.
@@ -126,7 +126,7 @@ fn cast(expr: Expr, data_type: &DataType) -> Expr {
     }
 }
 
-/// Puts arguments in the place of a function's parameters.
+/// Substitutes arguments for a function's parameters.
 struct Substitution<'a> {
     definition: &'a FunctionDefinition,
     arguments: &'a [Expr],

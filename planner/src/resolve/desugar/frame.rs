@@ -12,7 +12,7 @@ use sqlparser::tokenizer::Span;
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::parse::interval;
 
-/// A power of ten beyond what any type has.
+/// An exponent beyond the range of every type.
 const EXPONENT_MAX: i64 = 400;
 
 /// Validates the frame of a call, and normalizes its offsets.
@@ -30,7 +30,7 @@ pub(in crate::resolve) fn of_call(function: &mut Function) -> Result<(), SqlErro
 /// Like [`of_call`], for a window in a WINDOW clause.
 ///
 /// # Errors
-/// As of a call.
+/// As [`of_call`].
 pub(in crate::resolve) fn of_named(window: &mut NamedWindowDefinition) -> Result<(), SqlError> {
     let span = window.0.span;
     match &mut window.1 {
@@ -58,13 +58,13 @@ fn written(frame: &WindowFrame) -> String {
 
 /// The start or end of a frame.
 enum Bound {
-    /// So far before the row; without a distance at the first row.
+    /// An offset before the current row, or `None` for UNBOUNDED PRECEDING.
     Preceding(Option<Distance>),
     CurrentRow,
     Following(Option<Distance>),
 }
 
-/// How far from the row that is.
+/// The offset of a frame bound from the current row.
 enum Distance {
     /// A number, with its digits before the point and after it.
     Number(String, String),
@@ -91,7 +91,7 @@ impl Bound {
 }
 
 impl Distance {
-    /// Tells whether this offset is smaller than another of the same kind.
+    /// Returns whether this offset is smaller than another of the same kind.
     fn is_below(&self, other: &Distance) -> bool {
         match (self, other) {
             (Self::Number(whole, rest), Self::Number(other_whole, other_rest)) => {

@@ -54,7 +54,7 @@ pub(in crate::resolve) fn rename(function: &mut Function) {
     }
 }
 
-/// Returns the name of a function in upper case, where it has a plain one.
+/// Returns the name of a function in upper case, if it is unqualified.
 fn upper_name(function: &Function) -> Option<(String, Span)> {
     match function.name.0.as_slice() {
         [ObjectNamePart::Identifier(name)] => Some((name.value.to_uppercase(), name.span)),
@@ -196,7 +196,7 @@ fn extract(field: DateTimeField, expr: Expr) -> Expr {
 /// Units of TIMESTAMPADD.
 const UNITS: &[&str] = &["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"];
 
-/// TIMESTAMPADD(unit, number, time) adds so many intervals of the unit.
+/// Rewrites `TIMESTAMPADD(unit, number, time)` to the addition of an interval.
 fn timestamp_add(unit: &Expr, number: &Expr, time: Expr, span: Span) -> Result<Expr, SqlError> {
     let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(unit), .. }) = unit else {
         let message = "TIMESTAMPADD takes a unit such as SECOND";

@@ -14,11 +14,11 @@ use crate::types::{character_limit, coarser_unit};
 pub(in crate::resolve) fn rewrite_literal(expr: &Expr) -> Option<Expr> {
     match expr {
         Expr::Value(value) => match &value.value {
-            // A number with an exponent is a DOUBLE, one with a point alone a DECIMAL.
+            // A number with an exponent is a DOUBLE. With only a decimal point it is a DECIMAL.
             Value::Number(digits, _) if digits.contains(['e', 'E']) => {
                 Some(cast(text(digits, value.span), named_type(&DataType::Float64)))
             }
-            // DataFusion would take it for a number without sign.
+            // DataFusion would parse it as an unsigned integer.
             Value::Number(digits, _) if is_beyond_bigint(digits) => {
                 let precision = digits.len() as u8;
                 Some(cast(
@@ -53,7 +53,7 @@ fn least_bigint(digits: &Expr) -> Option<Expr> {
     is_least.then_some(Expr::UnaryOp { op: UnaryOperator::Minus, expr })
 }
 
-/// Gives a TIMESTAMP literal as many digits as are written, at least those of milliseconds.
+/// Gives a TIMESTAMP literal the precision that it is written with, at least milliseconds.
 fn with_digits(literal: &TypedString) -> Option<TypedString> {
     if !matches!(literal.data_type, SqlType::Timestamp(None, TimezoneInfo::None)) {
         return None;
@@ -82,7 +82,7 @@ fn limited(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
     Some(cast(call(function, vec![whole, length], Span::empty()), string))
 }
 
-/// Takes the digits from a time that TIMESTAMP(n) does not have.
+/// Truncates a time to the precision of TIMESTAMP(n).
 fn truncated(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
     let unit = coarser_unit(&data_type.to_string())?;
     let width = interval(&format!("{unit} nanoseconds"), Span::empty());

@@ -86,7 +86,7 @@ fn compared(left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<Expr> {
         Gt | GtEq => Gt,
         _ => return None,
     };
-    // The first pair decides that is not equal.
+    // The first unequal pair decides.
     let last = left.len().checked_sub(1)?;
     Some((0..last).rfold(at(last, op), |rest, index| {
         binary(at(index, &strictly), Or, binary(at(index, &Eq), And, rest))
@@ -123,7 +123,7 @@ fn list(values: &[Expr], separator: &str, item: impl Fn(usize) -> String) -> Str
     (0..values.len()).map(item).collect::<Vec<_>>().join(separator)
 }
 
-/// Finds calls that would mean something else within a subquery.
+/// Finds calls whose meaning would change if they were moved into a subquery.
 struct Immovable<'a>(&'a Registry);
 
 impl Visitor for Immovable<'_> {

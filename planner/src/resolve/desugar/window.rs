@@ -46,7 +46,7 @@ pub(in crate::resolve) fn expand(
 #[derive(Default)]
 struct Windows {
     known: Vec<(Ident, WindowSpec)>,
-    /// How many queries the visit is inside of; they have windows of their own.
+    /// The number of enclosing subqueries, which have their own windows.
     depth: usize,
     errors: Vec<SqlError>,
 }

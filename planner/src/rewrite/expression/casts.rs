@@ -39,7 +39,7 @@ pub(in crate::rewrite) fn eliminate_casts(expr: Expr, schema: &DFSchema) -> Tran
     }
 }
 
-/// Returns what a cast, or the assignment to a column, is of, and the type that it gives.
+/// Returns the operand and the target type of a cast, or of an assignment to a column.
 fn cast_in(expr: &Expr) -> Option<(&Expr, DataType)> {
     match expr {
         Expr::Cast(Cast { expr, field }) => Some((expr, field.data_type().clone())),
@@ -61,7 +61,7 @@ fn of_comparison(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
     }
     let (narrowed, data_type) = arithmetic(left, schema)?;
     let literal = value.cast_to(&data_type).ok()?;
-    // The digits are the same, or the literal does not fit.
+    // Either the value is unchanged, or the literal does not fit.
     let same = literal.cast_to(&value.data_type()).is_ok_and(|back| back == *value);
     same.then(|| {
         let literal = Expr::Literal(literal, None);
@@ -69,7 +69,7 @@ fn of_comparison(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
     })
 }
 
-/// Returns decimal arithmetic with BIGINTs of 19 digits, and its type, where that makes it
+/// Retypes decimal arithmetic with BIGINT as 19 digits. Returns it with its type if that is
 /// narrower.
 fn arithmetic(expr: &Expr, schema: &DFSchema) -> Option<(Expr, DataType)> {
     let narrowed = match expr {
@@ -89,7 +89,7 @@ fn arithmetic(expr: &Expr, schema: &DFSchema) -> Option<(Expr, DataType)> {
     (narrowed != *expr && data_type.is_decimal()).then_some((narrowed, data_type))
 }
 
-/// Casts the values of a CASE, where all are literals.
+/// Casts the results of a CASE, if all of them are literals.
 fn case_of(case: &Case, data_type: &DataType) -> Option<Case> {
     let cast = |expr: &Expr| match expr {
         Expr::Literal(value, _) => Some(Expr::Literal(value.cast_to(data_type).ok()?, None)),

@@ -8,12 +8,12 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 use rainstorm_engine::function::{TO_COARSER, loses_time_precision};
 
-/// Tells whether evaluating an expression can fail on some row.
+/// Returns whether evaluating an expression can fail on some row.
 pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
     expr.exists(|part| Ok(node_can_fail(part, schema))).unwrap_or(true)
 }
 
-/// Tells whether one node of an expression can fail, ignoring its children.
+/// Returns whether one node of an expression can fail, ignoring its children.
 pub(in crate::rewrite) fn node_can_fail(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::ScalarFunction(call) => call_can_fail(call, schema),
@@ -24,7 +24,7 @@ pub(in crate::rewrite) fn node_can_fail(expr: &Expr, schema: &DFSchema) -> bool 
                 Operator::Divide | Operator::Modulo => {
                     !divides_always(right) && !is_of(DataType::is_floating)
                 }
-                // Times end somewhere. What of numbers does not fit is a function's matter.
+                // Times can overflow. Numeric overflow is checked by functions instead.
                 Operator::Plus | Operator::Minus => !is_of(DataType::is_numeric),
                 Operator::RegexMatch
                 | Operator::RegexIMatch
@@ -45,7 +45,7 @@ fn is_literal(expr: &Expr) -> bool {
     matches!(expr, Expr::Literal(..))
 }
 
-/// Tells whether a function fails on some values. One of which nothing is known may.
+/// Returns whether a function can fail on some value. Unknown functions are assumed to.
 fn call_can_fail(call: &ScalarFunction, schema: &DFSchema) -> bool {
     let name = call.func.name();
     if name == TO_COARSER {
@@ -60,7 +60,7 @@ fn call_can_fail(call: &ScalarFunction, schema: &DFSchema) -> bool {
     !is_total
 }
 
-/// Functions that fail on no value.
+/// Functions that never fail.
 const TOTAL: &[&str] = &[
     "array_length",
     "arrow_cast",
@@ -140,14 +140,14 @@ const TOTAL_OF_TEXTS: &[&str] = &[
     "translate",
 ];
 
-/// Tells whether division by an expression succeeds for every integer and decimal.
+/// Returns whether division by an expression succeeds for every integer and decimal.
 fn divides_always(divisor: &Expr) -> bool {
     let Expr::Literal(value, _) = divisor else { return false };
     let number = value.cast_to(&DataType::Float64);
     matches!(number, Ok(ScalarValue::Float64(Some(number))) if number != 0.0 && number + 1.0 != 0.0)
 }
 
-/// Tells whether a cast cannot fail, whatever the value is.
+/// Returns whether a cast cannot fail, whatever the value is.
 fn always_casts(from: &DataType, to: &DataType) -> bool {
     let digits = |data_type: &DataType| match data_type {
         DataType::Decimal128(digits, scale) => {
@@ -171,7 +171,7 @@ fn always_casts(from: &DataType, to: &DataType) -> bool {
             && from.primitive_width() <= to.primitive_width();
     }
     match (digits(from), digits(to)) {
-        // Fewer digits behind the point: rounding may carry into one more before it.
+        // With a smaller scale, rounding may carry into another integer digit.
         (Some((whole, scale)), Some((room, to_scale))) => {
             whole < room || (whole == room && scale <= to_scale && !to.is_integer())
         }
@@ -179,7 +179,7 @@ fn always_casts(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether every time of a type is one of another: nanoseconds do not reach as far.
+/// Returns whether every time of one type fits another. Nanoseconds have a smaller range.
 fn time_always_casts(from: &DataType, to: &DataType) -> bool {
     use DataType::{Date32, Time32, Time64, Timestamp};
     match (from, to) {

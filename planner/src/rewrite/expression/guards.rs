@@ -74,13 +74,13 @@ fn is_logic(op: Operator) -> bool {
     matches!(op, Operator::And | Operator::Or)
 }
 
-/// Beyond this many nodes nothing is written twice.
+/// An expression with more nodes is not duplicated.
 const REPEATED_NODES_MAX: usize = 200;
 
-/// Beyond this many nodes a long chain is not written twice.
+/// A long chain with more nodes is not duplicated.
 const FLAT_NODES_MAX: usize = 20_000;
 
-/// How many parts that can fail may be in each other: what is nested is shipped within bounds.
+/// The maximum nesting of guards, because plans sent to workers have a nesting limit.
 const DEEP_CHAIN: usize = 8;
 
 struct Walk<'a> {
@@ -140,7 +140,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Guards the arguments of an aggregate, and what sorts them, by its FILTER.
+    /// Guards the arguments and sort keys of an aggregate by its FILTER.
     fn filtered(
         &self,
         filter: &mut Option<Box<Expr>>,
@@ -157,7 +157,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Puts the parts of ANDs or of ORs together again, those guarded that can fail.
+    /// Reassembles a chain of ANDs or ORs, and guards the operands that can fail.
     fn chain(&self, op: Operator, mut parts: Vec<Tried>, asked: Demand) -> Tried {
         if op == Operator::And && asked == Demand::Truth {
             // Predicates may be reordered, and those of nested queries already have been. The ones
@@ -201,7 +201,7 @@ impl Walk<'_> {
         (both, left_fails || right_fails)
     }
 
-    /// Evaluates the right side only where the left one does not say enough.
+    /// Evaluates the right side only for rows that the left side does not decide.
     fn guard(&self, op: Operator, left: Expr, right: Expr, asked: Demand) -> Expr {
         let is_and = op == Operator::And;
         if asked == Demand::Truth || !left.nullable(self.schema).unwrap_or(true) {
@@ -241,7 +241,7 @@ fn flat(op: Operator, parts: &[Tried]) -> Option<Expr> {
     Some(Expr::Case(Case::new(None, arms.collect(), Some(Box::new(all)))))
 }
 
-/// Takes ANDs of ANDs apart, or ORs of ORs.
+/// Flattens nested ANDs, or nested ORs, into their operands.
 fn flatten(expr: Expr, op: Operator, parts: &mut Vec<Expr>) {
     let mut rights = Vec::new();
     let mut left = expr;
@@ -276,7 +276,7 @@ fn literal(truth: bool) -> Expr {
 
 fn nodes(expr: &Expr) -> usize {
     let mut count = 0;
-    // Walking an expression fails only where the visitor does.
+    // The visitor does not fail.
     let _ = expr.apply(|_| {
         count += 1;
         Ok(TreeNodeRecursion::Continue)

@@ -70,7 +70,7 @@ fn is_empty(plan: &LogicalPlan) -> bool {
     matches!(plan, LogicalPlan::EmptyRelation(empty) if !empty.produce_one_row)
 }
 
-/// Returns the one input that may have rows, where others have none.
+/// Returns the only input that is not known to be empty, if there is exactly one.
 fn only_branch(union: &Union) -> Option<&Arc<LogicalPlan>> {
     let mut branches = union.inputs.iter().filter(|input| !is_empty(input));
     let first = branches.next()?;

@@ -31,7 +31,8 @@ pub(crate) fn last_taken_number(plan: &LogicalPlan) -> Result<usize> {
     Ok(numbers(plan, &NUMBERED)?.into_iter().max().unwrap_or_default() as usize)
 }
 
-/// Tells whether a plan has a name that the rewrite of a single DISTINCT aggregate would generate.
+/// Returns whether a plan has a name that the rewrite of a single DISTINCT aggregate would
+/// generate.
 pub(in crate::rewrite) fn has_distinct_alias(plan: &LogicalPlan) -> Result<bool> {
     Ok(!numbers(plan, &["alias", "group_alias_"])?.is_empty())
 }

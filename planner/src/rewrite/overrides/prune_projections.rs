@@ -15,12 +15,12 @@ use crate::inspect::{Lineage, Measure};
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 
-/// The most definitions that one column may expand to.
+/// The maximum number of definitions that one column may expand to.
 const DEFINITIONS_MAX: usize = 120;
-/// The most CASEs on one path whose result is not directly another CASE. DataFusion derives the
-/// type of such a result twice.
+/// The maximum number of CASEs on one path whose result is not directly another CASE. DataFusion
+/// derives the type of such a result twice.
 const DOUBLINGS_MAX: usize = 10;
-/// The most nested protobuf messages that workers decode.
+/// The maximum nesting of protobuf messages that workers decode.
 const HEIGHT_MAX: usize = 95;
 
 /// The size of an expression after all its columns are inlined.
@@ -55,7 +55,7 @@ impl Inlined {
         whole
     }
 
-    /// Tells whether inlining has made the expression too costly.
+    /// Returns whether inlining has made the expression too costly.
     pub(crate) fn is_excessive(self) -> bool {
         let is_deep = self.doublings > DOUBLINGS_MAX || self.height > HEIGHT_MAX;
         self.of_one_column > DEFINITIONS_MAX || self.definitions > 0 && is_deep

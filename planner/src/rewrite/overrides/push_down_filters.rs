@@ -104,7 +104,7 @@ fn literals_last(predicate: Expr) -> Expr {
     }
 }
 
-/// Makes 0.0 of -0.0, which the rule takes for less.
+/// Replaces -0.0 with 0.0, because the rule treats it as smaller.
 fn one_zero(literal: Expr) -> Expr {
     match literal {
         Expr::Literal(ScalarValue::Float32(Some(number)), _) => lit(number + 0.0),
@@ -164,7 +164,7 @@ impl Nondeterministic {
     }
 }
 
-/// Tells whether a predicate is random, or depends only on the current time.
+/// Returns whether a predicate is random, or depends only on the current time.
 fn is_nondeterministic(condition: &Expr) -> bool {
     condition.is_volatile()
         && (condition.column_refs().is_empty() || !nondeterministic_calls(condition).is_empty())

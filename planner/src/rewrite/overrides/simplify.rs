@@ -94,7 +94,7 @@ fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
     Ok(TreeNodeRecursion::Continue)
 }
 
-/// Puts something in place of the lists of expressions that have several.
+/// Replaces IN lists with placeholders in expressions that have several.
 fn hide(plan: LogicalPlan, hidden: &mut Vec<Expr>) -> Result<LogicalPlan> {
     let names = NamePreserver::new(&plan);
     let plan = plan.map_expressions(|expr| {
@@ -129,7 +129,7 @@ fn stand_in(list: Expr, hidden: &mut Vec<Expr>) -> Expr {
     Expr::ScalarVariable(field, vec![HIDDEN.to_owned(), number.to_string()])
 }
 
-/// Puts the lists back.
+/// Restores the hidden lists.
 fn show(expr: Expr, hidden: &[Expr]) -> Result<Transformed<Expr>> {
     let shown = expr.rewrite_down(|part| {
         let Expr::ScalarVariable(_, names) = &part else { return Ok(Transformed::no(part)) };
@@ -142,7 +142,7 @@ fn show(expr: Expr, hidden: &[Expr]) -> Result<Transformed<Expr>> {
         Ok(list
             .map_or_else(|| Transformed::no(part.clone()), |list| Transformed::yes(list.clone())))
     })?;
-    // A name that is its own again need not be written.
+    // Drop an alias that equals the expression's own name again.
     Ok(shown.update_data(|expr| match expr {
         Expr::Alias(Alias { expr, relation: None, name, .. })
             if expr.schema_name().to_string() == name =>

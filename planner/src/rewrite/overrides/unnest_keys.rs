@@ -43,7 +43,7 @@ pub(in crate::rewrite) fn hide_unnest_keys(
     Ok(shown.data)
 }
 
-/// Rows as they are, without functional dependencies.
+/// A node that passes rows through and hides their functional dependencies.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Keyless {
     input: LogicalPlan,
