@@ -14,7 +14,7 @@ use crate::{Error, Result};
 pub(super) struct LateRowFilter {
     pub(super) keys: Vec<usize>,
     pub(super) time: usize,
-    /// The latest time that is late.
+    /// The watermark of each key group.
     pub(super) watermarks: KeyGroupWatermarks,
     pub(super) counts: Counts,
 }

@@ -144,13 +144,13 @@ pub(crate) struct Harness {
     now: TimestampMs,
     /// The deltas of all its snapshots and the full tables of the last.
     saved: Vec<StateTable>,
-    /// The batches that were waiting in the output before the operator's latest call.
+    /// The number of batches pending in the output before the operator's latest call.
     waiting_batches: usize,
     most_rows_at_once: usize,
 }
 
 impl Harness {
-    /// Builds an operator over inputs and for an output of these columns, as the only subtask.
+    /// Builds an operator with these input and output columns, as the only subtask.
     pub(crate) fn new(spec: OperatorSpec, inputs: &[&str], output: &str) -> Self {
         let inputs = inputs.iter().map(|columns| schema(columns)).collect();
         let node = OperatorNode { id: OperatorId(1), spec, inputs, output: schema(output) };
@@ -201,24 +201,24 @@ impl Harness {
         }
     }
 
-    /// Gives rows to port 0.
+    /// Feeds rows to port 0.
     pub(crate) fn rows(&mut self, rows: &str) {
         self.rows_at(0, rows);
     }
 
-    /// Gives rows to a port.
+    /// Feeds rows to a port.
     pub(crate) fn rows_at(&mut self, port: usize, rows: &str) {
         let batch = batch(&self.node.inputs[port], rows);
         self.batch_at(port, batch);
     }
 
-    /// Gives a batch to a port.
+    /// Feeds a batch to a port.
     pub(crate) fn batch_at(&mut self, port: usize, batch: Batch) {
         self.operator.process(port, batch, self.now, &mut self.output).unwrap();
         self.resume();
     }
 
-    /// Raises the watermark and returns the output's.
+    /// Advances the watermark and returns the output watermark.
     pub(crate) fn watermark(&mut self, watermark: TimestampMs) -> TimestampMs {
         let passed = self.operator.watermark(Watermark(watermark), &mut self.output).unwrap();
         self.resume();
@@ -236,7 +236,7 @@ impl Harness {
         watermark.map(|watermark| watermark.0)
     }
 
-    /// Ends a port: the last one with the greatest watermark before and a flush after it.
+    /// Ends a port. For the last port, sends the maximum watermark first and flushes afterwards.
     pub(crate) fn end(&mut self, port: usize) {
         if port + 1 == self.node.inputs.len() {
             self.watermark(TimestampMs::MAX);
@@ -267,7 +267,7 @@ impl Harness {
         }
     }
 
-    /// Returns the most rows that the operator has emitted without a pause.
+    /// Returns the largest number of rows that the operator has emitted without pausing.
     pub(crate) fn most_rows_at_once(&self) -> usize {
         self.most_rows_at_once
     }

@@ -96,9 +96,9 @@ pub struct Task {
     pub generation: Generation,
     /// The deployment within the generation.
     pub attempt: Attempt,
-    /// Which subtask.
+    /// The stage and index of the subtask.
     pub id: TaskId,
-    /// The whole graph.
+    /// The job graph.
     pub graph: Arc<JobGraph>,
     /// The input channels, in any order.
     pub inputs: Vec<InputChannel>,

@@ -75,11 +75,11 @@ fn row_text(batch: &Batch, row: usize) -> String {
 
 /// The destination of the rows that a task's chain emits.
 pub(crate) enum TaskOutput {
-    /// To other tasks; without edges rows are dropped.
+    /// The outgoing edges. If there are none, rows are dropped.
     Edges(Vec<EdgeWriter>),
-    /// Into a table.
+    /// A table sink.
     Table(TableWriter),
-    /// To the client that runs the query.
+    /// The client that runs the query.
     Client(Box<dyn ClientSink>),
 }
 
@@ -198,7 +198,7 @@ impl TaskOutput {
         match self {
             Self::Edges(edges) => ("Exchange", edges.iter().map(EdgeWriter::memory_bytes).sum()),
             Self::Table(table) => ("Sink", table.writer.memory_bytes()),
-            // A few batches wait for the client at most.
+            // At most a few batches are queued for the client.
             Self::Client(_) => ("Client", 0),
         }
     }

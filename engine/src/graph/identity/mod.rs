@@ -55,8 +55,8 @@ impl JobGraph {
         self
     }
 
-    /// Takes over the ids of `running`, which is the same query at another parallelism. A restored
-    /// job runs under the ids of its checkpoint, which may be those of an earlier release.
+    /// Adopts the ids of `running`, which is the same query at another parallelism. A restored job
+    /// runs under the ids of its checkpoint, which may be those of an earlier release.
     #[must_use]
     pub fn with_ids_of(self, running: &Self) -> Self {
         let nodes = running.dataflow();

@@ -18,7 +18,7 @@ use crate::{Error, Result};
 /// An aggregate call, prepared for evaluation.
 pub(crate) struct Aggregate {
     function: Arc<AggregateFunctionExpr>,
-    /// Arguments, then the expressions of ORDER BY: what accumulators expect.
+    /// The arguments followed by the ORDER BY expressions, as accumulators expect them.
     args: Vec<Arc<dyn PhysicalExpr>>,
     /// Precomputed arrays for constant arguments, as in `COUNT(*)`.
     constants: Vec<Option<ArrayRef>>,
@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    /// Picks some rows.
+    /// Returns the arguments of the selected rows.
     pub(crate) fn pick(&self, rows: &RowSelection) -> Result<Self> {
         let values = self.values.iter().map(|value| rows.pick(value)).collect::<Result<_>>()?;
         let filter = match &self.filter {
@@ -56,7 +56,7 @@ impl Aggregate {
     /// `Compute` if the function does not take these arguments.
     pub(crate) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
         let failed = |error| Error::compute(format!("prepare {}", call.output.name()), error);
-        // COUNT without arguments counts rows, and a builder wants an argument.
+        // COUNT without arguments counts rows, but DataFusion's builder requires an argument.
         let args = if call.args.is_empty() { vec![lit(1_i64)] } else { call.args.clone() };
         let function = AggregateExprBuilder::new(Arc::clone(&call.function), args)
             .schema(Arc::clone(input))
@@ -128,7 +128,7 @@ impl Aggregate {
         &self.state
     }
 
-    /// Creates an accumulator of one group.
+    /// Creates an accumulator for a single group.
     pub(crate) fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
         self.function.create_accumulator().map_err(|error| self.failed(error))
     }
@@ -138,13 +138,13 @@ impl Aggregate {
         self.function.groups_accumulator_supported()
     }
 
-    /// Returns the factor by which its `GroupsAccumulator` may under-report memory. That of
-    /// `LISTAGG` counts string lengths, not capacities.
+    /// Returns the factor by which its `GroupsAccumulator` may under-report memory. `LISTAGG`
+    /// counts string lengths, not capacities.
     pub(crate) fn slack(&self) -> usize {
         if self.function.fun().name() == "string_agg" { 2 } else { 1 }
     }
 
-    /// Creates an accumulator of many groups.
+    /// Creates a vectorised accumulator for many groups.
     pub(crate) fn groups_accumulator(&self) -> Result<Box<dyn GroupsAccumulator>> {
         if self.has_groups_accumulator() {
             self.function.create_groups_accumulator().map_err(|error| self.failed(error))

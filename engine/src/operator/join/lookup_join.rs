@@ -242,7 +242,7 @@ mod tests {
     use crate::operator::testing::Harness;
 
     fn join(join_type: JoinType, filtered: bool) -> Harness {
-        // More than the stream's n is the table's m.
+        // The predicate is that the table's `m` exceeds the stream's `n`.
         let filter = filtered.then(|| greater("m", 3, "n", 1));
         let spec = LookupJoinSpec { join_type, on: vec![(0, 0)], filter };
         let spec = OperatorSpec::LookupJoin(spec);
@@ -297,7 +297,8 @@ mod tests {
         for subtask in 0..2 {
             let mut finished = test.restored(&state, subtask, 2);
             assert!(finished.operator().accepts(0));
-            // What the table's source sent after its barrier comes again and is not added twice.
+            // Rows that the table's source sent after its barrier are replayed, but not added
+            // twice.
             finished.rows_at(1, "+ 1 10");
             finished.operator().end(1, &mut Output::default()).unwrap();
             finished.rows("+ 1 7");

@@ -47,7 +47,7 @@ pub(crate) mod compare {
     use crate::operator::build;
     use crate::operator::testing::{Harness, context, schema, text};
 
-    /// Key, number, and the window that the row lies in; joins on times use its start.
+    /// A key, an integer and the row's window. Interval joins use the window start as the time.
     const COLUMNS: &str = "k:int n:int ws:ts we:ts";
     const WINDOW_MS: i64 = 10;
 
@@ -82,7 +82,7 @@ pub(crate) mod compare {
         Harness::new(spec, &[COLUMNS, COLUMNS], &output)
     }
 
-    /// Expects that a join of two sides of [`COLUMNS`] is refused.
+    /// Asserts that a join of two sides of [`COLUMNS`] is rejected.
     pub(crate) fn expect_invalid(spec: OperatorSpec, message: &str) {
         let inputs = vec![schema(COLUMNS), schema(COLUMNS)];
         let output = schema(COLUMNS);
@@ -107,13 +107,14 @@ pub(crate) mod compare {
     }
 
     impl Case {
-        /// Makes rows with few keys, some of them null, and times in about the order of the rows.
+        /// Generates rows with few distinct keys, some NULL, and roughly ascending times.
         pub(crate) fn random(seed: u64, rows: usize) -> Self {
             let mut random = Random(seed);
             Self { sides: [0, 1].map(|_| random_rows(&mut random, rows)) }
         }
 
-        /// Cuts a side's rows into as many batches for both sides, of random sizes.
+        /// Splits a side's rows into randomly sized batches. Both sides get the same number of
+        /// batches.
         pub(crate) fn split(&self, side: usize, seed: u64) -> Vec<RecordBatch> {
             const BATCHES: usize = 6;
             let rows = &self.sides[side];

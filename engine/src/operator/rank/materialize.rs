@@ -1,4 +1,4 @@
-//! `Materialize`: fixes a row's non-deterministic values, such as the current time, a random number
+//! `Materialize`: pins a row's non-deterministic values, such as the current time, a random number
 //! or its position in arrival order.
 
 use std::sync::Arc;

@@ -17,7 +17,7 @@ use crate::{Error, Result};
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
 
-/// Rows of the batches that are emitted.
+/// The number of rows per output batch.
 const BATCH_ROWS: usize = 8192;
 /// Rows that are buffered beyond the limit before the buffer is pruned.
 const SPARE_ROWS: usize = 8 * BATCH_ROWS;

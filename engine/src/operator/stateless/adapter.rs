@@ -8,7 +8,7 @@ use crate::time::TimestampMs;
 
 /// A stateless operator that may [pause](Output::pause), because one batch can become many.
 pub(crate) trait Expansion: Send {
-    /// Takes a batch and emits the first of its results.
+    /// Starts processing a batch and emits its first results.
     fn begin(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
 
     /// Emits more results of the same batch.

@@ -82,7 +82,7 @@ pub(crate) struct LocalRows<'a> {
 }
 
 impl<'a> LocalRows<'a> {
-    /// Takes the columns apart.
+    /// Splits a batch of the local phase into its column groups.
     ///
     /// # Errors
     /// `Internal` if columns are missing.
@@ -97,7 +97,7 @@ impl<'a> LocalRows<'a> {
         found.ok_or_else(|| Error::Internal("partial aggregates lack columns".to_owned()))
     }
 
-    /// Adds up the numbers of rows of some groups.
+    /// Sums the row counts of the selected groups.
     pub(crate) fn count(&self, groups: &RowSelection) -> Result<u64> {
         let counts = groups.pick(self.counts)?;
         let rows = counts.as_primitive_opt::<Int64Type>().and_then(sum);

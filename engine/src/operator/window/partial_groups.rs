@@ -230,7 +230,7 @@ impl PartialGroups {
         }
     }
 
-    /// Turns the groups into rows of keys and aggregation states, to be merged later.
+    /// Turns the groups into rows of keys and partial states, to be merged later.
     pub(crate) fn seal(mut self, grouping: &Grouping) -> Result<RecordBatch> {
         let (mut columns, groups) = self.emit_keys()?;
         for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {
@@ -241,7 +241,7 @@ impl PartialGroups {
         unnamed_batch(columns, groups)
     }
 
-    /// Turns the groups into columns of keys and results; returns their number as well.
+    /// Consumes the groups and returns the key and result columns, with the number of groups.
     pub(crate) fn finish(mut self, grouping: &Grouping) -> Result<(Vec<ArrayRef>, usize)> {
         let (mut columns, groups) = self.emit_keys()?;
         for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {

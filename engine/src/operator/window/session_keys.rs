@@ -96,7 +96,7 @@ impl SessionKeys {
         }
     }
 
-    /// Forgets the keys whose last session is long over.
+    /// Forgets the keys whose last session ended at least one gap before the watermark.
     pub(crate) fn forget(&mut self, passed: TimestampMs) {
         for id in self.due.take_due(passed) {
             let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
@@ -120,7 +120,7 @@ impl SessionKeys {
         }
     }
 
-    /// Writes the ends that have changed. Open sessions follow from their rows.
+    /// Writes the changed session ends. Open sessions are rebuilt from their rows.
     pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
         let groups: Vec<u16> = self.forgotten.keys().copied().collect();
         let columns: Vec<ArrayRef> = vec![

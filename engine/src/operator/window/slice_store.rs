@@ -141,7 +141,7 @@ impl Slices {
         })
     }
 
-    /// Adds rows of sealed groups, keys and states, to a slice.
+    /// Merges sealed groups, given as keys and partial states, into a slice.
     pub(crate) fn merge(
         &mut self,
         span: Span,

@@ -149,7 +149,7 @@ pub(crate) enum RowSelection {
 }
 
 impl RowSelection {
-    /// Returns no rows.
+    /// Returns an empty selection.
     pub(crate) fn none() -> Self {
         Self::Range(0..0)
     }
@@ -228,7 +228,7 @@ fn gather(mut runs: Vec<Range<usize>>) -> RowSelection {
     }
 }
 
-/// Divides rows by the slice of their time. Rows without a time have none.
+/// Groups rows by the slice of their time. Rows with a NULL time belong to no slice.
 fn divide_by_time(
     window: Window,
     times: &TimestampMillisecondArray,
@@ -244,7 +244,7 @@ fn divide_by_time(
     }
 }
 
-/// Divides rows by the window that they carry.
+/// Groups rows by their window columns.
 pub(crate) fn divide_by_window(
     starts: &TimestampMillisecondArray,
     ends: &TimestampMillisecondArray,
@@ -255,8 +255,8 @@ pub(crate) fn divide_by_window(
     })
 }
 
-/// Divides a batch by slice, or by window if rows carry theirs. Returns the number of rows
-/// that have none as well.
+/// Groups the rows of a batch by slice, or by window if they have window columns. Also returns the
+/// number of rows that belong to none.
 pub(crate) fn divide_batch(
     window: WindowSpec,
     batch: &Batch,

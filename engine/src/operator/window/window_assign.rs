@@ -62,8 +62,7 @@ impl WindowAssign {
         Ok(Self { window, time, clock, schema: Arc::clone(schema), untimed_rows: 0, rest: None })
     }
 
-    /// Returns the input row and the window of each of the next output rows, a batch of them at
-    /// most.
+    /// Returns the input row and window of each of the next output rows, for at most one batch.
     fn assign(&mut self, rest: &mut Assigning) -> (Vec<u32>, Vec<Span>) {
         let count = rest.batch.num_rows();
         let limit = count.max(TARGET_BATCH_ROWS);

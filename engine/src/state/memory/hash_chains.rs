@@ -93,7 +93,7 @@ mod tests {
         };
         (0..100).for_each(|number| chains.insert(number, hash(number)));
         let mut there = (0..100).collect::<Vec<u32>>();
-        // From the beginning, the end and the midst of chains.
+        // Removes from the start, the end and the middle of chains.
         for number in [99, 0, 50, 57, 43, 1, 8, 15, 92] {
             chains.remove(number);
             there.retain(|other| *other != number);

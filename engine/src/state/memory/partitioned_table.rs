@@ -99,7 +99,7 @@ impl<T> PartitionedTable<T> {
 mod tests {
     use super::*;
 
-    /// Hashes that have few bits in common with the numbers.
+    /// Hashes that are unrelated to the numbers' own bits.
     fn hash_of(number: u64) -> u64 {
         number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31)
     }

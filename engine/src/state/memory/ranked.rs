@@ -298,7 +298,7 @@ mod tests {
         for step in 0..20_000 {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let row = format!("row {:04}", (random >> 33) % 3000).into_bytes();
-            // First more come than go, later the other way round.
+            // Insertions dominate at first, and removals later.
             let comes = (random >> 20) % 10 < if step < 10_000 { 7 } else { 3 };
             let known = model.get(&row).copied().unwrap_or(0);
             let copies = if comes { 1 } else { -known.max(1) };

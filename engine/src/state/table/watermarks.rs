@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::operator::testing::context;
 
-    /// Of 16 key groups, what the first subtask of two has passed goes for 8, as of the second.
+    /// With 16 key groups and two subtasks, each subtask's watermark covers 8 groups.
     fn state(first: TimestampMs, second: TimestampMs) -> Vec<crate::state::StateTable> {
         let mut writer = StateWriter::default();
         for (subtask, time) in [first, second].into_iter().enumerate() {

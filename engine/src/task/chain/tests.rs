@@ -6,7 +6,7 @@ use super::*;
 use crate::graph::{LimitSpec, OperatorSpec};
 use crate::operator::testing::{batch, schema};
 
-/// What the operators of a chain were told, in order.
+/// The calls that the operators of a chain received, in order.
 #[derive(Debug, Clone, Default)]
 struct Told(Arc<Mutex<Vec<String>>>);
 
@@ -20,13 +20,13 @@ impl Told {
     }
 }
 
-/// Keeps rows until it has to emit them, and holds the watermark back.
+/// Buffers rows until it must emit them, and holds the watermark back.
 struct Gathers {
     name: &'static str,
     told: Told,
     rows: Vec<Batch>,
     late_by: i64,
-    /// When it gives a watermark of the clock's.
+    /// When it emits a processing-time watermark.
     timer: Option<TimestampMs>,
 }
 
@@ -99,7 +99,7 @@ impl Operator for Gathers {
     }
 }
 
-/// Creates a chain of two, `a` and `b`, of which the first holds the watermark back by 10.
+/// Creates a chain of two operators, `a` and `b`. The first delays the watermark by 10.
 fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
     let link = |name, late_by, timer| Link {
         id: OperatorId(0),
@@ -113,7 +113,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
     Chain { links, ..Chain::default() }
 }
 
-/// Does a step, and returns the watermark that comes behind its rows.
+/// Runs a step, and returns the watermark that follows its rows.
 fn step(
     chain: &mut Chain,
     step: Step,
@@ -209,7 +209,7 @@ fn each_operator_gets_its_own_state_back() {
         inputs: vec![schema("n:int")],
         output: schema("n:int"),
     };
-    // The second one sees less than the first.
+    // The second operator sees a lower watermark than the first.
     let nodes = [limit(7, 5), limit(8, 3)];
     let context = OperatorContext {
         subtask: 0,

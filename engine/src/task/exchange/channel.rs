@@ -61,7 +61,7 @@ impl Sender {
     /// Sends a message, waiting while the queue is full.
     ///
     /// # Errors
-    /// `Closed` if the receiver is gone.
+    /// `Closed` if the receiver was dropped.
     pub async fn send(&mut self, message: Message) -> Result<()> {
         poll_fn(|context| self.poll_ready(context)).await?;
         let cost = cost(&message);
@@ -85,7 +85,7 @@ impl Sender {
         if self.leaves { lock(&self.queue).bytes } else { 0 }
     }
 
-    /// Returns whether the receiver has taken everything and waits for more.
+    /// Returns whether the queue is empty and the receiver is waiting for more.
     #[must_use]
     pub fn is_drained(&self) -> bool {
         lock(&self.queue).messages.is_empty()

@@ -41,7 +41,7 @@ pub(crate) struct Gate {
     /// The channel that is polled first. It rotates, so that no channel starves.
     next: usize,
     aligning: Option<Epoch>,
-    /// When the first barrier of the alignment came.
+    /// When the first barrier of the current alignment arrived.
     aligning_since: Instant,
     /// How long the last alignment took.
     alignment: Duration,
@@ -107,7 +107,7 @@ impl Gate {
         self.alignment
     }
 
-    /// Returns the bytes of the messages that wait.
+    /// Returns the size of the queued messages, in bytes.
     pub(crate) fn queued_bytes(&self) -> usize {
         self.channels.iter().map(|channel| channel.input.receiver.queued_bytes()).sum()
     }
@@ -144,7 +144,8 @@ impl Gate {
             Message::Data(batch) => {
                 channel.idle = false;
                 let port = channel.input.port;
-                // A channel that wakes up holds the watermark back again, from where it is now.
+                // A channel that becomes active holds the watermark back again, from its current
+                // value.
                 self.idle = false;
                 self.ready.push_back(Event::Batch(port, batch));
             }

@@ -77,7 +77,7 @@ impl EdgeWriter {
         }
     }
 
-    /// Divides a batch among the receivers and sends what has filled up.
+    /// Partitions a batch among the receivers and sends the batches that are full.
     ///
     /// # Errors
     /// `Closed` if a receiver is gone.
@@ -234,7 +234,7 @@ impl Receiver {
         }
     }
 
-    /// Sends the batches that are full, and the watermark once what came before it has gone.
+    /// Sends the full batches, and the watermark once all rows before it have been sent.
     async fn send_completed(&mut self) -> Result<()> {
         while let Some(batch) = self.buffer.next_completed()? {
             self.send_batch(batch).await?;
@@ -249,7 +249,7 @@ impl Receiver {
     async fn send_batch(&mut self, batch: Batch) -> Result<()> {
         let rows = batch.num_rows();
         if let Some((_, before)) = &mut self.marked {
-            // A batch may hold rows from before and after the watermark: it goes after both.
+            // A batch may hold rows from both sides of the watermark, which is sent after it.
             *before = before.saturating_sub(rows);
         }
         self.sender.send(Message::Data(batch)).await
@@ -273,7 +273,7 @@ impl Receiver {
 struct Coalescer {
     batches: BatchCoalescer,
     weighted: bool,
-    /// The columns whose hashes go with the rows, if any.
+    /// The columns whose hashes are sent with the rows, if any.
     hashed: Vec<usize>,
     rows_waiting: usize,
     bytes_waiting: usize,

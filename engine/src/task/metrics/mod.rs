@@ -84,7 +84,7 @@ impl TaskMetrics {
         }
     }
 
-    /// Returns what was counted so far.
+    /// Returns the current counts.
     #[must_use]
     pub fn counts(&self) -> Counts {
         Counts {

@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the activities whose time grows.
+    /// Returns the activities whose time is increasing.
     fn growing(watch: &Stopwatch) -> Vec<Activity> {
         let all = [Activity::Busy, Activity::Idle, Activity::BackPressured];
         let before = all.map(|activity| (activity, watch.total(activity)));

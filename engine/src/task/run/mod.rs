@@ -79,7 +79,8 @@ async fn run_to_end(
             LoopEvent::Command(Command::End) => return running.finish().await,
             LoopEvent::Command(Command::Barrier(epoch)) => {
                 let snapshot = running.barrier(epoch).await?;
-                // Without a receiver the worker is gone, and commands end as well.
+                // If the receiver was dropped, the worker is gone and the command channel closes
+                // too.
                 let _ = events.send(snapshot);
             }
             LoopEvent::Input(event) => {
@@ -114,7 +115,7 @@ struct Running {
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
 
-    /// Since when operators may have buffered changes, which rows, watermarks and timers cause.
+    /// Since when operators may hold buffered changes, caused by rows, watermarks or timers.
     dirty_since: Option<Instant>,
     last_rows_at: Instant,
     watermark: Watermark,
@@ -280,7 +281,7 @@ impl Running {
                 if idle {
                     self.idle(now).await?;
                 }
-                // Rows that are all filtered out keep a source as busy as others.
+                // Reading rows costs CPU time even if all of them are filtered out.
                 self.output.flush(FlushWhen::Drained).await
             }
             SourceEvent::Ended => Ok(()),

@@ -73,7 +73,7 @@ fn graph() -> JobGraph {
     }
 }
 
-/// A source's task that runs by itself, and what it sends.
+/// A source task running in isolation, and its output.
 struct Case {
     clock: Arc<SimulatedClock>,
     receiver: Receiver,
@@ -109,7 +109,7 @@ fn task(
 }
 
 impl Case {
-    /// Starts the task from a split's state; its channel is full with one message.
+    /// Starts the task from a split's state. Its channel holds only one message.
     fn start(split: SplitState) -> Self {
         Self::of_graph(graph(), split)
     }
@@ -129,7 +129,7 @@ impl Case {
         }
     }
 
-    /// Takes what the task sends until it has nothing more, also of what it had gathered.
+    /// Receives the task's output until it has none left, including buffered rows.
     async fn take(&mut self) -> Vec<String> {
         let mut taken = Vec::new();
         let mut is_late = false;
@@ -199,7 +199,7 @@ async fn rows_wait_for_no_others_where_those_are_filtered_out() {
         output: schema(),
     }];
     let mut case = Case::of_graph(graph, SplitState::unread(unread()));
-    // Time stands still, and the source has always more to read.
+    // The clock is stopped, and the source always has more to read.
     let mut received = Vec::new();
     for _ in 0..4 {
         settle().await;

@@ -86,7 +86,7 @@ impl<T, I: Index<T>> Indexed<T, I> {
 
 #[cfg(test)]
 thread_local! {
-    /// How often this thread has accessed an item, for tests of growth.
+    /// How often this thread has accessed an item, for complexity tests.
     pub(crate) static VISITS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 

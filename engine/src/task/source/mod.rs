@@ -56,7 +56,7 @@ pub(crate) struct SourceDriver {
     reader: usize,
     /// Signals that other readers of the pool have made progress.
     progress: Option<watch::Receiver<()>>,
-    /// Since when a followed table has had nothing to read.
+    /// Since when a monitored table has had nothing to read.
     nothing_since: Option<Instant>,
     /// The latest checkpoint whose barrier it has emitted.
     epoch: Epoch,
@@ -278,7 +278,7 @@ impl SourceDriver {
         };
         let found = tokio::select! {
             biased;
-            // First, or splits that always have rows would starve the discovery of new ones.
+            // Checked first, or splits that always have rows would starve split discovery.
             () = look => return Waited::PoolChanged,
             () = progress => return Waited::PoolChanged,
             found = read => found,
@@ -390,7 +390,7 @@ impl SourceDriver {
         own.into_iter().chain(self.pool.as_ref().and_then(|pool| pool.watermark())).min()
     }
 
-    /// Returns whether all unfinished splits are idle, and there are some.
+    /// Returns whether there are unfinished splits and all of them are idle.
     fn is_all_idle(&self, now: Instant) -> bool {
         let mut open = self.splits.index().by_watermark.iter().map(|(_, index)| *index);
         match &self.pool {
@@ -403,7 +403,7 @@ impl SourceDriver {
         }
     }
 
-    /// Returns when a followed table without new splits becomes idle.
+    /// Returns when a monitored table without new splits becomes idle.
     fn without_until(&self) -> Option<Instant> {
         let timeout = self.idle_timeout?;
         Some(self.nothing_since? + timeout)

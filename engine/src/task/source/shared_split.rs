@@ -17,7 +17,7 @@ pub(crate) struct SharedSplit {
     pub(crate) id: Arc<str>,
     /// The position of the part that has not been cut into pieces.
     pub(crate) rest: Option<String>,
-    /// Whether the watch knows that position, too.
+    /// Whether split discovery also tracks that position.
     is_followed: bool,
     /// The only subtask that may read it, one piece at a time, if its rows must keep their order.
     reader: Option<usize>,
@@ -98,7 +98,7 @@ impl SharedSplit {
         self.ready.as_ref().and_then(|piece| piece.as_ref().ok())
     }
 
-    /// Returns the states of the parts that have not been taken and that the watch does not know.
+    /// Returns the states of the untaken parts that split discovery does not track.
     pub(crate) fn states(&self) -> impl Iterator<Item = SplitState> + '_ {
         let rest = self.rest.clone().filter(|_| !self.is_followed);
         let rest = rest.map(|position| Split { id: self.id.to_string(), position });
@@ -126,7 +126,7 @@ impl SharedSplit {
 /// The reader of a split, whether it is being cut, its time and its key.
 type Turn = (Option<usize>, bool, TimestampMs, usize);
 
-/// The orders in which a pool needs its splits, and sums over them.
+/// The scheduling orders of a pool's splits, and totals over them.
 #[derive(Debug, Default)]
 pub(crate) struct SharedIndex {
     turns: BTreeSet<Turn>,

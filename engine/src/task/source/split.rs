@@ -22,7 +22,7 @@ pub(crate) struct OpenSplit {
     pub(crate) skipped_rows: u64,
     /// The reader's memory after the last read.
     pub(crate) reader_bytes: usize,
-    /// The reader has nothing before this time.
+    /// The reader has no rows before this time.
     not_before: Instant,
     /// Whether that time was still ahead when the clock was last read.
     is_waiting: bool,
@@ -72,7 +72,7 @@ impl OpenSplit {
         self.silent_since = None;
     }
 
-    /// Records that the reader has nothing before a time.
+    /// Records that the reader has no rows before the given time.
     pub(crate) fn found_none_before(&mut self, time: Instant) {
         self.not_before = time;
         self.is_waiting = true;
@@ -86,7 +86,7 @@ impl OpenSplit {
         }
     }
 
-    /// Closes the reader for good.
+    /// Closes the reader permanently.
     pub(crate) fn finish(&mut self) {
         self.note_position();
         self.reader = None;
@@ -123,7 +123,7 @@ impl OpenSplit {
     }
 }
 
-/// The orders in which a source task needs its unfinished splits, and sums over all splits.
+/// The scheduling orders of a task's unfinished splits, and totals over all its splits.
 #[derive(Default)]
 pub(crate) struct SplitIndex {
     pub(crate) by_watermark: BTreeSet<(TimestampMs, usize)>,

@@ -16,16 +16,16 @@ use crate::memory::MemoryBudget;
 use crate::operator::testing::context;
 use crate::time::{Clock, Instant, SimulatedClock};
 
-/// What a reader has: rows of these event times from a processing time on.
+/// A reader's script: the event times of rows, and the processing time at which they arrive.
 type Script = &'static [(TimestampMs, &'static [TimestampMs])];
 
-/// A source whose splits are scripts. They end after their last rows, unless these never come.
+/// A source whose splits are scripts. A split ends after its last rows, unless they never arrive.
 #[derive(Debug)]
 struct Scripted {
     splits: Vec<Script>,
-    /// Whether readers wait until they have rows, or say when they will.
+    /// Whether readers block until they have rows, instead of returning a wake-up time.
     waits: bool,
-    /// Whether what they wait for is there, and only slow to be read.
+    /// Whether the awaited rows are available but slow to read.
     stalls: bool,
     clock: Arc<SimulatedClock>,
 }
@@ -137,7 +137,7 @@ impl Case {
         Self { driver, clock }
     }
 
-    /// Asks for what comes next at a time.
+    /// Polls for the next event at the given time.
     fn at_time(&mut self, now: TimestampMs) -> String {
         self.clock.advance_to(now);
         match self.driver.next().now_or_never() {
@@ -161,7 +161,7 @@ fn a_split_is_idle_once_its_reader_was_asked_for_rows_and_had_none_for_the_timeo
         let mut case = Case::new(&[&[(0, &[10]), (1500, &[20]), (NEVER, &[])]], waits);
         assert_eq!(case.at_time(0), "1 rows, watermark Some(9)");
         assert_eq!(case.at_time(0), "nothing");
-        // The future is polled on while it waits, as a task does.
+        // The future is polled repeatedly while it is pending, as in a task.
         {
             let next = case.driver.next();
             tokio::pin!(next);
@@ -194,7 +194,7 @@ fn a_watermark_before_1970_is_not_beyond_its_rows() {
     let schema = Schema::new(vec![Field::new("ts", times.data_type().clone(), true)]);
     let rows = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(times)]).expect("one column");
     let spec = WatermarkSpec { time: 0, expr: col("ts", &rows.schema()).expect("a column") };
-    // Of the millisecond that begins at -1 more rows may come.
+    // More rows may arrive within the millisecond that starts at -1.
     assert_eq!(batch_watermark(&spec, &rows).expect("a time"), -2);
 }
 

@@ -22,7 +22,7 @@ fields!(FinalWindowAggregateSpec { rows, whole });
 
 impl Spec for FinalWindowAggregateSpec {
     fn facts(&self) -> Facts {
-        // Its keys come first.
+        // The keys are the first columns of its input.
         let keys = (0..self.whole.keys.len()).collect();
         WindowAggregateSpec { keys, ..self.whole.clone() }.facts()
     }

@@ -102,7 +102,7 @@ impl<V: Values> Counts<V> {
     }
 }
 
-/// Creates an unsized value hashable in a tuple.
+/// Wraps an unsized value so that it can be hashed in a tuple.
 struct Keyed<'a, T: ?Sized>(&'a T);
 
 impl<T: Hash + ?Sized> Hash for Keyed<'_, T> {

@@ -15,7 +15,7 @@ const LEAST_EXPONENT: i32 = -1074;
 pub(super) struct ExactSum {
     /// The position of the first digit; position 0 is the units digit.
     first: i32,
-    /// Each has room for 2⁶³ additions, so nothing is ever carried.
+    /// Each digit has room for 2⁶³ additions, so carries are never propagated.
     digits: Vec<i128>,
 }
 

@@ -100,7 +100,7 @@ impl GroupAccumulator for Fallback {
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
         let counts = |row: &u32| weights.is_none_or(|weights| weights[*row as usize] != 0);
         let mut rows: Vec<u32> = (0..ids.len() as u32).filter(counts).collect();
-        // A stable sort: some functions depend on the order in which rows have come.
+        // The sort is stable because some functions depend on arrival order.
         rows.sort_by_key(|row| ids[*row as usize]);
         let rows = UInt32Array::from(rows);
         let args = take_arrays(args, &rows, None)

@@ -92,7 +92,7 @@ impl Membership {
         true
     }
 
-    /// Resets groups.
+    /// Resets groups to the empty state.
     pub(crate) fn free(&mut self, ids: &[u32]) {
         for id in ids {
             self.heap_bytes -= heap_bytes(&std::mem::take(&mut self.groups[*id as usize]));

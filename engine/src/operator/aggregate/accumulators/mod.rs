@@ -236,12 +236,12 @@ fn each_row(
     }
 }
 
-/// Picks entries of a column of counts.
+/// Gathers the counts of the given groups into a column.
 pub(crate) fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
     ids.iter().map(|id| counts[*id as usize]).collect::<Vec<_>>().into()
 }
 
-/// Returns a state's column of integers.
+/// Returns the values of an integer state column.
 pub(crate) fn integers(state: &ArrayRef) -> Result<&Int64Array> {
     state.as_primitive_opt().ok_or_else(|| mismatch("a count", state))
 }

@@ -46,7 +46,7 @@ const CLASSES: [f64; 4] = [0.0, f64::INFINITY, f64::NEG_INFINITY, f64::NAN];
 
 #[derive(Default)]
 struct Group {
-    /// How many values there are of each of [`CLASSES`].
+    /// The number of values in each of [`CLASSES`].
     counts: [i64; CLASSES.len()],
     sum: ExactSum,
     squares: ExactSum,

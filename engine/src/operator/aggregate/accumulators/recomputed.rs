@@ -107,7 +107,7 @@ impl GroupAccumulator for Recomputed {
         let weight = |row: usize| weights.map_or(1, |weights| i64::from(weights[row]));
         let (cached, copies_max) = (&self.cached, self.copies_max());
         // The group, whether it is a retraction, and the row. Insertions sort first, so a value is
-        // there when it is retracted.
+        // present when it is retracted.
         let mut changes = Vec::new();
         self.rows.add(ids, &[Arc::new(rows)], weight, |row, before| {
             let [before, after] = [before, before + weight(row)].map(|it| it.clamp(0, copies_max));

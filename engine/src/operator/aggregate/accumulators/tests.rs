@@ -17,7 +17,7 @@ fn median(distinct: bool) -> AggregateCall {
     AggregateCall { distinct, ..call("m:float", function, &[("v", 0)]) }
 }
 
-/// Values in no order, of which many occur twice.
+/// Unordered values with many duplicates.
 fn values(count: usize) -> Vec<usize> {
     (0..count).map(|nth| nth * 7919 % count * 2 / 3).collect()
 }
@@ -31,7 +31,7 @@ fn expected(values: &[usize], distinct: bool) -> String {
     format!("{:?}", (values[values.len() / 2] + values[(values.len() - 1) / 2]) as f64 / 2.0)
 }
 
-/// Returns the last cell that has been emitted, if anything has.
+/// Returns the last emitted cell, if any.
 fn last_result(test: &mut Harness) -> Option<String> {
     Some(test.lines().last()?.rsplit(' ').next()?.to_owned())
 }

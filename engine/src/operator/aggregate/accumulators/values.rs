@@ -67,7 +67,7 @@ impl<T: ArrowPrimitiveType> Values for Natives<T> {
     ) -> Result<()> {
         let column = match args[0].as_primitive_opt::<T>() {
             Some(column) => column.clone(),
-            // Times are numbers of the same width: nothing is copied.
+            // Timestamps are reinterpreted as integers of the same width, without a copy.
             None => cast(&args[0], &T::DATA_TYPE)
                 .map_err(|error| Error::compute("read an aggregate's argument", error))?
                 .as_primitive::<T>()

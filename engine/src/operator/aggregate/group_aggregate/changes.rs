@@ -11,9 +11,9 @@ use crate::{Error, Result};
 /// The previously emitted results of the groups that have changed since the last flush.
 pub(crate) struct EmittedResults {
     ids: Vec<u32>,
-    /// For each aggregate, the pieces in the order in which they were added.
+    /// For each aggregate, its result arrays in insertion order.
     columns: Vec<Vec<ArrayRef>>,
-    /// The piece and row of each group's results.
+    /// The array index and row index of each group's results.
     places: Vec<(usize, usize)>,
 }
 
@@ -117,7 +117,7 @@ impl EmittedResults {
     }
 }
 
-/// Rows to gather: the group of each, where its results are, and its weight.
+/// The rows to gather: for each, its group, the location of its results and its weight.
 #[derive(Default)]
 struct ChangedGroups {
     ids: Vec<u32>,

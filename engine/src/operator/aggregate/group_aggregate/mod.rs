@@ -211,7 +211,7 @@ impl GroupAggregate {
         Ok(())
     }
 
-    /// Counts the retractions of a group that still wait for their rows.
+    /// Counts the retractions of a group whose insertions have not arrived yet.
     fn count_unmatched(&mut self, id: usize) {
         self.counts.unmatched_retractions += self.groups.rows[id].min(0).unsigned_abs();
     }
@@ -220,7 +220,7 @@ impl GroupAggregate {
         self.keys.is_empty() || self.groups.rows[id as usize] > 0
     }
 
-    /// Emits the keys among those just found that are new.
+    /// Emits the keys of the current batch that have not been seen before.
     fn emit_new(&mut self, out: &mut Output) -> Result<()> {
         let mut new = Vec::new();
         for id in &self.ids {

@@ -68,9 +68,9 @@ struct Probing {
     rest: Rest,
 }
 
-/// What is left to do for a batch.
+/// The remaining work for a batch.
 enum Rest {
-    /// The candidates from the cursor on. The number is that of the candidates before it.
+    /// The candidates from the cursor on, and the number of candidates already examined.
     Pairs(Cursor, usize),
     /// The left rows to review, if the join is [counting].
     Review(Vec<u32>),

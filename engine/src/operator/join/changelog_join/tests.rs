@@ -29,7 +29,7 @@ fn spec(join_type: JoinType, inputs: [ChangelogMode; 2]) -> ChangelogJoinSpec {
     }
 }
 
-/// A join of a key and a number on either side.
+/// A join whose sides each have a key column and an integer column.
 fn small(join_type: JoinType, inputs: [ChangelogMode; 2]) -> Harness {
     let output = match join_type {
         JoinType::LeftSemi | JoinType::LeftAnti => "k:int n:int",
@@ -251,7 +251,8 @@ impl Random {
     }
 }
 
-/// Rows of a side in random order and batches, with others that come and go, or go and come.
+/// Returns a side's rows in random order and batches, mixed with insertions and retractions that
+/// cancel out in either order.
 fn changes(case: &compare::Case, side: usize, mode: ChangelogMode, seed: u64) -> Vec<Batch> {
     let whole = |case: &compare::Case| {
         let parts = case.split(side, 1);
@@ -283,7 +284,7 @@ fn changes(case: &compare::Case, side: usize, mode: ChangelogMode, seed: u64) ->
     batches
 }
 
-/// Gives the parts of a batch to the subtasks that get them by their key.
+/// Partitions a batch among subtasks by key.
 fn deal_out(tests: &mut [Harness], port: usize, batch: &Batch, keyless: bool) {
     let parallelism = if keyless { 1 } else { tests.len() };
     let hashes = hash_keys(batch.rows(), &[0]).unwrap();
@@ -297,9 +298,8 @@ fn deal_out(tests: &mut [Harness], port: usize, batch: &Batch, keyless: bool) {
     }
 }
 
-/// Joins a case, in one subtask and after a restore in three; returns the rows that stand at the
-/// end. At no time is there less than none of a row, but for those that a null keeps from being
-/// joined.
+/// Runs a case in one subtask, then in three after a restore, and returns the final rows. No
+/// multiplicity is ever negative, except for rows that a NULL key prevents from joining.
 fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> {
     let (join_type, inputs, keyless) = (spec.join_type, spec.inputs, spec.on.is_empty());
     let mut tests = vec![compare::harness(OperatorSpec::ChangelogJoin(spec), join_type)];
@@ -388,7 +388,7 @@ async fn marked_rows_are_those_of_a_semi_and_an_anti_join() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever the order, the batches and the moment of the restore.
+    /// Holds for any order, batching and restore point.
     #[test]
     fn the_order_of_changes_makes_no_difference(seed in 0_u64..1000, order in 0_u64..1000) {
         let case = compare::Case::random(seed, 40);
@@ -418,7 +418,7 @@ fn rows_go_with_the_watermark_and_one_that_would_miss_them_is_late() {
     assert_eq!(test.operator().counts().late_rows, 1);
 }
 
-/// Adds up the weights of what has come out.
+/// Sums the weights of the output.
 fn standing(test: &mut Harness) -> i64 {
     let weight = |batch: &Batch| {
         batch

@@ -55,7 +55,7 @@ pub(crate) struct IntervalJoin {
     writers: [SideWriter; 2],
     probing: Option<Probing>,
     backlog: Backlog,
-    /// A watermark that arrived after the backlog and waits for it.
+    /// A watermark that is deferred until the backlog before it has been joined.
     pending_watermark: Option<Watermark>,
     key_groups: u16,
 }
@@ -67,7 +67,7 @@ struct Probing {
     incoming: InputRows,
     /// The slices of the other side that it has yet to probe.
     reached: Vec<i64>,
-    /// The position in the last of these.
+    /// The position within the last slice of `reached`.
     cursor: Cursor,
     /// Which rows have matched, if the side is tracked.
     found: Vec<bool>,
@@ -81,9 +81,9 @@ struct SliceRows {
     times: Vec<i64>,
     /// Whether each row has matched; empty if the side is not tracked.
     marks: Vec<bool>,
-    /// The same at the last snapshot.
+    /// The match flags at the last snapshot.
     saved_marks: Vec<bool>,
-    /// The last time among them.
+    /// The latest time of any row in the slice.
     last: Option<i64>,
 }
 
@@ -173,7 +173,7 @@ impl IntervalJoin {
         without_late(rows, column, |row, time| time <= passed(row))
     }
 
-    /// Returns the slices that rows of these times reach on the other side.
+    /// Returns the range of the other side's slices that rows with these times can match.
     fn reached(&self, side: usize, times: &[i64]) -> RangeInclusive<i64> {
         let (from, to) = self.reach[side];
         let span = times.iter().min().zip(times.iter().max()).filter(|_| from <= to);
@@ -322,7 +322,7 @@ impl IntervalJoin {
         let reached_back = self.reach.iter().map(|(from, _)| from.saturating_neg()).max();
         let waits = self.shape.roles.iter().any(|role| role.emits_unmatched());
         let waiting = if waits {
-            // A row waits until its own reach has passed, then for the rest of its slice.
+            // A row waits until its match interval has passed, then until the end of its slice.
             let reached_on = self.reach.iter().map(|(_, to)| *to).max();
             reached_on.unwrap_or(0).max(0).saturating_add(self.slice)
         } else {

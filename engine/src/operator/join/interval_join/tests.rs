@@ -132,7 +132,7 @@ fn the_watermark_waits_for_the_oldest_time_that_may_still_come_out() {
     let mut test = join(spec(JoinType::Inner));
     assert_eq!(test.watermark(1000), 980);
     let mut test = join(spec(JoinType::Left));
-    // As long as a row waits for its matches, plus one slice.
+    // The delay is the time that a row waits for matches, plus one slice.
     assert_eq!(test.watermark(5000), 5000 - 20 - 1000);
     assert_eq!(test.watermark(i64::MAX), i64::MAX);
 }
@@ -184,8 +184,8 @@ fn nobody_has_a_match_in_an_empty_interval() {
     test.expect("+ 1 1 100 0 ~ ~ ~ ~\n + ~ ~ ~ ~ 1 2 95 0\n + ~ ~ ~ ~ 1 3 96 0");
 }
 
-/// Feeds a random case with rising watermarks; halfway the join is restored from a snapshot,
-/// from one subtask into two, whose outputs are put together.
+/// Runs a random case with advancing watermarks. Halfway through, the join is restored from one
+/// subtask into two, whose outputs are combined.
 fn run(spec: IntervalJoinSpec, case: &compare::Case, seed: u64, restores: bool) -> Vec<String> {
     let keyless = spec.on.is_empty();
     let mut tests = vec![join(spec)];
@@ -205,7 +205,7 @@ fn run(spec: IntervalJoinSpec, case: &compare::Case, seed: u64, restores: bool) 
                 tests[subtask].batch_at(port, Batch::insert(part));
             }
         }
-        // Times are at most as far behind the number of their row as they are rounded down.
+        // A row's time lags its row number by at most the rounding step.
         let watermark = (left_rows.min(right_rows) as i64) / 10 * 10 - 1;
         for test in &mut tests {
             test.watermark(watermark);
@@ -220,7 +220,7 @@ fn run(spec: IntervalJoinSpec, case: &compare::Case, seed: u64, restores: bool) 
     lines
 }
 
-/// Deals rows out to subtasks as an exchange does: by the key group of their key.
+/// Partitions rows among subtasks by key group, as an exchange does.
 fn deal_out(rows: &RecordBatch, parallelism: usize, keyless: bool) -> Vec<(usize, RecordBatch)> {
     if keyless || parallelism == 1 {
         return vec![(0, rows.clone())];

@@ -1,4 +1,4 @@
-//! Recognises the predicates that the planner makes of IN and NOT IN.
+//! Recognises the join predicates that the planner generates for IN and NOT IN.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ impl Comparison {
     }
 }
 
-/// Returns whether values of a type are equal exactly if GROUP BY puts them into one group.
+/// Returns whether `=` and GROUP BY agree on which values of a type are equal.
 pub(crate) fn is_plain(data_type: &DataType) -> bool {
     !data_type.is_nested() && !matches!(data_type, DataType::Null | DataType::Dictionary(..))
 }

@@ -7,7 +7,7 @@ use crate::batch::TARGET_BATCH_ROWS;
 /// row has.
 #[derive(Debug, Default)]
 pub(crate) struct Cursor {
-    /// The next row whose candidates are looked for.
+    /// The next row to find candidates for.
     row: usize,
     /// Candidates of the earlier rows, and how many of them were returned.
     found: Pairs,

@@ -35,7 +35,7 @@ pub(crate) fn split_by_mask(
     Ok((select(mask)?, select(&others)?))
 }
 
-/// Compares two columns of keys that hold no null, row by row.
+/// Compares two non-null key columns row by row.
 pub(crate) fn equal(left: &ArrayRef, right: &ArrayRef) -> Result<BooleanArray> {
     let failed = |error| Error::compute("compare the keys of a join", error);
     if left.data_type().is_nested() {

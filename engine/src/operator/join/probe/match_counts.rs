@@ -1,4 +1,4 @@
-//! Finds out whether left rows have a match without forming pairs.
+//! Determines whether left rows have a match, without forming pairs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ struct Case {
     left_rows: BTreeSet<(u32, u32)>,
 }
 
-/// The keys and operands of a batch, and its rows by their NULLs.
+/// The keys and operands of a batch, with its rows grouped by NULL mask.
 struct Divided {
     columns: Vec<ArrayRef>,
     rows: BTreeMap<NullMask, Vec<u32>>,
@@ -106,13 +106,13 @@ impl MatchCounts {
         Some(Self { comparison, keys, key_fields, equal_nulls, masks, cases })
     }
 
-    /// Forgets all rows and masks.
+    /// Removes all rows and masks.
     pub(crate) fn clear(&mut self) {
         (self.masks, self.cases) = Default::default();
     }
 
-    /// Records which operands are NULL in these rows. Returns true if a mask is new: all rows are
-    /// forgotten then, and the caller has to add them again.
+    /// Records which operands are NULL in these rows. Returns true if a mask is new: the index is
+    /// then emptied, and the caller must add all rows again.
     pub(crate) fn learn(&mut self, side: usize, rows: &RecordBatch) -> Result<bool> {
         let known = self.masks[side].len();
         let divided = self.divide(side, rows)?;
@@ -156,7 +156,7 @@ impl MatchCounts {
         Ok(Divided { columns, rows: divided })
     }
 
-    /// Calls `visit` with each case that has some of these rows, the indices of those, and their
+    /// Calls `visit` for each case that applies to some of these rows, with their indices and
     /// classes.
     fn each_case(
         &mut self,
@@ -186,8 +186,8 @@ impl MatchCounts {
         Ok(matched)
     }
 
-    /// Does the same against a complete right side, which must be the same until the index is
-    /// [cleared](Self::clear).
+    /// Like [`matched`](Self::matched), but against a complete right side, which must not change
+    /// until the index is [cleared](Self::clear).
     pub(crate) fn matched_among(
         &mut self,
         rows: &RecordBatch,
@@ -221,7 +221,7 @@ impl MatchCounts {
     }
 
     /// Adds `copies` of each right row, or removes them if that is negative. Returns the numbers of
-    /// the left rows that may have got their first match or lost their last, in order.
+    /// the left rows that may have gained their first match or lost their last, in order.
     ///
     /// Unless `keeps` is set, rows that match no left row are not remembered.
     pub(crate) fn add_right(

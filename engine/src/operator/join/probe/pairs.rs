@@ -31,7 +31,7 @@ impl Pairs {
         self.probe.len()
     }
 
-    /// Returns whether there are none.
+    /// Returns whether there are no pairs.
     pub(crate) fn is_empty(&self) -> bool {
         self.probe.is_empty()
     }
@@ -42,7 +42,7 @@ impl Pairs {
         Self { probe: probe.to_vec(), stored: stored.to_vec() }
     }
 
-    /// Keeps those for which the mask is true; null counts as false.
+    /// Keeps the pairs for which the mask is true; NULL counts as false.
     pub(crate) fn retain(&mut self, mask: &BooleanArray) {
         if mask.null_count() == 0 && mask.true_count() == self.len() {
             return;
@@ -78,7 +78,7 @@ enum Places {
 }
 
 impl<'a> SelectedRows<'a> {
-    /// Picks rows of a batch.
+    /// Selects rows of a batch.
     pub(crate) fn of_batch(batch: &'a RecordBatch, rows: &[u32]) -> Self {
         let all = rows.len() == batch.num_rows()
             && rows.iter().enumerate().all(|(place, row)| place == *row as usize);

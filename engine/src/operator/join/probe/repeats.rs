@@ -17,7 +17,7 @@ pub(crate) struct Repeats {
 
 struct Repeated {
     rows: Batch,
-    /// The copies still to emit of the last rows; `None` if each row has one.
+    /// The copies still to emit for each row of the last batch; `None` if each row has one.
     copies: Option<VecDeque<usize>>,
 }
 

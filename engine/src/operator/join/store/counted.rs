@@ -57,8 +57,8 @@ impl CountedRows {
     }
 
     /// Applies a batch to the multiplicities. Returns the rows that affect the other side, with
-    /// their numbers. An insertion that cancels a retraction, earlier or in the same batch, does
-    /// not.
+    /// their numbers. An insertion that cancels an earlier retraction, or one in the same batch, is
+    /// omitted.
     pub(crate) fn count(&mut self, incoming: InputRows, now: TimestampMs) -> Result<InputRows> {
         self.intern(&incoming.rows)?;
         self.table.mark(&self.ids);
@@ -120,7 +120,7 @@ impl CountedRows {
         }
     }
 
-    /// Visits the rows with this hash of their keys.
+    /// Visits the rows with the given key hash.
     #[inline]
     pub(crate) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
         self.index.find(hash, visit);
@@ -147,7 +147,7 @@ impl CountedRows {
 
     /// Returns how many copies of a row the other side has been joined with.
     pub(crate) fn joined(&self, id: u32) -> usize {
-        // It is never below 0.
+        // `joined` is never negative.
         self.copies[id as usize].joined as usize
     }
 

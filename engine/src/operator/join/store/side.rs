@@ -38,7 +38,7 @@ impl InputRows {
         self.weights.as_ref().map_or(1, |weights| weights[row])
     }
 
-    /// Picks some rows, in their order.
+    /// Selects rows, preserving their order.
     pub(crate) fn take(self, rows: &[u32]) -> Result<Self> {
         if rows.len() == self.rows.num_rows() {
             return Ok(self);
@@ -109,7 +109,7 @@ impl SideStore {
         matches!(self.rows, StoredRows::Counted(_))
     }
 
-    /// Returns the rows that affect the other side.
+    /// Updates the multiplicities, and returns the rows that affect the other side.
     pub(crate) fn count(&mut self, incoming: InputRows, now: TimestampMs) -> Result<InputRows> {
         match &mut self.rows {
             StoredRows::AppendOnly(_) => Ok(incoming),
@@ -139,7 +139,7 @@ impl SideStore {
         }
     }
 
-    /// Returns the numbers of the rows that were [kept](Self::keep) last.
+    /// Returns the numbers of the rows stored by the last call of [`keep`](Self::keep).
     pub(crate) fn numbers_of_last(&self, incoming: &InputRows) -> Vec<u32> {
         match &self.rows {
             StoredRows::AppendOnly(appended) => {
@@ -173,7 +173,7 @@ impl SideStore {
         }
     }
 
-    /// Visits the rows with this hash of their keys.
+    /// Visits the rows with the given key hash.
     #[inline]
     pub(crate) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
         match &self.rows {

@@ -31,8 +31,8 @@ pub(crate) struct RowTable {
     hashes: Vec<u64>,
     /// For each hash among the indexed rows, the last row that has it.
     heads: HashTable<Head>,
-    /// For each indexed row, the row before it with the same hash. Rows from its length on are
-    /// not indexed.
+    /// For each indexed row, the previous row with the same hash. Rows beyond its length are not
+    /// indexed yet.
     previous: Vec<u32>,
     /// Probes since rows were last indexed.
     scans: usize,
@@ -89,7 +89,7 @@ impl RowTable {
         self.len() - self.heads.len() + 1
     }
 
-    /// Returns the batch of a row and its place there.
+    /// Returns the batch that contains a row, and the row's index in it.
     pub(crate) fn locate(&self, row: u32) -> (usize, usize) {
         let batch = self.starts.partition_point(|start| *start <= row) - 1;
         (batch, (row - self.starts[batch]) as usize)
@@ -108,7 +108,7 @@ impl RowTable {
         })
     }
 
-    /// Returns the rows that a snapshot has to write, each batch with the number of its first.
+    /// Returns the rows that a snapshot must write, each batch with the number of its first row.
     pub(crate) fn take_unsaved(&mut self) -> Vec<(usize, RecordBatch)> {
         let first = self.saved.take_unsaved(self.hashes.len()).start;
         let rest = |(start, rows): (&u32, &RecordBatch)| {

@@ -41,7 +41,7 @@ pub(crate) struct OverAggregate {
     groups: OrderedGroups,
     /// Makes results comparable.
     converter: RowConverter,
-    /// The greatest [reach] of the calls.
+    /// The maximum [reach] of the calls.
     reach: Option<usize>,
     /// The groups that have changed since the last flush, with their changes unless the mode is
     /// [`Emit::Final`].
@@ -49,7 +49,7 @@ pub(crate) struct OverAggregate {
     /// The index of each group in `dirty`.
     dirty_index: Pages<Option<u32>>,
     change_count: usize,
-    /// How many of the dirty groups the current flush has done.
+    /// The number of dirty groups that the current flush has processed.
     flushed: usize,
     is_over: bool,
 }
@@ -331,7 +331,7 @@ impl Operator for OverAggregate {
         if self.flushed < self.dirty.len() {
             out.pause();
         } else {
-            // This moves rows, so it waits until no change refers to one.
+            // This moves rows, so it is deferred until no pending change refers to a row.
             self.groups.tidy(std::mem::take(&mut self.dirty).into_iter().map(|(id, _)| id));
             self.flushed = 0;
         }

@@ -55,7 +55,7 @@ fn only_rows_whose_results_differ_are_emitted_again() {
     test.rows("- a 8 2");
     test.flush();
     test.expect("- a 8 2 3 1\n - a 7 3 6 2\n + a 7 3 4 1\n - a 6 4 9 3\n + a 6 4 8 3");
-    // What comes to nothing is not emitted.
+    // Changes that cancel out are not emitted.
     test.rows("- b 1 7");
     test.rows("+ b 1 7");
     test.flush();

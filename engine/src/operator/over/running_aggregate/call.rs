@@ -19,7 +19,7 @@ use crate::{Error, Result};
 /// Each row's result is read before the next row of its key is added, yet all keys are processed as
 /// a batch.
 pub(super) struct Rounds {
-    /// The rows round by round, and where in that order each row is.
+    /// The row indices ordered by round, and the position of each row in that order.
     order: UInt32Array,
     places: UInt32Array,
     /// Their keys, in that order.

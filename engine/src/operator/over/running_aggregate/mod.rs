@@ -57,8 +57,7 @@ impl RunningAggregate {
     /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` if keys or arguments cannot be kept, `Compute` if a function rejects
-    /// them.
+    /// `Invalid` if keys or arguments cannot be stored, `Compute` if a function rejects them.
     pub(crate) fn new(
         spec: &RunningAggregateSpec,
         node: &OperatorNode,

@@ -63,14 +63,14 @@ fn before(position: i64, Distance { months, units, .. }: Distance) -> i64 {
     time.timestamp_millis() - units
 }
 
-/// Key, how far the row is ahead of the watermark, value, and what happens then.
+/// The key, the row's distance ahead of the watermark, the value, and the next action.
 type Step = (i64, i64, i64, i32);
 
 fn steps(count: usize) -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec((0..3_i64, 0..4_i64, 0..99_i64, 0..6), 0..count)
 }
 
-/// Runs rows whose times `time` says of numbers that rise.
+/// Runs rows whose times `time` computes from ascending integers.
 fn check(frame: RunningFrame, steps: Vec<Step>, time: impl Fn(i64) -> i64) {
     let (mut test, mut rows, mut found) = (sum_and_max(frame), Vec::new(), Vec::new());
     for (step, (key, ahead, value, then)) in (0..).zip(steps) {

@@ -40,7 +40,7 @@ pub(crate) struct TopN {
     is_dirty: Pages<bool>,
     /// The previously emitted rows of the dirty groups.
     before: Vec<Ranked>,
-    /// How many of them the flush that is under way has done.
+    /// The number of dirty groups that the current flush has processed.
     flushed: usize,
     /// Whether rows beyond the rank range are dropped.
     drops_rest: bool,

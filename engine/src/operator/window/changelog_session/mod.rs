@@ -51,7 +51,7 @@ pub(crate) struct ChangelogSession {
     /// The sessions that `rows` form. It is not saved, but rebuilt at a restore.
     timeline: Timeline,
     deadlines: Pages<Deadlines>,
-    /// Groups by when they are due, or by earlier times.
+    /// Timers for the groups. A timer may be earlier than its group's deadline.
     due: Timers,
     /// The due groups that the current watermark has yet to visit, the next one last.
     closing: Vec<u32>,
@@ -76,7 +76,7 @@ impl Deadlines {
     const EMPTY: Self = Self { due_at: TimestampMs::MAX, awaits_until: None };
 }
 
-/// Rows of some groups, each group's in their order.
+/// The rows of several groups, in order within each group.
 #[derive(Default)]
 struct Listed {
     ids: Vec<u32>,
@@ -88,7 +88,7 @@ impl ChangelogSession {
     /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` if rows cannot be ordered, or divided by the keys.
+    /// `Invalid` if rows cannot be ordered, or partitioned by the keys.
     pub(crate) fn new(
         spec: &ChangelogSessionSpec,
         node: &OperatorNode,
@@ -223,7 +223,7 @@ impl ChangelogSession {
         Ok(())
     }
 
-    /// Records that a group has got a placeholder.
+    /// Records that a group has a placeholder.
     fn await_update(&mut self, id: u32, latest: TimestampMs) {
         let until = latest.max(self.watermarks.maximum()).saturating_add(self.spec.sessions.gap_ms);
         self.deadlines[id as usize].awaits_until = Some(until);
@@ -244,8 +244,7 @@ impl ChangelogSession {
         });
     }
 
-    /// Takes the next due groups, and lists about a batch of the rows of their sessions that are
-    /// over.
+    /// Takes the next due groups, and lists about one batch of rows from their closed sessions.
     fn list_closing(&mut self, passed: TimestampMs) -> (Vec<u32>, Listed) {
         let (mut ids, mut listed) = (Vec::new(), Listed::default());
         while listed.ids.len() < TARGET_BATCH_ROWS
@@ -268,7 +267,8 @@ impl ChangelogSession {
         (ids, listed)
     }
 
-    /// Drops listed rows, whose sessions are over, and returns those to emit with their sessions.
+    /// Removes the listed rows of closed sessions, and returns the ones to emit with their
+    /// sessions.
     fn close(
         &mut self,
         listed: &Listed,
@@ -292,7 +292,7 @@ impl ChangelogSession {
             first = own.end;
             let stands = |row: &usize| listed.copies[*row] > 0 && !is_placeholder(row);
             let over: Vec<usize> = own.clone().filter(stands).collect();
-            // A retraction waits for its row as long as that would not be late.
+            // A retraction waits for its insertion for as long as the insertion would be on time.
             let mut settled = if passed == TimestampMs::MAX { passed } else { TimestampMs::MIN };
             for session in over.chunk_by(is_near) {
                 let copies =

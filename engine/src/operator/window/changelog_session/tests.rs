@@ -55,7 +55,7 @@ fn a_watermark_and_a_restore_between_the_lines_of_an_update_split_nothing() {
     test.rows("+ 1 107 +U");
     test.watermark(117);
     test.expect("");
-    // This one's other half is of another key.
+    // The other half of this update has a different key.
     test.rows("+ 1 107 -U\n+ 2 107 +U");
     test.watermark(126);
     test.expect(
@@ -133,7 +133,7 @@ fn many_sessions_of_a_key_fire_a_batch_at_a_time() {
 }
 
 proptest! {
-    /// The model looks at all rows at every watermark.
+    /// The reference model rescans all rows at every watermark.
     #[test]
     fn sessions_are_those_of_the_rows_that_stand_whatever_the_restores(
         steps in prop::collection::vec((0..2_i64, -9..12_i64, prop::option::of(0..99_usize), 0..5), 0..80),

@@ -11,11 +11,11 @@ use crate::work;
 /// A group and a time.
 type Point = (u32, TimestampMs);
 
-/// Knows where sessions end while rows are inserted and removed. Each change looks only at the
-/// neighbouring times of its group.
+/// Tracks session ends as rows are inserted and removed. Each change looks only at the neighbouring
+/// times of its group.
 pub(super) struct Timeline {
     gap_ms: i64,
-    /// The number of different rows at each time, placeholders included.
+    /// The number of distinct rows at each time, placeholders included.
     rows: BTreeMap<Point, u32>,
     /// The time of the last row of each session.
     lasts: BTreeSet<Point>,
@@ -30,7 +30,7 @@ fn until(group: u32, time: TimestampMs) -> RangeInclusive<Point> {
 }
 
 fn bytes_of_placeholder(row: &[u8]) -> usize {
-    /// What a node of a set of rows and its entry in the map take.
+    /// The size of a B-tree set node plus its map entry, in bytes.
     const SET_BYTES: usize = 272;
     allocated_bytes(row.len()) + SET_BYTES
 }
@@ -133,7 +133,7 @@ impl Timeline {
     }
 
     /// Removes the first sessions of a group that end by `passed`, and returns the number of their
-    /// different rows. It stops after the session with which that number reaches `enough`.
+    /// distinct rows. It stops after the session with which that number reaches `enough`.
     pub(super) fn take_sessions(
         &mut self,
         group: u32,

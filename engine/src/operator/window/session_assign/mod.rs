@@ -62,7 +62,7 @@ pub(crate) struct SessionAssign {
 struct Session {
     group: u32,
     window: Span,
-    /// Its rows are linked from the first to the last.
+    /// The first and last row of its linked list.
     rows: (RowRef, RowRef),
     /// How many sessions were opened before it.
     sequence: u64,
@@ -74,7 +74,7 @@ impl SessionAssign {
     /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` if the gap is not positive or rows cannot be divided by the keys.
+    /// `Invalid` if the gap is not positive or rows cannot be partitioned by the keys.
     pub(crate) fn new(
         spec: &SessionAssignSpec,
         node: &OperatorNode,

@@ -26,7 +26,7 @@ fn rows_come_out_when_nothing_has_come_for_the_gap() {
     test.watermark(119);
     test.expect("");
     test.watermark(120);
-    // Rows exactly the gap apart are of one session.
+    // Rows exactly one gap apart belong to the same session.
     test.expect("+ 1 100 0 100 120 119\n + 1 110 2 100 120 119");
     test.watermark(i64::MAX);
     test.expect("+ 1 121 3 121 131 130");
@@ -49,7 +49,7 @@ fn a_row_is_late_only_if_its_session_is_over() {
     let mut test = sessions(vec![0]);
     test.rows("+ 1 100 0\n + 2 100 0");
     test.watermark(105);
-    // Its own window is over, but that of the row before is open.
+    // The row's own window is closed, but the previous row's window is still open.
     test.rows("+ 1 91 1\n + 2 89 2\n + 3 95 3\n + 3 ~ 4");
     test.watermark(i64::MAX);
     test.expect("+ 1 100 0 91 110 109\n + 1 91 1 91 110 109\n + 2 100 0 100 110 109");
@@ -68,7 +68,7 @@ fn a_row_is_late_whose_session_has_fired_although_its_own_would_be_open() {
             test = test.restored(&state, 0, 1);
         }
         test.rows("+ 1 105 1\n + 1 110 2\n + 1 111 3\n + 1 120 4");
-        // It would put the open session together with the one that has fired.
+        // The row would merge the open session with the one that has fired.
         test.watermark(125);
         test.rows("+ 1 108 5");
         test.watermark(130);
@@ -152,7 +152,7 @@ fn work_is_linear_in_the_open_sessions_of_a_key() {
     }
 }
 
-/// Cuts sorted times of one key into sessions.
+/// Splits the sorted times of one key into sessions.
 fn expected(rows: &[(i64, i64)]) -> Vec<String> {
     let mut lines = Vec::new();
     for key in 0..3 {
@@ -184,7 +184,7 @@ proptest! {
             let (now, later) = rest.split_at((*length).min(rest.len()));
             let lines = now.iter().map(|(key, time)| format!("+ {key} {time} 0"));
             test.rows(&lines.collect::<Vec<_>>().join("\n"));
-            // Nothing to come is late.
+            // No later row is late.
             let least = later.iter().map(|row| row.1).min().unwrap_or(0);
             test.watermark(least - 1);
             found.extend(test.lines());

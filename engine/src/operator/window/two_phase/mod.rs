@@ -77,7 +77,7 @@ fn sends_only_here(graph: &JobGraph, stage: &Stage) -> bool {
     stage.sink.is_none() && graph.outputs(stage.id).count() == 1
 }
 
-/// Returns where columns are among the keys, if all are.
+/// Returns the positions of columns among the keys; `None` unless all are keys.
 fn positions(columns: &[usize], keys: &[usize]) -> Option<Vec<usize>> {
     columns.iter().map(|column| keys.iter().position(|key| key == column)).collect()
 }

@@ -120,7 +120,7 @@ fn field_of_bid(table: &SchemaRef, name: &str) -> Arc<dyn PhysicalExpr> {
     Arc::new(ScalarFunctionExpr::try_new(get_field(), args, table, options).unwrap())
 }
 
-/// Bids of nexmark, made to be `BID`, with their time as the watermark.
+/// Nexmark bids, projected to `BID`, with their time as the watermark.
 fn bids(events: u64) -> SourceSpec {
     let time = DataType::Timestamp(TimeUnit::Millisecond, None);
     let bid = DataType::Struct(

@@ -240,7 +240,7 @@ impl WindowAggregate {
             return self.slices.take(&done);
         }
         if matches!(cut, Window::Cumulate { .. }) {
-            // The windows to come contain all these slices, so they need not be merged again.
+            // All later windows contain these slices, so they are merged only once.
             return self.slices.cumulate(&spans);
         }
         let result = self.slices.read(&spans);

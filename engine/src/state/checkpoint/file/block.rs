@@ -85,7 +85,7 @@ fn write_stream(
     writer.finish()
 }
 
-/// Reads a stream of one batch, up to its end.
+/// Reads a stream that contains one batch, up to its end.
 fn read_stream(block: &mut Cursor<&[u8]>) -> Result<RecordBatch> {
     let batches = StreamReader::try_new(block, None)?.collect::<Result<Vec<_>>>()?;
     let several = |all: Vec<_>| ArrowError::IpcError(format!("it has {} batches", all.len()));

@@ -13,7 +13,7 @@ use crate::{Error, Result};
 /// omitted because all rows share it.
 pub(super) struct RowFormat {
     schema: SchemaRef,
-    /// Where each column is, in the order of the schema.
+    /// The location of each column, in schema order.
     sources: Vec<Source>,
     /// The columns that are encoded, in their order.
     encoded: Vec<usize>,
@@ -131,7 +131,7 @@ impl RowFormat {
         Ok(())
     }
 
-    /// Returns a row of the batch, for which `buffer` may be used.
+    /// Returns an encoded row of the batch, possibly assembled in `buffer`.
     #[inline]
     pub(super) fn row<'a>(&'a self, row: usize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
         if !self.has_peers {

@@ -41,7 +41,7 @@ pub struct SplitPool {
     state: Mutex<State>,
 }
 
-/// How the splits of a pool are read.
+/// The read order of the splits of a pool.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reading {
     /// Whether splits are interleaved, lowest watermark first, instead of read in sequence.
@@ -61,7 +61,7 @@ struct State {
     /// The pending discovery of new splits.
     look: Option<Step>,
     has_looked: bool,
-    /// The error of the last discovery.
+    /// The error of the last split discovery.
     failed: Option<Error>,
 }
 
@@ -73,7 +73,7 @@ pub(crate) type Step = Shared<BoxFuture<'static, ()>>;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PieceKey(usize, usize);
 
-/// A piece that belongs to one subtask from now on.
+/// A piece that has been assigned to one subtask.
 pub(crate) struct SharedPiece {
     pub(crate) key: PieceKey,
     pub(crate) state: SplitState,
@@ -174,7 +174,7 @@ impl SplitPool {
         state.splits.push(SharedSplit::new(split, is_followed, reader, self.reading.by_time));
     }
 
-    /// Adds the splits that the watch has found.
+    /// Adds newly discovered splits.
     fn add_found(&self, watch: &dyn Watch, found: Result<Vec<Split>>) {
         let state = &mut *self.lock();
         state.look = None;
@@ -205,7 +205,7 @@ impl SplitPool {
     }
 
     fn pieces_max_of(&self, splits: usize) -> usize {
-        // All splits must be read concurrently, and each reader needs a second to choose from.
+        // All splits must be read concurrently, and each reader needs a second one to choose.
         if self.reading.by_time { splits.div_ceil(self.readers).max(2) } else { 1 }
     }
 
@@ -369,7 +369,7 @@ impl SplitPool {
         untaken
     }
 
-    /// Returns the share of one subtask in the bytes that untaken pieces hold.
+    /// Returns one subtask's share of the memory held by untaken pieces.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.lock().splits.index().ready_bytes / self.readers
     }

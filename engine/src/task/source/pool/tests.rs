@@ -26,16 +26,16 @@ use crate::time::SimulatedClock;
 
 const BY_TIME: Reading = Reading { by_time: true, in_order: false };
 
-/// Files with the event times of their rows. A row is known by its file and its place.
+/// Files with the event times of their rows. A row is identified by its file and index.
 #[derive(Debug, Clone)]
 struct Files {
     times: Arc<Vec<Vec<TimestampMs>>>,
-    /// The number of rows of a piece, and of a batch.
+    /// The number of rows per piece and per batch.
     piece: usize,
     batch: usize,
 }
 
-/// Which rows of which file: written as `begin..end`.
+/// A range of rows of a file, encoded as `begin..end`.
 struct Rows {
     files: Files,
     file: usize,
@@ -87,7 +87,7 @@ impl Divisible for Files {
     }
 }
 
-/// The split that stands for files which are still to come.
+/// The placeholder split for files that have not been discovered yet.
 const NEW: &str = "new";
 
 /// Finds nothing, then all files at once, then nothing more.
@@ -204,7 +204,7 @@ struct Readers {
     idle: Vec<bool>,
     /// The watermark downstream of all subtasks.
     reached: TimestampMs,
-    /// The rows that have come, with the least watermark at that time.
+    /// The rows received, each with the minimum watermark at that time.
     rows: Vec<(i64, TimestampMs, TimestampMs)>,
 }
 
@@ -293,7 +293,7 @@ proptest! {
         turns in prop::collection::vec(any::<prop::sample::Index>(), 0..120),
         barrier in prop::collection::vec(0_usize..120, 3),
     ) {
-        // Each file is in the order of time, but for a little.
+        // Each file is in time order, with slight disorder.
         let files = files.into_iter().map(|file| {
             let times = file.iter().enumerate();
             times.map(|(row, time)| 10 * row as TimestampMs + time).collect::<Vec<_>>()

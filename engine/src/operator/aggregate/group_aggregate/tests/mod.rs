@@ -139,7 +139,7 @@ fn a_large_state_is_written_in_pieces_that_make_up_the_whole() {
     test.batches();
     assert!(state.len() > 1, "it is written whole");
     let mut restored = test.restored(&state, 0, 1);
-    // Each value is there already: nothing changes, in whichever piece it was.
+    // All values are duplicates, so no result changes, whichever piece held them.
     restored.batch_at(0, rows());
     restored.flush();
     restored.expect("");
@@ -503,7 +503,7 @@ fn all_kinds() -> (Vec<AggregateCall>, &'static str, &'static str) {
     (calls, output, columns)
 }
 
-/// Returns the rows of a changelog that remain, as the lines of insertions.
+/// Applies a changelog and returns the remaining rows, formatted as insertions.
 fn fold(lines: Vec<String>) -> Vec<String> {
     let mut rows: BTreeMap<String, i64> = BTreeMap::new();
     for line in lines {
@@ -587,7 +587,7 @@ proptest! {
         }
     }
 
-    /// The groups of one subtask go to others and come back, none lost and none twice.
+    /// Rescaling out and back in neither loses nor duplicates a group.
     #[test]
     fn state_moves_to_another_parallelism(rows in rows(), parallelism in 2_usize..5) {
         let lines: Vec<String> = rows

@@ -47,7 +47,7 @@ fn a_key_is_not_new_after_a_restore_at_another_parallelism() {
     for subtask in 0..3 {
         let mut restored = test.restored(&state, subtask, 3);
         owners.push(restored.snapshot().iter().map(|table| table.rows.num_rows()).sum::<usize>());
-        // Rows of other subtasks' keys never come here: only those of its own are old.
+        // A subtask receives only its own keys, so only those count as already seen.
         restored.rows(&rows(0..50).collect::<String>());
         assert_eq!(restored.lines().len(), 50 - owners[subtask]);
     }

@@ -12,7 +12,7 @@ use crate::graph::OperatorSpec;
 use crate::operator::aggregate::group_aggregate::*;
 use crate::operator::testing::{Harness, call};
 
-/// Expects a result of the values that `stay`, where `passing` has come before them and gone.
+/// Checks the result over `stay`, after `passing` was inserted first and then retracted.
 #[track_caller]
 fn check(function: Arc<AggregateUDF>, kind: &str, passing: &str, stay: &[&str], result: &str) {
     let column = format!("v:{kind}");
@@ -94,7 +94,7 @@ fn a_recreated_group_does_not_retract_an_expired_row() {
 fn rows_that_a_group_does_not_tell_apart_are_retracted_all_the_same() {
     let rows =
         |sign| (1..1000).map(|value| format!("{sign} 1 {value}\n")).collect::<Vec<_>>().concat();
-    // The first has no time to live, and so its checkpoint lists no rows.
+    // The first operator has no TTL, so its checkpoint has no row membership.
     for ttl_ms in [0, 1_000] {
         let mut test = sums(ttl_ms);
         test.rows(&format!("{}+ 1 1000", rows('+')));
