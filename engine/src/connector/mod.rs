@@ -267,14 +267,15 @@ pub struct CommitId {
     /// Whether this is the final commit of a finished job.
     pub last: bool,
     /// The earlier generations that this one descends from, each with the checkpoint from which its
-    /// successor resumed. What they prepared up to that checkpoint is part of the job's output.
+    /// successor resumed. The output that they prepared up to that checkpoint is part of the job's
+    /// output.
     pub ancestors: Vec<(Generation, Epoch)>,
 }
 
 impl CommitId {
-    /// Returns whether what `generation` prepared for checkpoint `epoch` is part of the job's
-    /// output as of this commit. Output of abandoned generations is not, nor is output after a
-    /// checkpoint that a later generation was restored from.
+    /// Returns whether the output that `generation` prepared for checkpoint `epoch` is part of the
+    /// job's output as of this commit. Output of abandoned generations is not, nor is output after
+    /// a checkpoint that a later generation was restored from.
     #[must_use]
     pub fn includes(&self, generation: Generation, epoch: Epoch) -> bool {
         let own = (self.generation, self.epoch);
@@ -332,16 +333,16 @@ pub trait Sink: Debug + Send + Sync {
     /// `Storage` or `Invalid`.
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>>;
 
-    /// Atomically publishes what all writers prepared for one checkpoint. Must be idempotent:
-    /// repeating the call with the same id publishes nothing more.
+    /// Atomically publishes the output that all writers prepared for one checkpoint. Must be
+    /// idempotent: repeating the call with the same id publishes nothing more.
     ///
     /// # Errors
     /// `Storage`; calling again is safe.
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()>;
 
-    /// Undoes what earlier generations of the job committed after checkpoint `id.epoch`, from which
-    /// generation `id.generation` resumes. Commits of those generations that arrive later must not
-    /// take effect either.
+    /// Undoes the commits that earlier generations of the job made after checkpoint `id.epoch`,
+    /// from which generation `id.generation` resumes. Commits of those generations that arrive
+    /// later must not take effect either.
     ///
     /// This is never called after the final commit of an INSERT OVERWRITE. Sinks that only display
     /// rows do nothing.
@@ -354,7 +355,7 @@ pub trait Sink: Debug + Send + Sync {
 /// Writes the rows of one subtask.
 #[async_trait]
 pub trait SinkWriter: Send {
-    /// Sets the most memory that the writer should use for buffering, in bytes.
+    /// Sets the maximum memory that the writer should use for buffering, in bytes.
     fn limit_memory(&mut self, _bytes: usize) {}
 
     /// Accepts a batch. Its weights, if any, mark retractions; see [`SinkMode`].

@@ -34,7 +34,7 @@ pub enum OptionSubject {
 pub struct OptionError {
     /// The message, without the suggestion.
     pub message: String,
-    /// What the message is about.
+    /// The part of the definition that the message is about.
     pub subject: OptionSubject,
     /// The known name that is closest to a misspelled one.
     pub suggestion: Option<String>,

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{Error, Result};
 
-/// Parses a position that is a JSON object. Returns `None` for any other text.
+/// Parses a position that is a JSON object. Returns `None` for any other string.
 ///
 /// # Errors
 /// `Restore`, naming the position as `what`, if its version is above `newest`.

@@ -36,7 +36,7 @@ pub fn is_output_closed() -> bool {
     IS_OUTPUT_CLOSED.load(Ordering::Relaxed)
 }
 
-/// Where lines go, shared by the writers of all subtasks.
+/// The output stream, shared by the writers of all subtasks.
 type Lines = Arc<Mutex<dyn Write + Send>>;
 
 /// Prints one line per row on standard output or standard error.
@@ -205,7 +205,7 @@ impl<'a> Values<'a> {
                 Ok(())
             }
             Self::Row { array, fields } => {
-                // Flink gives a row within a row its kind as well, which is always +I.
+                // Flink also prints the kind of a nested row, which is always +I.
                 text.push_str(if array.is_some() { "+I[" } else { "[" });
                 for (index, values) in fields.iter().enumerate() {
                     if index > 0 {

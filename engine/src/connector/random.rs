@@ -13,7 +13,7 @@ pub(super) struct RandomStream {
 }
 
 impl RandomStream {
-    /// Makes stream number `stream` of a seed.
+    /// Creates stream number `stream` of a seed.
     pub(super) fn new(seed: u64, stream: u64) -> Self {
         Self { key: mix(seed ^ mix(stream.wrapping_mul(STEP).wrapping_add(STEP))) }
     }

@@ -34,7 +34,7 @@ impl Stripe {
             .collect()
     }
 
-    /// Reads a position.
+    /// Parses a position.
     pub(super) fn parse(position: &str) -> Result<Self> {
         let invalid = |reason: &str| Error::Restore {
             what: format!("source position {position}"),
@@ -57,13 +57,13 @@ impl Stripe {
         Ok(stripe)
     }
 
-    /// Writes the position.
+    /// Encodes the position.
     pub(super) fn position(&self) -> String {
         let Self { split, splits, block, next } = self;
         json!({ "split": split, "splits": splits, "block": block, "next": next }).to_string()
     }
 
-    /// Returns the next number of the share.
+    /// Returns the next number of the stripe.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
@@ -73,7 +73,7 @@ impl Stripe {
         self.block as usize
     }
 
-    /// Returns the first number of the round of blocks that the next number lies in.
+    /// Returns the first number of the current round of blocks.
     fn round(&self) -> u64 {
         let round = self.block * self.splits;
         self.next / round * round
@@ -87,7 +87,7 @@ impl Stripe {
             return None;
         }
         let taken = self.next..stop;
-        // Between this block and the share's next one lie those of the other splits.
+        // Skips the blocks of the other splits.
         self.next = if stop == block_end { stop + (self.splits - 1) * self.block } else { stop };
         Some(taken)
     }
@@ -109,7 +109,7 @@ pub(super) struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Makes a pace that begins with its first use.
+    /// Creates a limiter that starts on first use.
     pub(super) fn new(rows_per_second: u64, clock: ClockRef) -> Self {
         Self { rows_per_second, clock, started: None }
     }
@@ -134,9 +134,9 @@ impl RateLimiter {
 /// The next action of a generating reader.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Make the rows of these numbers.
+    /// Generate the rows with these numbers.
     Numbers(Range<u64>),
-    /// Nothing before this time.
+    /// No rows are due before this time.
     NotBefore(Instant),
     /// There are no more numbers.
     End,
@@ -148,7 +148,7 @@ pub(super) struct Counter {
     pub(super) stripe: Stripe,
     pub(super) end: u64,
     pub(super) pace: Option<RateLimiter>,
-    /// How long the split stays open after its last number, and the time when that is over.
+    /// How long the split stays open after its last number, and until when.
     pub(super) linger: Option<Linger>,
 }
 
@@ -182,8 +182,8 @@ impl Counter {
         }
     }
 
-    /// Returns when it is worth coming back: where rows are due more often than every ten
-    /// milliseconds, when ten milliseconds' worth of them is.
+    /// Returns when to poll again. If rows are due more often than every ten milliseconds, it waits
+    /// for ten milliseconds' worth.
     fn wake_time(&self) -> Instant {
         self.pace.as_ref().map_or(Instant::MAX, |pace| {
             let worth = pace.rows_per_second / 100;

@@ -26,7 +26,7 @@ pub const OPTIONS: &[&str] = &["table", "follow"];
 
 /// The position before the first row.
 const BEGIN: &str = "";
-/// The position from then on, of a table that is not followed.
+/// The position after the first rows of a table that is not followed.
 const READ: &str = "read";
 
 /// Returns whether a filter can be pushed down: it compares columns with constants, and the table
@@ -181,7 +181,7 @@ impl SplitReader for SystemReader {
     }
 }
 
-/// Returns the columns that are wanted, by their names.
+/// Selects the requested columns by name.
 fn chosen(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
     let column = |name: &String| {
         let known = rows.column_by_name(name);

@@ -42,14 +42,14 @@ pub struct ValuesSource {
     clock: ClockRef,
 }
 
-/// When batches come.
+/// When batches are emitted.
 #[derive(Debug, Clone, Copy)]
 struct Schedule {
-    /// Until the first batch.
+    /// The delay before the first batch.
     first: Duration,
-    /// Between two batches.
+    /// The delay between two batches.
     interval: Duration,
-    /// How long the table stays open after its last batch; `None` for ever.
+    /// How long the table stays open after its last batch; `None` for indefinitely.
     open: Option<Duration>,
 }
 
@@ -94,8 +94,8 @@ fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> OptionResult<O
     }
 }
 
-/// Returns the index of the column that tells which of two upserts came last, if it is read. It is
-/// the last column of a table of upserts.
+/// Returns the index of the sequence column that orders upserts, if it is read. It is the last
+/// column of an upsert table.
 fn place_column(spec: &SourceSpec) -> Option<usize> {
     let mode = spec.options.get(CHANGELOG_MODE)?;
     let last = spec.table_schema.fields().last().filter(|_| mode.eq_ignore_ascii_case("upsert"))?;
@@ -135,7 +135,7 @@ fn decode(
     Ok(batches)
 }
 
-/// Fills the column that tells which of two upserts came last, where it is read.
+/// Fills the sequence column that orders upserts, if it is read.
 fn with_places(
     rows: RecordBatch,
     column: Option<usize>,
@@ -170,7 +170,7 @@ impl Source for ValuesSource {
     }
 }
 
-/// Hands out the batches from number `first` on.
+/// Emits the batches, starting at number `first`.
 struct ValuesReader {
     batches: Vec<RecordBatch>,
     schedule: Schedule,
@@ -182,7 +182,7 @@ struct ValuesReader {
 }
 
 impl ValuesReader {
-    /// Returns when a batch is due, counted from those that have been handed out before.
+    /// Returns when a batch is due, relative to the batches already emitted.
     fn time_of(&self, batch: usize, started: Instant) -> Instant {
         let waits = u32::try_from(batch.saturating_sub(self.first)).unwrap_or(u32::MAX);
         started + self.schedule.first + self.schedule.interval * waits

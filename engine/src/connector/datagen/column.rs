@@ -67,7 +67,7 @@ pub(super) fn plan(
         .collect()
 }
 
-/// Returns the columns that a narrowed schema asks for.
+/// Returns the columns of a projected schema.
 pub(super) fn narrow(columns: &[Column], fields: &Fields) -> Result<Vec<Column>> {
     fields
         .iter()
@@ -87,7 +87,7 @@ pub(super) fn narrow(columns: &[Column], fields: &Fields) -> Result<Vec<Column>>
         .collect()
 }
 
-/// Gives each column random numbers of its own, whatever other columns there are (FNV-1a).
+/// Derives a column's own random stream, independent of the other columns (FNV-1a).
 fn stream_of(path: &str) -> u64 {
     path.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
@@ -106,7 +106,7 @@ impl Column {
         }
     }
 
-    /// Returns after how many rows a sequence in it ends.
+    /// Returns the number of rows after which a sequence in this column ends.
     pub(super) fn rows(&self) -> Option<u64> {
         match &self.values {
             Values::Sequence { start, end } => Some(end.abs_diff(*start).saturating_add(1)),
@@ -115,7 +115,7 @@ impl Column {
         }
     }
 
-    /// Makes the values of these rows.
+    /// Generates the values of these rows.
     pub(super) fn generate(&self, numbers: &[u64], now: TimestampMs) -> Result<ArrayRef> {
         let draws = self.draws;
         let array: ArrayRef = match &self.values {
@@ -193,7 +193,7 @@ impl Column {
             .map_err(|error| self.failed(error))
     }
 
-    /// Makes maps; of equal keys the last one counts, so they may be shorter.
+    /// Generates maps. The last of duplicate keys wins, so a map may be shorter.
     fn maps(
         &self,
         columns: [&Self; 2],
@@ -238,7 +238,7 @@ impl Column {
     }
 }
 
-/// Numbers the entries of collections of rows: each row's follow those of the row before.
+/// Numbers the collection entries of rows consecutively, row after row.
 fn entries(numbers: &[u64], length: usize) -> Vec<u64> {
     let length = length as u64;
     let of_row = |number: &u64| {
@@ -260,7 +260,7 @@ impl Planner<'_, '_> {
         format!("{}{}.{option}", super::FIELD_OPTIONS_PREFIX, self.path)
     }
 
-    /// Returns the share of nulls and the values.
+    /// Returns the null rate and the value generator.
     fn plan(self, data_type: &DataType) -> OptionResult<(f64, Values)> {
         let kind = self.options.text(&self.key("kind")).unwrap_or("random");
         match kind {
@@ -356,7 +356,7 @@ impl Planner<'_, '_> {
         }
     }
 
-    /// Plans what arrays and maps are of: always random, with options of its own.
+    /// Plans the elements of an array or map, which are always random and have their own options.
     fn entry(&mut self, name: &str, field: &Field) -> OptionResult<Box<Column>> {
         let path = format!("{}.{name}", self.path);
         let planner = Planner { path: &path, seed: self.seed, options: self.options };
@@ -375,7 +375,7 @@ impl Planner<'_, '_> {
         Ok(Length { most, varies: varies.unwrap_or(false) })
     }
 
-    /// Reads `min` and `max`, which must lie within the type's own.
+    /// Reads `min` and `max`, which must lie within the range of the type.
     fn bounds<T>(&self, least: T, most: T, expected: &str) -> OptionResult<(T, T)>
     where
         T: std::str::FromStr + PartialOrd + Copy + std::fmt::Display,

@@ -19,7 +19,7 @@ impl<'a> Options<'a> {
         Self { options, asked: RefCell::default() }
     }
 
-    /// Returns an option as text.
+    /// Returns an option as a string.
     pub(super) fn text(&self, key: &str) -> Option<&'a str> {
         self.asked.borrow_mut().insert(key.to_owned());
         self.options.get(key).map(String::as_str)
@@ -40,7 +40,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Returns an option as a length of time, written as Flink writes it: `10 s`, `1 d`.
+    /// Returns an option as a duration in Flink's syntax: `10 s`, `1 d`.
     pub(super) fn duration(&self, key: &str) -> OptionResult<Option<Duration>> {
         let Some(text) = self.text(key) else { return Ok(None) };
         parse_millis(text).map(Some).ok_or_else(|| {

@@ -59,8 +59,8 @@ fn spec(options: &[(&str, &str)]) -> SourceSpec {
     }
 }
 
-/// Reads all splits to their end on a clock that is advanced as asked for; returns the rows and
-/// how long it took.
+/// Reads all splits to their end, advancing the clock on demand. Returns the rows and the elapsed
+/// time.
 async fn read(spec: &SourceSpec, parallelism: usize) -> (RecordBatch, i64) {
     let clock = Arc::new(SimulatedClock::new(START_MS));
     let context = ConnectorContext { storage: Storage::default(), clock: clock.clone() };
@@ -154,7 +154,7 @@ async fn arrays_and_maps_have_options_of_their_entries() {
     let elements: BTreeSet<_> =
         lists.values().as_primitive::<Int32Type>().iter().flatten().collect();
     assert_eq!(elements.into_iter().collect::<Vec<_>>(), [5, 6]);
-    // Three entries, but only two keys that differ.
+    // Three entries, but only two distinct keys.
     let maps = column(&rows, "map").as_map();
     let lengths: BTreeSet<_> = maps.iter().flatten().map(|map| map.len()).collect();
     assert_eq!(lengths.into_iter().collect::<Vec<_>>(), [1, 2]);

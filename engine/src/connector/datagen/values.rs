@@ -10,7 +10,7 @@ use arrow::array::{
 use crate::connector::random::{RandomStream, unit};
 use crate::time::{DAY_MS, TimestampMs};
 
-/// Makes integers in `min..=max`.
+/// Generates integers in `min..=max`.
 pub(super) fn integers(draws: RandomStream, numbers: &[u64], min: i64, max: i64) -> ArrayRef {
     let span = (i128::from(max) - i128::from(min) + 1) as u128;
     let value = |number: &u64| {
@@ -20,7 +20,7 @@ pub(super) fn integers(draws: RandomStream, numbers: &[u64], min: i64, max: i64)
     Arc::new(Int64Array::from_iter_values(numbers.iter().map(value)))
 }
 
-/// Makes decimals whose unscaled values are in `min..=max`, not yet with their precision.
+/// Generates decimals with unscaled values in `min..=max`. The precision is not set yet.
 pub(super) fn decimals(
     draws: RandomStream,
     numbers: &[u64],
@@ -35,7 +35,7 @@ pub(super) fn decimals(
     Decimal128Array::from_iter_values(numbers.iter().map(value))
 }
 
-/// Makes floats in `[min, max)`.
+/// Generates floats in `[min, max)`.
 pub(super) fn floats(draws: RandomStream, numbers: &[u64], min: f64, max: f64) -> ArrayRef {
     // Not min + u * (max - min), since the difference of the two may be infinite.
     let value = |number: &u64| {
@@ -45,7 +45,7 @@ pub(super) fn floats(draws: RandomStream, numbers: &[u64], min: f64, max: f64) -
     Arc::new(Float64Array::from_iter_values(numbers.iter().map(value)))
 }
 
-/// Makes truth values.
+/// Generates booleans.
 pub(super) fn booleans(draws: RandomStream, numbers: &[u64]) -> ArrayRef {
     let values: Vec<bool> = numbers.iter().map(|number| draws.at(*number) >> 63 == 1).collect();
     Arc::new(BooleanArray::from(values))
@@ -54,9 +54,9 @@ pub(super) fn booleans(draws: RandomStream, numbers: &[u64]) -> ArrayRef {
 /// The length of strings and binaries.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Length {
-    /// The length, or the largest one.
+    /// The exact length, or the maximum if it varies.
     pub(super) most: usize,
-    /// Whether all lengths from 1 on occur, by chance.
+    /// Whether the length is random, from 1 to the maximum.
     pub(super) varies: bool,
 }
 
@@ -65,7 +65,7 @@ impl Length {
         if !self.varies || self.most == 0 {
             return self.most;
         }
-        // The draws of the text count up from `number << 24`; this one comes from behind.
+        // The string uses the random numbers from `number << 24` up; this one is from the far end.
         let bits = draws.at(!number);
         1 + ((u128::from(bits) * self.most as u128) >> 64) as usize
     }
@@ -86,7 +86,7 @@ pub(super) fn texts(draws: RandomStream, numbers: &[u64], length: Length) -> Arr
     Arc::new(builder.finish())
 }
 
-/// Makes random bytes.
+/// Generates random bytes.
 pub(super) fn binaries(draws: RandomStream, numbers: &[u64], length: Length) -> ArrayRef {
     let mut builder = BinaryBuilder::with_capacity(numbers.len(), numbers.len() * length.most);
     let mut value = Vec::with_capacity(length.most);
@@ -99,7 +99,7 @@ pub(super) fn binaries(draws: RandomStream, numbers: &[u64], length: Length) -> 
     Arc::new(builder.finish())
 }
 
-/// Makes times between `max_past_ms` ago and now.
+/// Generates timestamps between `max_past_ms` ago and now.
 pub(super) fn timestamps(
     draws: RandomStream,
     numbers: &[u64],
@@ -113,12 +113,12 @@ pub(super) fn timestamps(
     TimestampMillisecondArray::from_iter_values(numbers.iter().map(value))
 }
 
-/// Makes the current date, over and over.
+/// Repeats the current date.
 pub(super) fn dates(rows: usize, now: TimestampMs) -> ArrayRef {
     Arc::new(Date32Array::from_value(now.div_euclid(DAY_MS) as i32, rows))
 }
 
-/// Makes the current time of day, over and over.
+/// Repeats the current time of day.
 pub(super) fn times(rows: usize, now: TimestampMs) -> ArrayRef {
     Arc::new(Time64MicrosecondArray::from_value(now.rem_euclid(DAY_MS) * 1000, rows))
 }

@@ -132,7 +132,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Reads the options.
+    /// Parses the options.
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
         let get = |key: &str| options.get(key).map(String::as_str);
         let format = match required(options, "format")? {
@@ -208,7 +208,7 @@ impl Options {
         self.path == INPUT_PATH
     }
 
-    /// Returns the standard input or the pipe that the table is, if it is one.
+    /// Returns the table's standard input or pipe, if it is one.
     ///
     /// # Errors
     /// `Invalid` if other options need files.
@@ -306,7 +306,7 @@ fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
         header: csv_header(options)?.unwrap_or(true),
         delimiter: character(options, "csv.field-delimiter")?.unwrap_or(default.delimiter),
         quote,
-        // A quote that is escaped by itself is doubled, as it is anyway.
+        // An escape equal to the quote means doubling, which is the default anyway.
         escape: character(options, ESCAPE)?.filter(|escape| *escape != quote),
         null_literal: options.get("csv.null-literal").cloned().unwrap_or(default.null_literal),
     };

@@ -14,7 +14,7 @@ pub fn overlap(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>)
     one.scheme == other.scheme && (one.may_hold(&other) || other.may_hold(&one))
 }
 
-/// Where a table's files are.
+/// The location of a table's files.
 struct Files<'a> {
     scheme: &'a str,
     folder: Vec<String>,
@@ -28,7 +28,7 @@ impl<'a> Files<'a> {
         Self { scheme, folder: segments.map(str::to_owned).collect(), pattern }
     }
 
-    /// Returns whether files in the folder of another table may be of this one.
+    /// Returns whether files in another table's folder may belong to this table.
     fn may_hold(&self, other: &Self) -> bool {
         let Some(below) = other.folder.strip_prefix(self.folder.as_slice()) else { return false };
         let below: Vec<&str> = below.iter().map(String::as_str).collect();

@@ -23,8 +23,7 @@ pub(super) fn is_system_data(scheme: &str, path: &Path) -> bool {
     }
 }
 
-/// Returns whether a directory is one that the cluster fills itself, so that no table is created in
-/// it.
+/// Returns whether the cluster manages a directory itself, so that no table may be created in it.
 pub(super) fn is_system_directory(scheme: &str, path: &Path) -> bool {
     scheme == SDFS && matches!(path.as_ref(), "" | "catalog" | "jobs")
 }

@@ -61,7 +61,7 @@ impl TableRoot {
         Ok(Self { store, path, pattern, scheme: scheme.to_owned(), url: url.to_owned() })
     }
 
-    /// Returns whether it is a directory that the cluster fills with its own data.
+    /// Returns whether the cluster stores its own data in this directory.
     pub(super) fn is_system_directory(&self) -> bool {
         is_system_directory(&self.scheme, &self.path)
     }
@@ -99,7 +99,7 @@ impl TableRoot {
         self.pattern.is_some()
     }
 
-    /// Returns the part of a path below this one, or the file's name where it is this one.
+    /// Returns a path relative to the root, or the file's name if the root is that file.
     pub(super) fn relative<'a>(&self, path: &'a Path) -> &'a str {
         let below = path.as_ref().strip_prefix(self.path.as_ref()).unwrap_or(path.as_ref());
         match below.trim_start_matches('/') {
@@ -128,7 +128,7 @@ impl TableRoot {
     /// Lists the table's files, which may be none. They are ordered only if there is a commit log.
     /// `log` caches the commits between calls.
     pub(super) async fn files_so_far(&self, log: &mut CommitLog) -> Result<Vec<ObjectMeta>> {
-        // A table that is overwritten meanwhile may lose files between two looks at it.
+        // A concurrent overwrite may delete files between two listings.
         const ATTEMPTS: usize = 4;
         let mut gone = String::new();
         for _ in 0..ATTEMPTS {
@@ -203,7 +203,7 @@ impl TableRoot {
         Error::Invalid(message + no_choice)
     }
 
-    /// Says what makes the path a pattern, and how that character is written as part of a name.
+    /// Describes the wildcard that makes the path a pattern, and how to escape it.
     pub(super) fn wildcard(&self) -> String {
         let kinds = [
             ('[', "begins a set of characters", "%5B"),
@@ -322,7 +322,7 @@ impl TableRoot {
         Ok(self.by_name(self.list_user_files(path).await?.0))
     }
 
-    /// Lists all files below the table's directory, and tells which of them are system data.
+    /// Lists all files below the table's directory, and identifies the system data among them.
     pub(super) async fn list_with_system_data(
         &self,
     ) -> Result<(BTreeMap<String, ObjectMeta>, SystemData)> {

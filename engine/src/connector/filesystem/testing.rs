@@ -60,7 +60,7 @@ impl Table {
         self.sink_with(context, id, overwrite, BTreeMap::new())
     }
 
-    /// Makes a sink that has options besides the table's.
+    /// Creates a sink with options in addition to the table's.
     pub(super) fn sink_with(
         &self,
         context: &ConnectorContext,
@@ -94,7 +94,7 @@ impl Table {
         self.sink_numbered(1, true)
     }
 
-    /// Makes a batch of rows written as values between bars.
+    /// Creates a batch from rows written as values separated by `|`.
     pub(super) fn batch(&self, rows: &[&str]) -> Batch {
         let fields = rows.iter().map(|row| row.split('|').collect::<Vec<_>>()).collect::<Vec<_>>();
         let column = |index: usize| {
@@ -106,7 +106,7 @@ impl Table {
         Batch::insert(RecordBatch::try_new(Arc::clone(&self.schema), columns).unwrap())
     }
 
-    /// Stages rows and returns what was made ready.
+    /// Stages rows and returns the committables.
     pub(super) async fn stage(
         &self,
         sink: &FilesystemSink,
@@ -188,7 +188,7 @@ pub(super) fn id(job: &str, generation: u64, epoch: u64, last: bool) -> CommitId
     CommitId { job: JobId::new(job), generation, epoch, last, ancestors: Vec::new() }
 }
 
-/// Makes the id of a commit of a generation that goes on from these checkpoints of earlier ones.
+/// Creates the commit id of a generation that descends from these checkpoints of earlier ones.
 pub(super) fn after(
     job: &str,
     generation: u64,

@@ -53,7 +53,7 @@ fn reserve(generator: &Generator, auctions: &Selection) -> ArrayRef {
 }
 
 fn expires(generator: &Generator, auctions: &Selection) -> ArrayRef {
-    // The average time until that many newer auctions are open.
+    // The average time until `AUCTIONS_IN_FLIGHT` newer auctions are open.
     let events_in_flight = AUCTIONS_IN_FLIGHT * ROUND / AUCTIONS;
     let (draws, config) = (generator.draws(Stream::Length), &generator.config);
     auctions.times(|event| {

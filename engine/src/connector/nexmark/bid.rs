@@ -53,7 +53,7 @@ fn price(generator: &Generator, bids: &Selection) -> ArrayRef {
     bids.integers(|event| prices.of(draws.at(event)))
 }
 
-/// Returns the index of a bid's channel, which is its url's as well.
+/// Returns the index of a bid's channel, which also selects its URL.
 fn channel_index(generator: &Generator) -> impl Fn(u64) -> u64 {
     let (draws, others) = (generator.draws(Stream::Channel), TEXTS.channels.len() - HOT);
     move |event| {

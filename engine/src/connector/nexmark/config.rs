@@ -32,7 +32,7 @@ pub(super) struct Config {
     pub(super) rate: u64,
     /// `base-time`: the event time of event 0, default 2024-01-01 00:00:00.
     pub(super) base_time_ms: TimestampMs,
-    /// `seed`: another one gives other values in the same distributions; default 0.
+    /// `seed`: changes the values but not their distributions; default 0.
     pub(super) seed: u64,
     /// `rows-per-second`: the rate limit in processing time, over all splits. By default there is
     /// none.
@@ -49,7 +49,7 @@ pub(super) struct Config {
 }
 
 impl Config {
-    /// Reads the options.
+    /// Parses the options.
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
         check_keys("nexmark", options, OPTIONS)?;
         Ok(Self {

@@ -10,7 +10,7 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
 use super::Kind;
 use crate::{Error, Result};
 
-/// The name of the column that tells an event's type.
+/// The name of the column with the event type.
 pub(super) const EVENT_TYPE: &str = "event_type";
 
 /// Which types of events are generated.
@@ -40,17 +40,17 @@ impl Kinds {
         self.0[kind as usize]
     }
 
-    /// Returns whether most events are left out, so that a block makes a small batch.
+    /// Returns whether most events are filtered out, so that a block yields a small batch.
     pub(super) fn are_rare(self) -> bool {
         !self.contains(Kind::Bid)
     }
 
-    /// Returns whether every event is left out.
+    /// Returns whether all events are filtered out.
     pub(super) fn are_none(self) -> bool {
         self.0 == [false; 3]
     }
 
-    /// Returns whether no event is left out.
+    /// Returns whether no event is filtered out.
     pub(super) fn are_all(self) -> bool {
         self.0 == [true; 3]
     }

@@ -73,12 +73,12 @@ pub(super) struct Generator {
 }
 
 impl Generator {
-    /// Returns the random numbers that decide one thing.
+    /// Returns the random stream for one purpose.
     pub(super) fn draws(&self, stream: Stream) -> RandomStream {
         RandomStream::new(self.config.seed, stream as u64)
     }
 
-    /// Makes the column of event times.
+    /// Generates the column of event times.
     pub(super) fn times(&self, events: &Selection) -> ArrayRef {
         events.times(|event| self.config.time_ms(event))
     }
@@ -98,31 +98,31 @@ fn last_auction(event: u64) -> u64 {
     (event / ROUND * AUCTIONS + in_round).saturating_sub(1)
 }
 
-/// Returns the id of the person who is event `event`.
+/// Returns the id of the person that `event` creates.
 #[inline]
 pub(super) fn person_id(event: u64) -> u64 {
     FIRST_PERSON + last_person(event)
 }
 
-/// Returns the id of the auction that is event `event`.
+/// Returns the id of the auction that `event` creates.
 #[inline]
 pub(super) fn auction_id(event: u64) -> u64 {
     FIRST_AUCTION + last_auction(event)
 }
 
-/// Returns the person who is hot at an event, `shift` ids after the round one.
+/// Returns the hot person at an event, `shift` ids after a multiple of `HOT_EVERY`.
 #[inline]
 pub(super) fn hot_person(event: u64, shift: u64) -> u64 {
     FIRST_PERSON + last_person(event) / HOT_EVERY * HOT_EVERY + shift
 }
 
-/// Returns the auction that is hot at an event.
+/// Returns the hot auction at an event.
 #[inline]
 pub(super) fn hot_auction(event: u64) -> u64 {
     FIRST_AUCTION + last_auction(event) / HOT_EVERY * HOT_EVERY
 }
 
-/// Draws any active person.
+/// Picks a random active person.
 #[inline]
 pub(super) fn any_person(event: u64, bits: u64) -> u64 {
     let people = last_person(event) + 1;
@@ -130,7 +130,7 @@ pub(super) fn any_person(event: u64, bits: u64) -> u64 {
     FIRST_PERSON + people - active + below(bits, active + LEAD)
 }
 
-/// Draws any auction in flight.
+/// Picks a random open auction.
 #[inline]
 pub(super) fn any_auction(event: u64, bits: u64) -> u64 {
     let newest = last_auction(event);

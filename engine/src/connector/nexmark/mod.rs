@@ -38,7 +38,7 @@ use crate::time::ClockRef;
 /// A block holds whole rounds and fits a batch.
 const FULL_BLOCK: u64 = TARGET_BATCH_ROWS as u64 / ROUND * ROUND;
 
-/// The type of an event, as the column `event_type` tells it.
+/// The type of an event: the value of the column `event_type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Person = 0,
@@ -106,7 +106,7 @@ impl Source for NexmarkSource {
         let linger = self.config.open.map(|open| Linger { open, clock, until: None });
         let counter = Counter {
             stripe: Stripe::parse(&split.position)?,
-            // A filter that no event passes would keep the reader searching for ever.
+            // A filter that no event passes would keep the reader searching forever.
             end: if self.kinds.are_none() { 0 } else { self.config.events.unwrap_or(u64::MAX) },
             pace,
             linger,

@@ -13,7 +13,7 @@ static POWERS: LazyLock<[[f64; 256]; 3]> = LazyLock::new(|| {
     ]
 });
 
-/// Computes prices of random bits.
+/// Computes prices from random bits.
 pub(super) struct Prices(&'static [[f64; 256]; 3]);
 
 impl Prices {

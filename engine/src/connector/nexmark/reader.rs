@@ -19,8 +19,8 @@ use crate::connector::{Read, SplitReader};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
-/// From how many blocks a batch is gathered at most when a filter leaves few rows of each: more
-/// would let the source run ahead of its siblings in event time.
+/// The maximum number of blocks per batch if a filter leaves few rows of each. More would let the
+/// split run ahead of the others in event time.
 const BLOCKS_PER_BATCH: usize = 8;
 
 /// The generator of each column of a schema.
@@ -56,7 +56,7 @@ impl ColumnPlan {
         Ok(Self { schema: Arc::clone(schema), columns: columns? })
     }
 
-    /// Makes the rows of these events.
+    /// Generates the rows of these events.
     fn generate(&self, generator: &Generator, numbers: &[u64]) -> Result<RecordBatch> {
         let arrays = self.columns.iter().map(|planned| match planned {
             Planned::EventType => {
@@ -67,7 +67,7 @@ impl ColumnPlan {
                 let events = Selection::of(*kind, numbers);
                 let leaves =
                     columns.iter().map(|column| (column.generate)(generator, &events)).collect();
-                // With the length, since a struct may have been narrowed to no field at all.
+                // The length is explicit, since projection may have removed all fields of a struct.
                 StructArray::try_new_with_length(
                     fields.clone(),
                     leaves,
@@ -135,14 +135,14 @@ pub(super) struct NexmarkReader {
     generator: Generator,
     kinds: Kinds,
     plan: ColumnPlan,
-    /// How many rows may still be asked for.
+    /// The number of rows left under the limit.
     remaining: u64,
-    /// The numbers of a batch; kept to spare its allocation.
+    /// The event numbers of a batch; retained to reuse the allocation.
     numbers: Vec<u64>,
 }
 
 impl NexmarkReader {
-    /// Makes a reader of the events that `counter` counts.
+    /// Creates a reader of the events that `counter` counts.
     pub(super) fn new(
         counter: Counter,
         config: Config,

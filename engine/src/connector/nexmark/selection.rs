@@ -42,7 +42,7 @@ impl Selection {
         self.nulls.clone()
     }
 
-    /// Tells for every row of the batch whether it is of the type.
+    /// Returns for each row of the batch whether it has the selected type.
     pub(super) fn is_of_type(&self, row: usize) -> bool {
         self.nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row))
     }
@@ -60,18 +60,18 @@ impl Selection {
         }
     }
 
-    /// Makes a BIGINT column.
+    /// Builds a BIGINT column.
     pub(super) fn integers(&self, value: impl Fn(u64) -> u64) -> ArrayRef {
         let values = self.spread(|number| value(number) as i64);
         Arc::new(Int64Array::new(values.into(), self.nulls()))
     }
 
-    /// Makes a TIMESTAMP(3) column.
+    /// Builds a TIMESTAMP(3) column.
     pub(super) fn times(&self, value: impl Fn(u64) -> i64) -> ArrayRef {
         Arc::new(TimestampMillisecondArray::new(self.spread(value).into(), self.nulls()))
     }
 
-    /// Makes a VARCHAR column of the pool's texts at the indices that `index` gives.
+    /// Builds a VARCHAR column from the pool's strings at the indices that `index` returns.
     pub(super) fn texts(&self, pool: &Pool, index: impl Fn(u64) -> u64) -> ArrayRef {
         let indices = self.spread(|number| index(number) as u32);
         pool.gather(&UInt32Array::new(indices.into(), self.nulls()))

@@ -77,7 +77,7 @@ async fn read(spec: &SourceSpec, parallelism: usize) -> Vec<RecordBatch> {
         let mut reader = source.open(&split).await.unwrap();
         while let Read::Rows(rows) = reader.read().await.unwrap() {
             batches.push(rows);
-            // Every batch is read by another reader that goes on from the position.
+            // Each batch is read by a new reader that resumes from the position.
             split.position = reader.position();
             reader = source.open(&split).await.unwrap();
         }
@@ -122,7 +122,7 @@ async fn events_are_the_same_whatever_the_splits() {
     let spec = spec(&[("events", "30000"), ("seed", "7")]);
     assert_eq!(read(&spec, 3).await.iter().map(RecordBatch::num_rows).sum::<usize>(), 30000);
     let whole_batch = read_one(&spec).await;
-    // Blocks go to the splits in turn, so their batches put together in turn are the whole.
+    // Blocks are assigned round-robin, so interleaving the splits' batches gives all rows.
     let mut split_batches = read(&spec, 2).await.into_iter();
     let (first, second): (Vec<_>, Vec<_>) =
         (split_batches.by_ref().take(2).collect(), split_batches.collect());
@@ -255,8 +255,8 @@ impl Moments {
 
 const SAMPLE: usize = 1_000_000;
 
-/// Describes bids by what distinguishes the distributions: shares of the hot values, how far the
-/// others lie back, logarithms of prices, lengths of texts.
+/// Summarizes the distributions of bids: the shares of hot values, the age of the others, the
+/// logarithms of prices and the lengths of strings.
 fn describe_bid(moments: &mut Moments, event: usize, bid: &nexmark::event::Bid) {
     let round = event / 50;
     let (newest_auction, newest_person) = (1000 + 3 * round + 2, 1000 + round);
@@ -320,7 +320,7 @@ fn describe<'a>(events: impl Iterator<Item = (usize, &'a nexmark::event::Event)>
     [people, auctions, bids]
 }
 
-/// Turns a row of ours into an event of the crate `nexmark`.
+/// Converts a generated row to an event of the `nexmark` crate.
 fn event_of(rows: &RecordBatch, row: usize) -> nexmark::event::Event {
     use nexmark::event::{Auction, Bid, Event, Person};
     let column = ["person", "auction", "bid"]
@@ -367,7 +367,7 @@ fn event_of(rows: &RecordBatch, row: usize) -> nexmark::event::Event {
 
 #[tokio::test]
 async fn moments_and_frequencies_are_those_of_the_crate_nexmark() {
-    // Every seventh event, which takes all places in a round in turn.
+    // Every seventh event, which cycles through all positions of a round.
     let numbers = (0..SAMPLE).step_by(7);
     let config = nexmark::config::NexmarkConfig {
         base_time: 1_704_067_200_000,
@@ -387,7 +387,7 @@ async fn moments_and_frequencies_are_those_of_the_crate_nexmark() {
     assert_eq!(ours.len(), theirs.len());
     for ((_, ours), (_, theirs)) in ours.iter().zip(&theirs) {
         assert_eq!(ours.event_type(), theirs.event_type());
-        // Theirs are rounded from single precision, ours down from integers.
+        // The crate rounds times from single precision; we round down from integers.
         assert!(ours.timestamp().abs_diff(theirs.timestamp()) <= 10);
     }
     let ours = describe(ours.iter().map(|(number, event)| (*number, event)));
@@ -395,7 +395,7 @@ async fn moments_and_frequencies_are_those_of_the_crate_nexmark() {
     for (ours, theirs) in ours.iter().zip(&theirs) {
         for (name, theirs) in &theirs.0 {
             let ours = ours.0[name];
-            // Counts of rare things scatter by their square root.
+            // The standard deviation of a rare event's count is its square root.
             let allowed = 0.01 * theirs + 5.0 * theirs.sqrt();
             assert!((ours - theirs).abs() <= allowed, "{name}: ours {ours}, theirs {theirs}");
         }

@@ -11,10 +11,10 @@ use arrow::compute::take;
 
 use crate::connector::random::{RandomStream, below};
 
-/// Random letters that views point into: small enough to stay in a core's cache and, in a batch
-/// that goes over the network, shorter than the texts it stands for.
+/// The size of the buffer of random letters that views point into. It fits in a core's cache and,
+/// in a batch sent over the network, is smaller than the strings that it represents.
 const LETTERS: usize = 1 << 16;
-/// The number of different texts of a pool of letters.
+/// The number of distinct strings in a pool of letters.
 const POOL: usize = 1 << 14;
 /// The number of channels beside the hot ones.
 const CHANNELS: u64 = 10_000;
@@ -38,7 +38,7 @@ const CITIES: [&str; 10] = [
 ];
 const STATES: [&str; 6] = ["AZ", "CA", "ID", "OR", "WA", "WY"];
 
-/// Texts to draw from.
+/// Strings to pick from.
 #[derive(Debug)]
 pub(super) struct Pool(StringViewArray);
 
@@ -50,7 +50,7 @@ impl Pool {
         Self(builder.finish())
     }
 
-    /// Makes a pool of texts whose lengths are uniform in `shortest .. shortest + lengths`.
+    /// Creates a pool of strings whose lengths are uniform in `shortest .. shortest + lengths`.
     fn letters(stream: u64, shortest: u64, lengths: u64) -> Self {
         let letters = &*LETTERS_BUFFER;
         let draws = RandomStream::new(0, stream);
@@ -63,17 +63,17 @@ impl Pool {
         Self(texts.expect("views lie within the letters"))
     }
 
-    /// Returns the number of texts.
+    /// Returns the number of strings.
     pub(super) fn len(&self) -> u64 {
         self.0.len() as u64
     }
 
-    /// Returns the text at an index.
+    /// Returns the string at an index.
     pub(super) fn get(&self, index: u64) -> &str {
         self.0.value(index as usize)
     }
 
-    /// Gathers texts; a null index gives null.
+    /// Gathers strings; a NULL index gives NULL.
     pub(super) fn gather(&self, indices: &UInt32Array) -> ArrayRef {
         take(&self.0, indices, None).expect("indices lie within the pool")
     }
@@ -104,7 +104,7 @@ static LETTERS_BUFFER: LazyLock<Buffer> = LazyLock::new(|| {
     Buffer::from(letters.collect::<Vec<u8>>())
 });
 
-/// The same texts for every seed: which event gets which is what the seed decides.
+/// The strings are the same for every seed, which only decides which event gets which.
 pub(super) static TEXTS: LazyLock<Arc<Texts>> = LazyLock::new(|| {
     let names = FIRST_NAMES
         .iter()
@@ -126,8 +126,8 @@ pub(super) static TEXTS: LazyLock<Arc<Texts>> = LazyLock::new(|| {
     })
 });
 
-/// Returns the shortest length and the number of lengths of the text that fills an event of
-/// `size` bytes up to `average` bytes.
+/// Returns the minimum length and the number of lengths of the padding string that extends an event
+/// of `size` bytes to an average of `average` bytes.
 pub(super) fn extra_lengths(size: u64, average: u64) -> (u64, u64) {
     let wanted = average.saturating_sub(size);
     let delta = (wanted + 2) / 5;
@@ -146,7 +146,7 @@ pub(super) fn letters(bits: u64, length: u64) -> &'static str {
     std::str::from_utf8(letters).expect("letters are ASCII")
 }
 
-/// Makes a letter of random bits.
+/// Maps random bits to a letter.
 pub(super) fn letter(bits: u64) -> u8 {
     b'a' + below(bits, 26) as u8
 }

@@ -20,13 +20,13 @@ use crate::{Epoch, Error, Generation, OperatorId, Result};
 
 /// How many commits are read at once.
 const READS_AT_ONCE: usize = 8;
-/// How often the log is listed again if a listed commit has been packed in the meantime.
+/// How many times the log is listed again if a listed commit was packed concurrently.
 const LISTINGS_MAX: usize = 4;
 
 /// The commits of a table in order: all of them, or those since the last overwrite.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CommitLog {
-    /// With their numbers, apart from those that do nothing any more.
+    /// The commits with their numbers, omitting those that no longer have any effect.
     commits: Vec<(u64, Commit)>,
     end: LogEnd,
 }
@@ -46,9 +46,9 @@ pub(crate) struct Entry<'a> {
 /// How far back the log is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Since {
-    /// Far enough to know every author.
+    /// Far enough to find every author.
     Beginning,
-    /// Far enough to know the table's files.
+    /// Far enough to determine the table's files.
     LastOverwrite,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct LogEnd {
     roll_backs: Vec<Author>,
 }
 
-/// How far a sink of a job has come.
+/// The commit progress of one sink of a job.
 #[derive(Debug, Clone, Default)]
 struct SinkEnd {
     /// The last checkpoint of each generation.
@@ -149,7 +149,7 @@ impl LogEnd {
         }
     }
 
-    /// Reads the commits of others.
+    /// Reads the commits of other jobs.
     async fn catch_up(&mut self, root: &TableRoot) -> Result<()> {
         let before = self.next;
         while let Some(commits) = read(root, CommitRange::one(self.next)).await? {
@@ -181,7 +181,7 @@ impl CommitLog {
         }
         let cover = packs::cover(&files, self.end.next);
         for skipped in packs::gaps(&cover, self.end.next) {
-            // A listing is not atomic: it may miss a new commit and still have the next one.
+            // A listing is not atomic: it may miss a new commit but include the next one.
             if root.head(&path_of(root, skipped)).await?.is_some() {
                 return Ok(Some(skipped.name()));
             }
@@ -189,7 +189,7 @@ impl CommitLog {
         let mut newest_first = Vec::new();
         let mut rest = cover.as_slice();
         while !rest.is_empty() {
-            // Few at first: they may be all that is needed.
+            // Starts with few files, since the newest ones may suffice.
             let (older, files) = rest
                 .split_at(rest.len().saturating_sub(newest_first.len().clamp(1, READS_AT_ONCE)));
             rest = older;
@@ -235,7 +235,7 @@ impl CommitLog {
         Err(Error::Invalid(format!("'{}' is missing commit {name}", root.url())))
     }
 
-    /// Returns what has to be known to add a commit.
+    /// Returns the summary that is needed to append a commit.
     pub(crate) fn end(&self) -> &LogEnd {
         &self.end
     }
@@ -337,7 +337,7 @@ impl CommitLog {
         entries.filter(|entry| left_out.insert(entry.name)).collect()
     }
 
-    /// Returns the commits that no other one undoes.
+    /// Returns the commits that have not been rolled back.
     fn standing(&self) -> Vec<&(u64, Commit)> {
         let roll_backs: Vec<_> =
             self.end.roll_backs.iter().cloned().map(Commit::roll_back).collect();
@@ -349,7 +349,7 @@ impl CommitLog {
     pub(crate) fn replaced_by(&self, author: &Author) -> Vec<Entry<'_>> {
         let Some(index) = self.find(author) else { return Vec::new() };
         let (before, since) = self.commits.split_at(index);
-        // What earlier overwrites replaced is gone, and other files may have those names by now.
+        // Files replaced by earlier overwrites are gone, and their names may have been reused.
         let begin = before.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
         let before = &before[begin.unwrap_or(0)..];
         let gone = before.iter().flat_map(|(_, commit)| &commit.removes).map(String::as_str);
@@ -361,7 +361,7 @@ impl CommitLog {
         entries.filter(|entry| is_replaced(entry.name) && !kept.contains(entry.name)).collect()
     }
 
-    /// Returns the names of the files that an author's rolling back undoes so far.
+    /// Returns the names of the files that an author's rollback has undone so far.
     pub(crate) fn undone_by(&self, author: &Author) -> Vec<&str> {
         let roll_back = Commit::roll_back(author.clone());
         let all = self.commits.iter().map(|(_, commit)| commit);
@@ -369,7 +369,7 @@ impl CommitLog {
     }
 }
 
-/// Returns the partition folders of files, each as often as it has files.
+/// Returns the partition folder of each file, including duplicates.
 pub(crate) fn folders<'a>(
     files: impl IntoIterator<Item = &'a TableFile>,
 ) -> impl Iterator<Item = &'a str> {
@@ -403,7 +403,7 @@ async fn create(root: &TableRoot, file: CommitRange, content: &Value) -> Result<
     }
 }
 
-/// Reads a commit or a pack of them; `None` if the file is not there.
+/// Reads a commit or a pack; `None` if the file does not exist.
 async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Commit)>>> {
     let path = path_of(root, file);
     let Some(bytes) = root.get(&path).await? else { return Ok(None) };
@@ -458,7 +458,7 @@ pub(crate) async fn pack(root: &TableRoot, number: u64) -> Result<()> {
     root.delete(packs::replaced(&files)).await
 }
 
-/// Reads the commits of a pack that is not there from smaller ones, as far as there are such.
+/// Reads the commits of a missing pack from the smaller packs and commits that exist.
 async fn read_parts(root: &TableRoot, pack: CommitRange) -> Result<Vec<(u64, Commit)>> {
     let mut commits = Vec::new();
     for part in pack.parts() {
@@ -467,7 +467,7 @@ async fn read_parts(root: &TableRoot, pack: CommitRange) -> Result<Vec<(u64, Com
             None if part.first < part.last => {
                 commits.extend(Box::pin(read_parts(root, part)).await?);
             }
-            // A table that was removed while it was written begins with a later number.
+            // A table that was deleted while it was being written starts at a later number.
             None => {}
         }
     }

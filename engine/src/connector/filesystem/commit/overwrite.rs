@@ -28,7 +28,7 @@ const TARGET_READ: &str = "sink.overwrite.reads";
 /// How the query of an overwrite reads the table that it replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum TargetRead {
-    /// It does not.
+    /// The query does not read the table.
     #[default]
     None,
     /// It reads the committed files that are listed when the job starts.
@@ -63,7 +63,7 @@ impl TargetRead {
 /// The parts of an INSERT OVERWRITE statement that its sink needs, beyond the table's options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OverwriteClause {
-    /// The values of the PARTITION clause, each as [`partition_folder`] names it.
+    /// The values of the PARTITION clause, each formatted by [`partition_folder`].
     pub partition: Vec<String>,
     /// How the query reads the table.
     pub read: TargetRead,
@@ -145,7 +145,7 @@ impl Overwrite {
         options: &BTreeMap<String, String>,
     ) -> Result<Self> {
         let clause = OverwriteClause::parse(options);
-        // A partition that the statement names in full is replaced even by no rows.
+        // A fully specified partition is replaced even if the query returns no rows.
         let is_dynamic = is_dynamic(options)? && clause.partition.len() < partition_by.len();
         let columns = partition_by.iter().map(|index| schema.fields()[*index].clone()).collect();
         Ok(Self { table: table.to_owned(), columns, clause, is_dynamic })
@@ -204,7 +204,8 @@ impl Overwrite {
         Ok(replacement)
     }
 
-    /// Returns the warning about partitions that were removed although no rows went into them.
+    /// Returns the warning about partitions that were removed although no rows were written to
+    /// them.
     pub(crate) fn warning(&self, replacement: &Replacement) -> Option<String> {
         let count = Some(replacement.other_partitions).filter(|count| *count > 0)?;
         let plural = if count == 1 { "" } else { "s" };

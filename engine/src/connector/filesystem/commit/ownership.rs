@@ -45,7 +45,7 @@ pub(crate) async fn replaceable_files(
     }
 }
 
-/// Returns those adopted files that may be deleted. The others only leave the table.
+/// Returns the adopted files that may be deleted. The others are only removed from the table.
 pub(crate) async fn deletable<'a>(
     root: &TableRoot,
     format: Format,
@@ -61,8 +61,8 @@ pub(crate) async fn deletable<'a>(
     Ok(adopted)
 }
 
-/// Returns those of `names` that are not the table's own, each with the reason and what to do.
-/// `listing` has all names below the table's directory.
+/// Returns the `names` that do not belong to the table, each with a reason and a hint. `listing`
+/// has all names below the table's directory.
 async fn foreign<'a, 'b>(
     root: &TableRoot,
     format: Format,
@@ -107,7 +107,7 @@ fn table_of_commit(name: &str) -> Option<&str> {
     CommitRange::of_name(&name[table.len() + 1..]).map(|_| table)
 }
 
-/// Returns whether a name ends with the format's extension, or with that and a compression's.
+/// Returns whether a name has the format's extension, optionally followed by a compression suffix.
 fn has_extension(name: &str, format: Format) -> bool {
     let mut extensions = name.rsplit('.').take(name.matches('.').count());
     if format != Format::Parquet && Compression::of_file_name(name) != Compression::None {

@@ -24,9 +24,9 @@ pub(crate) const FOLDER: &str = "_commits";
 const DIGITS: usize = 20;
 /// How many packs, or commits, a pack replaces.
 const PACKED: u64 = 10;
-/// The most commits of a pack: larger ones would take a while to write, in the middle of a commit.
+/// The maximum number of commits in a pack. Writing a larger one would delay the current commit.
 const PACK_COMMITS_MAX: u64 = 10_000;
-/// How long what a pack has replaced stays.
+/// How long the files that a pack has replaced are retained.
 const GRACE: Duration = Duration::from_mins(10);
 
 /// The inclusive range of commit numbers in one file of the log.
@@ -37,7 +37,7 @@ pub(crate) struct CommitRange {
 }
 
 impl CommitRange {
-    /// Returns the numbers of a single commit.
+    /// Returns the range of a single commit.
     pub(crate) fn one(number: u64) -> Self {
         Self { first: number, last: number }
     }
@@ -65,7 +65,7 @@ impl CommitRange {
         }
     }
 
-    /// Returns the packs that this commit is part of sooner or later, smallest first.
+    /// Returns the packs that will eventually contain this commit, smallest first.
     pub(crate) fn packs_of(number: u64) -> impl Iterator<Item = Self> {
         let sizes = std::iter::successors(Some(PACKED), |size| Some(size * PACKED));
         sizes.take_while(|size| *size <= PACK_COMMITS_MAX).map(move |size| {
@@ -74,17 +74,17 @@ impl CommitRange {
         })
     }
 
-    /// Returns the files that may have this commit, smallest first.
+    /// Returns the files that may contain this commit, smallest first.
     pub(crate) fn holders_of(number: u64) -> impl DoubleEndedIterator<Item = Self> {
         std::iter::once(Self::one(number)).chain(Self::packs_of(number).collect::<Vec<_>>())
     }
 
-    /// Returns the packs that are due once this commit is there, smallest first.
+    /// Returns the packs that this commit completes, smallest first.
     pub(crate) fn packs_due(number: u64) -> impl Iterator<Item = Self> {
         Self::packs_of(number).filter(move |pack| pack.last == number)
     }
 
-    /// Returns the numbers of the files that a pack is made from.
+    /// Returns the ranges of the files that a pack is built from.
     pub(crate) fn parts(self) -> impl Iterator<Item = Self> {
         let size = (self.last - self.first + 1) / PACKED;
         (0..PACKED).map(move |part| {
@@ -116,13 +116,13 @@ pub(crate) fn gaps(cover: &[CommitRange], next: u64) -> Vec<CommitRange> {
     gaps.map(|(expected, _)| CommitRange::one(expected)).collect()
 }
 
-/// Returns whether one of the files has a commit.
+/// Returns whether any of the files contains a commit.
 pub(crate) fn holds(files: &BTreeSet<CommitRange>, number: u64) -> bool {
     holder(files, number).is_some()
 }
 
-/// Finds the file to read a commit from: the largest that begins with it, else the smallest that
-/// has it.
+/// Finds the file to read a commit from: the largest that begins with it, or else the smallest that
+/// contains it.
 fn holder(files: &BTreeSet<CommitRange>, number: u64) -> Option<CommitRange> {
     let all = || CommitRange::holders_of(number).filter(|file| files.contains(file));
     all().rfind(|file| file.first == number).or_else(|| all().next())
@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(cover(&files, 0), [&[numbers(0, 99), numbers(100, 109)], &rest[..]].concat());
         let from_97: Vec<_> = (97..=99).map(CommitRange::one).collect();
         assert_eq!(cover(&files, 97), [&from_97, &[numbers(100, 109)][..], &rest].concat());
-        // The single one has been deleted already.
+        // The single commit's file has already been deleted.
         assert_eq!(cover(&files, 93)[0], numbers(90, 99));
         assert_eq!(cover(&files, 110), rest);
         assert!(cover(&files, 113).is_empty());

@@ -45,7 +45,7 @@ pub(crate) struct Author {
 }
 
 impl Author {
-    /// Makes the author of a commit by one of a job's sinks.
+    /// Creates the author of a commit by one of a job's sinks.
     pub(crate) fn new(id: &CommitId, sink: OperatorId) -> Self {
         Self {
             job: id.job.as_str().to_owned(),
@@ -90,7 +90,7 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Returns whether INSERT OVERWRITE makes it.
+    /// Returns whether this kind of commit comes from INSERT OVERWRITE.
     pub(crate) fn replaces(self) -> bool {
         matches!(self, Self::Overwrite | Self::Replace)
     }
@@ -141,7 +141,7 @@ pub(crate) struct CommitTimes {
 }
 
 impl Commit {
-    /// Makes a commit that adds files and removes none by name.
+    /// Creates a commit that adds files and removes none by name.
     pub(crate) fn new(author: Option<Author>, change: Change, files: Vec<TableFile>) -> Self {
         let removes = Vec::new();
         Self { author, change, files, times: None, roll_backs: None, removes, position: None }
@@ -152,7 +152,7 @@ impl Commit {
         Self::new(Some(author), Change::RollBack, Vec::new())
     }
 
-    /// Returns the oldest version of the format that can hold it.
+    /// Returns the oldest format version that can represent this commit.
     pub(crate) fn version(&self) -> u64 {
         if self.change == Change::Replace { 2 } else { 1 }
     }

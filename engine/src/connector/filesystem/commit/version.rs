@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::{Error, Result};
 
-/// Refuses a document of a later version than `newest`. `name` says which document it is.
+/// Rejects a document with a version above `newest`. `name` identifies it in the message.
 pub(crate) fn check_version(document: &Value, newest: u64, name: &str) -> Result<()> {
     match document.get("version") {
         Some(version) if version.as_u64().is_none_or(|version| version > newest) => {

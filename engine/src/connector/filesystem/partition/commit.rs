@@ -157,7 +157,7 @@ pub(crate) fn check_folder(commit: Option<&PartitionCommit>, folder: &str) -> Re
     }
 }
 
-/// Returns the columns of a folder with their values.
+/// Parses the partition columns and values of a folder.
 pub(crate) fn values(folder: &str) -> impl Iterator<Item = (String, Option<String>)> {
     super::values(&format!("{folder}/")).collect::<Vec<_>>().into_iter()
 }

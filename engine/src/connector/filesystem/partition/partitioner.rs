@@ -17,7 +17,7 @@ use crate::{Error, Result};
 pub(crate) struct Partitioner {
     /// The partition columns, in the order of the folders.
     columns: Vec<usize>,
-    /// The others.
+    /// The remaining columns.
     kept: Vec<usize>,
     names: Vec<String>,
     schema: SchemaRef,
@@ -75,14 +75,14 @@ impl Partitioner {
         Ok(split)
     }
 
-    /// Returns the rows with equal keys.
+    /// Groups the rows by key.
     fn group(&self, keys: &[ArrayRef]) -> Result<Vec<Vec<u32>>, ArrowError> {
         let keys = self.converter.convert_columns(keys)?;
         let mut groups: Vec<Vec<u32>> = Vec::new();
         let mut group_of: HashMap<Row<'_>, usize> = HashMap::new();
         let mut last: Option<(Row<'_>, usize)> = None;
         for (index, key) in (0_u32..).zip(keys.iter()) {
-            // Rows of one partition mostly come together.
+            // Rows of one partition are usually adjacent.
             let group = match last {
                 Some((last, group)) if last == key => group,
                 _ => *group_of.entry(key).or_insert(groups.len()),

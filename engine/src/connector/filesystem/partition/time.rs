@@ -30,7 +30,7 @@ impl Pattern {
 
     /// Substitutes values for their columns. Returns `None` if one of them is NULL.
     fn fill(&self, mut values: Vec<(String, Option<String>)>) -> Option<String> {
-        // One column's name may begin with another's.
+        // One column's name may be a prefix of another's.
         values.sort_by_key(|(column, _)| std::cmp::Reverse(column.len()));
         let mut text = String::new();
         let mut parts = self.0.split('$');
@@ -68,7 +68,7 @@ pub(crate) fn of_folder(folder: &str, pattern: Option<&Pattern>) -> Result<Optio
     })
 }
 
-/// Reads a date, or a date and a time, with one or two digits each.
+/// Parses a date with an optional time. Fields other than the year have one or two digits.
 fn parse(text: &str) -> Option<TimestampMs> {
     let text = text.trim();
     let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "0:00:00"));

@@ -189,8 +189,8 @@ impl Sink for FilesystemSink {
 
     async fn roll_back(&self, id: &CommitId) -> Result<()> {
         if self.overwrite.is_some() {
-            // Nothing is published before the end, and the commit at the end leaves out what it
-            // does not continue from.
+            // Nothing is published before the end, and the final commit omits the output of
+            // abandoned checkpoints.
             return Ok(());
         }
         *self.known.lock().await = None;

@@ -13,7 +13,7 @@ const LOCAL_NAME_BYTES_MAX: usize = 255;
 const LOCAL_PATH_BYTES_MAX: usize = 4095;
 /// The longest path in SDFS, in bytes. Paths travel in messages of bounded size.
 const REMOTE_PATH_BYTES_MAX: usize = 1 << 20;
-/// What the local store may add to a file's name while it writes the file, in bytes.
+/// The length of the suffix that the local store may add to a name while writing, in bytes.
 const TEMPORARY_SUFFIX_BYTES: usize = 24;
 /// How many characters of a name a message shows.
 const SHOWN_CHARS: usize = 40;

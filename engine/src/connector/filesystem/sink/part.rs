@@ -17,7 +17,7 @@ use crate::format::Encoder;
 use crate::time::Instant;
 use crate::{Error, Result};
 
-/// Files up to this size are put whole, larger ones in parts of it.
+/// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;
 
 /// A part file that is being written.
@@ -28,7 +28,7 @@ pub(crate) struct Part {
     /// Its name in the table.
     name: String,
     rows: u64,
-    /// Rows that wait in the spool for more, and their bytes there.
+    /// Spooled rows that have not been encoded yet, and their size in the spool.
     deferred: Vec<Extent>,
     deferred_bytes: u64,
     encoder: Encoder,
@@ -60,8 +60,8 @@ impl Part {
         self.content.bytes
     }
 
-    /// Returns how much of the file is in memory, in bytes: what waits for its upload, and what
-    /// the encoder has not yet given out.
+    /// Returns the bytes of the file that are in memory: content awaiting upload, plus the
+    /// encoder's buffers.
     pub(crate) fn held_bytes(&self) -> u64 {
         self.content.waiting_bytes as u64 + self.encoder.held_bytes()
     }
@@ -73,7 +73,7 @@ impl Part {
         self.deferred_bytes
     }
 
-    /// Encodes the rows that were deferred, and then some more.
+    /// Encodes the deferred rows, followed by the given ones.
     pub(crate) async fn write(&mut self, more: Option<RecordBatch>, spool: &Spool) -> Result<()> {
         self.deferred_bytes = 0;
         for rows in
@@ -85,7 +85,7 @@ impl Part {
         self.content.send_whole_parts(spool).await
     }
 
-    /// Returns what stays in memory until it is closed, in bytes.
+    /// Returns the bytes that stay in memory until the file is closed.
     pub(crate) fn footer_bytes(&self) -> usize {
         self.encoder.footer_bytes() + size_of_val(&*self.deferred)
     }
@@ -108,7 +108,7 @@ impl Part {
 
 /// The encoded bytes of a file, buffered for upload.
 pub(crate) struct Content {
-    /// Gets whole parts until the end, so that it keeps none in memory.
+    /// Receives only complete upload parts until the end, so that it buffers none.
     upload: BufWriter,
     /// The file's name in messages.
     display: String,
@@ -161,7 +161,7 @@ impl Content {
         Ok(self.bytes)
     }
 
-    /// Uploads the first `bytes` of what waits.
+    /// Uploads the first `bytes` of the pending content.
     async fn send(&mut self, mut bytes: usize, spool: &Spool) -> Result<()> {
         for content in spool.get(std::mem::take(&mut self.spooled)).await?.into_iter().rev() {
             self.waiting.push_front(content);

@@ -17,7 +17,7 @@ use crate::{Error, Result};
 #[derive(Default)]
 pub(crate) struct Spool {
     file: Arc<Mutex<Option<File>>>,
-    /// Where the next stretch begins.
+    /// The offset of the next extent.
     end: u64,
 }
 

@@ -30,11 +30,12 @@ use crate::{Epoch, Error, Result};
 pub(crate) const STAGING: &str = "_staging";
 /// The version of committables.
 const VERSION: u64 = 1;
-/// The most memory that a writer uses for its open files. Above it, half is spilled to local disk.
-/// A lower limit means more spills and smaller row groups.
+/// The maximum memory that a writer uses for its open files. Above it, half is spilled to local
+/// disk. A lower limit means more spills and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
-/// The most open files that keep their encoders between writes. With more, rows are buffered first,
-/// because an encoder costs more memory and time than the few rows that a batch has for it.
+/// The maximum number of open files that keep their encoders between writes. With more, rows are
+/// buffered first, because an encoder costs more memory and time than the few rows that a batch has
+/// for it.
 const ENCODERS_MAX: usize = 64;
 /// How much of a partition is then spooled before it is encoded as one row group.
 const DEFERRED_BYTES: u64 = 4 << 20;
@@ -103,7 +104,7 @@ impl Prepared {
 pub(crate) struct Names {
     /// The folder of its staged files, relative to the table.
     pub(crate) staging: String,
-    /// A string that is unique among all writers that the table ever has.
+    /// A string that is unique among all past and future writers of the table.
     pub(crate) writer: String,
 }
 
@@ -119,11 +120,11 @@ pub(crate) struct TableWriter {
     parts: BTreeMap<String, Part>,
     spool: Spool,
     held_bytes_max: u64,
-    /// Rows that are in no file yet, and their bytes.
+    /// Buffered rows that have not been written to a file yet, and their size.
     gathered: Vec<RecordBatch>,
     gathered_bytes: usize,
     closed: Vec<Staged>,
-    /// The number of files begun.
+    /// The number of files started.
     begun: u64,
 }
 
@@ -223,7 +224,7 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Closes the files that were begun too long ago.
+    /// Closes the files that are older than the rollover interval.
     async fn close_old(&mut self) -> Result<()> {
         let Some(interval) = self.options.rollover else { return Ok(()) };
         let limit = self.clock.instant() - interval;
@@ -258,7 +259,7 @@ impl TableWriter {
         Ok(Part::new(self.clock.instant(), staged, name, encoder, content))
     }
 
-    /// Ends the files of folders.
+    /// Closes the open files of these folders.
     async fn close(&mut self, folders: Vec<String>) -> Result<()> {
         let parts = folders.into_iter().filter_map(|folder| self.parts.remove(&folder));
         let ended: Vec<_> = parts.map(|part| part.close(&self.spool)).collect();
@@ -279,7 +280,7 @@ impl SinkWriter for TableWriter {
             let url = self.root.url();
             return Err(Error::Internal(format!("cannot retract a row from the files at '{url}'")));
         }
-        // The query's names give way to the table's.
+        // The table's column names replace the query's.
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())
             .map_err(|error| Error::compute("write rows into a table", error))?;
         self.close_old().await?;

@@ -12,22 +12,22 @@ use crate::format::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
 use crate::storage::InputBlocks;
 use crate::{Error, Result};
 
-/// How much of a file is fetched at once: enough to make fetching cheap, little enough for a
-/// task that reads hundreds of files side by side.
+/// The size of one fetch: large enough to amortize its cost, and small enough for a task that reads
+/// hundreds of files concurrently.
 const BLOCK_BYTES: u64 = 1 << 20;
-/// How much is fetched first: few rows may be wanted, and many files are small.
+/// The size of the first fetch: few rows may be needed, and many files are small.
 const FIRST_BLOCK_BYTES: u64 = 128 << 10;
-/// How much of a compressed file is decompressed at once: the decompressor may take less.
+/// The compressed bytes passed to the decompressor at once. It may consume fewer.
 const STEP_BYTES: usize = 64 << 10;
 
 /// Fetches and decompresses a range of a text file, or a pipe.
 pub(crate) struct Blocks {
     origin: Origin,
     fetched: Bytes,
-    /// How large the block was that was fetched last.
+    /// The size of the last fetched block.
     fetched_bytes: usize,
     decompressor: Option<Decompressor>,
-    /// How much content is still to be passed over, and how much is wanted after that.
+    /// The number of content bytes still to skip, and the number to return after that.
     skip: u64,
     left: u64,
     ended: bool,
@@ -35,22 +35,22 @@ pub(crate) struct Blocks {
 
 /// The source of the blocks.
 enum Origin {
-    /// With its next block, where that is being fetched.
+    /// A file, and the prefetch of its next block, if any.
     File(Box<FileBlocks>, Option<Ahead>),
-    /// As it comes, though only whole records: what has been read must not wait for the rest of
-    /// one.
+    /// A pipe. Only complete records are returned, so that rows already read never wait for the
+    /// rest of a partial record.
     Input(InputBlocks, WholeRecords),
 }
 
-/// Holds the beginning of a record back until its end has come.
+/// Buffers a partial record until its end arrives.
 struct WholeRecords {
     ends: RecordEnds,
     begun: Vec<u8>,
 }
 
 impl WholeRecords {
-    /// Takes the next block and returns the records that are whole, if there are any. Without a
-    /// block the last one is.
+    /// Adds a block and returns the complete records, if any. At the end of input there is no
+    /// block, and the last record counts as complete.
     fn push(&mut self, block: Option<&Bytes>) -> Option<Bytes> {
         let begun = self.begun.len();
         self.begun.extend_from_slice(block.map(|block| &block[..]).unwrap_or_default());
@@ -66,7 +66,7 @@ impl WholeRecords {
     }
 }
 
-/// A block that is fetched while the one before it is decoded, and the file after it.
+/// A prefetch that runs while the previous block is decoded. It also returns the advanced file.
 type Ahead = AbortOnDropHandle<Result<(Option<Bytes>, FileBlocks)>>;
 
 /// Fetches a file.
@@ -76,16 +76,16 @@ struct FileBlocks {
     meta: ObjectMeta,
     /// The file's identity, which survives renaming.
     identity: String,
-    /// The etag that it has to keep, where nothing else tells it from a file that replaces it.
+    /// The etag that the file must keep, if nothing else distinguishes it from a replacement.
     etag: Option<String>,
-    /// The next byte of the file to fetch, and the first that is not wanted.
+    /// The next byte to fetch, and the exclusive end of the range.
     next: u64,
     end: u64,
     block_bytes: u64,
 }
 
 impl Blocks {
-    /// Fetches this range of the content of a file.
+    /// Reads a range of a file's content.
     pub(crate) fn of_file(
         root: &TableRoot,
         meta: ObjectMeta,
@@ -109,7 +109,7 @@ impl Blocks {
         Ok(blocks)
     }
 
-    /// Takes what comes from the standard input or a pipe.
+    /// Reads the standard input or a pipe.
     pub(crate) fn of_input(
         input: InputBlocks,
         compression: Compression,
@@ -187,7 +187,7 @@ impl Blocks {
         }
     }
 
-    /// Returns the bytes that are in memory of what was fetched.
+    /// Returns the fetched bytes that are still in memory.
     pub(crate) fn memory_bytes(&self) -> usize {
         let is_ahead = matches!(self.origin, Origin::File(_, Some(_)));
         self.fetched_bytes + if is_ahead { BLOCK_BYTES as usize } else { 0 }
@@ -212,7 +212,7 @@ impl Blocks {
         }
     }
 
-    /// Returns content of what has been fetched, `None` at the end.
+    /// Returns decompressed content from the fetched bytes; `None` at the end.
     fn decompress(&mut self) -> std::io::Result<Option<Bytes>> {
         let Some(decompressor) = &mut self.decompressor else {
             let block = std::mem::take(&mut self.fetched);
@@ -232,7 +232,7 @@ impl Blocks {
         decompressor.finish().map(|content| Some(content.into()))
     }
 
-    /// Returns what is wanted of the content that comes next.
+    /// Returns the part of the next content that lies within the requested range.
     fn wanted(&mut self, mut content: Bytes) -> Bytes {
         let passed = self.skip.min(content.len() as u64);
         self.skip -= passed;
@@ -244,8 +244,7 @@ impl Blocks {
 }
 
 impl FileBlocks {
-    /// Returns the next block. From the second on, that after it is fetched ahead where the file is
-    /// remote.
+    /// Returns the next block. For a remote file, prefetching starts with the second call.
     async fn next(&mut self, ahead: &mut Option<Ahead>) -> Result<Option<Bytes>> {
         let is_first = self.block_bytes == FIRST_BLOCK_BYTES;
         let block;

@@ -103,8 +103,8 @@ impl FilesystemSource {
         TableRoot::resolve(&self.options.path, &self.storage)
     }
 
-    /// Opens the file of a split at its position, or returns `None` if that is its end or none of
-    /// its rows is wanted.
+    /// Opens a split's file at its position. Returns `None` if it is finished or all its rows are
+    /// pruned.
     async fn open_file(&self, split: &Split, position: &Position) -> Result<Option<OpenFile>> {
         if position.ended {
             return Ok(None);
@@ -257,7 +257,7 @@ impl Divisible for FilesystemSource {
     fn watch(&self, splits: &mut Vec<SplitState>) -> Result<Option<Arc<dyn Watch>>> {
         let Some(interval) = self.options.monitor else { return Ok(None) };
         if !monitor::has_shards(splits) {
-            // Another worker looks out for new files.
+            // Another worker monitors the table for new files.
             return Ok(None);
         }
         let (root, poller) = (self.root()?, Poller::new(Arc::clone(&self.clock), interval));

@@ -28,7 +28,7 @@ enum Cut {
 }
 
 impl FilePieces {
-    /// Begins at the position at which the file was opened.
+    /// Starts at the position at which the file was opened.
     pub(crate) fn new(id: &str, file: OpenFile, mut position: Position, size: PieceSize) -> Self {
         position.log.iter_mut().for_each(|log| log.end = None);
         let cut = match file.rows {
@@ -57,7 +57,7 @@ impl Pieces for FilePieces {
                 let content = pieces.next().await?;
                 (piece.byte, piece.lines) = (content.byte(), content.lines());
                 (self.next.byte, self.next.lines) = pieces.position();
-                // Earlier records are read first: the next look finds this one again.
+                // Earlier records are read first: the next poll finds this one again.
                 if piece.byte == self.next.byte {
                     let line = self.next.lines + 1;
                     self.parts

@@ -13,9 +13,9 @@ const VERSION: u64 = 1;
 /// The read position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Position {
-    /// For text, the offset in the decompressed content.
+    /// For a text file, the offset in the decompressed content.
     pub(crate) byte: u64,
-    /// For text, the number of lines read.
+    /// For a text file, the number of lines read.
     pub(crate) lines: u64,
     /// For Parquet, the number of the next row.
     pub(crate) row: u64,
@@ -38,11 +38,12 @@ pub(crate) struct Position {
 pub(crate) struct LogId {
     /// See `TableRoot::identity_of`.
     pub(crate) identity: String,
-    /// The bytes before the position.
+    /// The fingerprint of the bytes before the position.
     pub(crate) tail: Option<Tail>,
     /// Where the text begins, after the NUL bytes that truncation may leave.
     pub(crate) start: u64,
-    /// The bytes before `until`, for lines that were just discovered. Checkpoints do not store it.
+    /// The fingerprint of the bytes before `until`, for lines that were just discovered.
+    /// Checkpoints do not store it.
     pub(crate) end: Option<Tail>,
 }
 
@@ -55,7 +56,7 @@ pub(crate) struct Version {
 }
 
 impl Position {
-    /// Begins a file.
+    /// Returns the position at the start of a file.
     pub(crate) fn begin(file: &ObjectMeta) -> Self {
         Self { file: Some(Version::of(file)), ..Self::default() }
     }
@@ -114,7 +115,7 @@ impl Position {
         self.log.as_ref().map_or(0, |log| log.start)
     }
 
-    /// Returns the last bytes that were read of a followed file.
+    /// Returns the fingerprint of the last bytes read from a followed file.
     pub(crate) fn tail(&self) -> Option<Tail> {
         self.log.as_ref()?.tail
     }
@@ -170,7 +171,8 @@ impl Version {
         }
     }
 
-    /// Returns whether two files of one size are one: by the store's own word where it has one.
+    /// Returns whether two versions of equal size are the same: by etag if both have one, and
+    /// otherwise by modification time.
     fn is(&self, other: &Self) -> bool {
         match (&self.etag, &other.etag) {
             (Some(etag), Some(other)) => etag == other,

@@ -79,7 +79,7 @@ pub(crate) enum InFile {
 }
 
 impl Predicates {
-    /// Takes the filters that a source is given.
+    /// Creates the predicates from a source's pushed-down filters.
     pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
         let filters = filters.iter().flat_map(split_conjunction).cloned().collect();
         Self { filters, table_schema: Arc::clone(table_schema) }

@@ -42,9 +42,9 @@ struct Projection {
 
 enum Origin {
     File(usize),
-    /// The same for all rows: of a folder, or null.
+    /// A constant: a partition value or NULL.
     Known(ScalarValue),
-    /// A number that rises within the file.
+    /// A number that increases within the file.
     RowNumber,
 }
 
@@ -79,8 +79,8 @@ pub(crate) struct FileContext {
 }
 
 impl FileContext {
-    /// Fails for a record that has passed a limit, without waiting for its end. If malformed rows
-    /// are skipped, it is counted when it ends.
+    /// Fails for a record that exceeds a limit, without waiting for its end. If malformed rows are
+    /// skipped, it is counted when it ends.
     pub(crate) fn check_unfinished(&self, oversized: Option<Malformed>) -> Result<()> {
         self.sort_out(oversized.filter(|_| self.on_error == OnError::Fail).as_slice())
     }
@@ -216,7 +216,7 @@ impl FileReader {
 impl SplitReader for FileReader {
     async fn read(&mut self) -> Result<Read> {
         while self.remaining > 0 {
-            // No row has less than a line.
+            // Every row takes at least one line.
             let first = (self.position.lines + self.position.row) as i64;
             let Some(rows) = self.next().await? else { return Ok(Read::End) };
             let wanted = self.remaining.min(rows.num_rows() as u64);
@@ -245,7 +245,7 @@ impl SplitReader for FileReader {
     }
 }
 
-/// Opens a CSV file. Columns that its header lacks are null, like those of a folder without value.
+/// Opens a CSV file. Columns that its header lacks are NULL, like missing partition values.
 async fn open_csv(
     file: &TextFile<'_>,
     mut known: Vec<(String, ScalarValue)>,
@@ -265,7 +265,7 @@ async fn open_csv(
     Ok((projection, Opened::Text(Arc::new(layout), content)))
 }
 
-/// Returns the nulls of the columns that neither a header nor folders have.
+/// Returns a NULL for each column that is neither in the header nor a partition value.
 fn lacking(
     layout: &CsvLayout,
     declared: &Fields,
@@ -312,7 +312,7 @@ impl SplitReader for EndedReader {
     }
 }
 
-/// Adds the columns that order rows to those that are not read from a file.
+/// Adds the order columns to the constants that are not read from the file.
 fn with_order(
     mut known: Vec<(String, ScalarValue)>,
     name: &str,
@@ -320,13 +320,13 @@ fn with_order(
     wanted: &ReadRequest<'_>,
 ) -> Vec<(String, ScalarValue)> {
     let Some(columns) = wanted.order_columns else { return known };
-    // Only files that are ranked by their times may have one rank.
+    // Only files ranked by modification time can share a rank.
     let name = ScalarValue::Utf8View(wanted.options.monitor.is_some().then(|| name.to_owned()));
     known.extend(columns.iter().cloned().zip([position.rank.into(), name, ScalarValue::Null]));
     known
 }
 
-/// Returns the values of declared columns that the folders of a file name.
+/// Returns the partition values in a file's path, for the declared columns.
 fn folder_values(
     path: &str,
     table_schema: &Schema,

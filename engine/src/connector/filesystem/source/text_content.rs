@@ -12,10 +12,10 @@ use crate::Result;
 /// The buffered blocks of a text file, and the source of the remaining ones.
 pub(crate) struct TextContent {
     blocks: VecDeque<Bytes>,
-    /// How much of the first block has been taken.
+    /// The number of bytes consumed from the first block.
     taken: usize,
     rest: Option<Box<Blocks>>,
-    /// Where the next byte is in the text.
+    /// The offset of the next byte in the content.
     byte: u64,
     /// The number of lines before the initial position.
     lines: u64,
@@ -32,7 +32,7 @@ impl TextContent {
         Self { blocks, taken: 0, rest, byte, lines }
     }
 
-    /// Returns where the next byte is.
+    /// Returns the offset of the next byte.
     pub(crate) fn byte(&self) -> u64 {
         self.byte
     }
@@ -62,7 +62,7 @@ impl TextContent {
         self.rest.as_ref().is_some_and(|rest| rest.is_live())
     }
 
-    /// Takes some bytes of what comes next.
+    /// Consumes bytes that [`peek`](Self::peek) has returned.
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.byte += bytes as u64;
         self.taken += bytes;
@@ -80,8 +80,8 @@ impl TextContent {
         Ok(block)
     }
 
-    /// Takes all that is left and puts it behind `blocks`, which begin at `byte` after `lines`
-    /// lines.
+    /// Takes the remaining content and prepends `blocks`, which start at offset `byte` after
+    /// `lines` lines.
     pub(crate) fn take_behind(
         &mut self,
         mut blocks: VecDeque<Bytes>,
@@ -106,9 +106,9 @@ impl TextContent {
         self.rest.as_ref().map_or(0, |rest| rest.unfetched_bytes())
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        // A block may be what was fetched last.
+        // A block may share its memory with the last fetch.
         let blocks = self.blocks.iter().map(Bytes::len).sum::<usize>();
         blocks.max(self.rest.as_ref().map_or(0, |rest| rest.memory_bytes()))
     }

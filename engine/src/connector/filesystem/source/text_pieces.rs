@@ -34,10 +34,10 @@ pub(crate) struct TextPieces {
     /// The bytes and lines before these blocks that were dropped, because a record of a log is too
     /// long to keep in memory.
     dropped: (u64, u64),
-    /// Where the last record ends in it, or the text.
+    /// The offset in `blocks` after the last complete record, or the end of the content.
     end: Option<usize>,
     ended: bool,
-    /// Where it begins.
+    /// The offset at which `blocks` begins.
     byte: u64,
     lines: u64,
     /// The fingerprint of the bytes before the next piece.
@@ -45,7 +45,7 @@ pub(crate) struct TextPieces {
 }
 
 impl TextPieces {
-    /// Begins with a record.
+    /// Starts at a record boundary.
     pub(crate) fn new(
         content: TextContent,
         ends: RecordEnds,
@@ -78,12 +78,12 @@ impl TextPieces {
         (self.byte, self.lines)
     }
 
-    /// Returns what comes before that, `None` if nothing has been cut off.
+    /// Returns the fingerprint of the bytes before the next piece; `None` before the first cut.
     pub(crate) fn tail(&self) -> Option<Tail> {
         self.tail
     }
 
-    /// Returns the length so far of the last record of a growing log, if it has no end yet.
+    /// Returns the current length of the unterminated last record of a growing log.
     pub(crate) fn unfinished_bytes(&self) -> u64 {
         if self.ended && self.growth == Growth::Growing {
             self.dropped.0 + self.bytes as u64
@@ -96,7 +96,7 @@ impl TextPieces {
     /// followed exceeds the size limit, the piece is the rest of the file. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<TextContent> {
         let wanted = self.wanted_bytes();
-        // It reads on until there is more than the piece, to know whether it is the last.
+        // Reads beyond the piece, to learn whether it is the last one.
         while self.bytes < wanted || self.end.is_none_or(|end| end == self.bytes) {
             let is_too_long = self.bytes > RECORD_BYTES_MAX && self.end.is_none();
             if is_too_long && self.growth != Growth::Fixed {
@@ -147,7 +147,7 @@ impl TextPieces {
         share.min(*bytes.end()).max(*bytes.start())
     }
 
-    /// Cuts off what is before the last end of a record.
+    /// Cuts off the complete records as a piece.
     fn cut(&mut self) -> TextContent {
         let end = self.end.take().unwrap_or_default();
         self.bytes -= end;
@@ -182,8 +182,8 @@ mod tests {
 
     const SIZE: PieceSize = PieceSize { readers: 2, bytes: 1..=20 };
 
-    /// Cuts a text that is fetched in blocks of some size, and returns the pieces with the places
-    /// where they begin.
+    /// Cuts a string that is fetched in blocks of some size, and returns the pieces with their
+    /// start positions.
     fn cut(content: &[u8], block: usize) -> Vec<(u64, u64, Vec<u8>)> {
         let blocks = content.chunks(block).map(Bytes::copy_from_slice).collect();
         let content = TextContent::new(blocks, None, 0, 0);

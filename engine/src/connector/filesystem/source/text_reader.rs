@@ -81,7 +81,7 @@ impl TextLayout {
         (bytes > limit as u64).then(|| Malformed { line, reason: excess.to_string() })
     }
 
-    /// Returns what finds the ends of records.
+    /// Returns the scanner for record boundaries.
     pub(crate) fn record_ends(&self) -> RecordEnds {
         match &self.format {
             TextFormat::Csv { style, .. } => RecordEnds::csv(style),
@@ -138,8 +138,8 @@ impl TextFile<'_> {
         }
     }
 
-    /// Finds out how the rows of a CSV file are laid out. `columns` are the table's and `in_file`
-    /// those of them that no folder gives.
+    /// Determines the layout of a CSV file. `columns` are the table's columns, and `in_file` are
+    /// those that are not partition values.
     pub(crate) async fn csv_layout(
         &self,
         columns: &[String],
@@ -250,14 +250,14 @@ impl TextRows {
         Ok(Self { layout, content, decoder, ended: false })
     }
 
-    /// Notes how far the rows are that were returned.
+    /// Updates `position` to follow the rows returned so far.
     pub(crate) fn locate(&self, position: &mut Position) {
         position.byte = self.content.byte();
         position.lines = self.decoder.line() - 1;
         position.ended = self.ended;
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.content.memory_bytes() + self.decoder.memory_bytes()
     }

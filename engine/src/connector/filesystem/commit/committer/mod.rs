@@ -46,9 +46,10 @@ pub(crate) struct CommitterState {
 /// The partitions that get a success file once time passes their deadline.
 #[derive(Debug, Default)]
 struct Partitions {
-    /// Those that the run has put files into, with the clock's time when that began.
+    /// The partitions that this run has written to, each with the wall-clock time of its first
+    /// write.
     begun: BTreeMap<String, TimestampMs>,
-    /// Those of them that may have to be marked.
+    /// The partitions in `begun` that may still need a success file.
     open: BTreeSet<String>,
 }
 
@@ -86,7 +87,7 @@ impl Committer<'_> {
         }
         self.mark(&mut known.partitions, &added, time).await?;
         if let Some(attempt) = attempt.filter(|attempt| known.attempt < Some(*attempt)) {
-            // No checkpoint names what attempts before have staged and not published.
+            // No checkpoint refers to files that earlier attempts staged but did not publish.
             self.delete(self.staged_before(id, attempt).await?).await?;
             known.attempt = Some(attempt);
         }
@@ -147,7 +148,7 @@ impl Committer<'_> {
         Ok((staged, time))
     }
 
-    /// Rolls back what the job published after the checkpoint that it is restored from.
+    /// Rolls back the files that the job published after the checkpoint that it is restored from.
     pub(crate) async fn roll_back(&self, id: &CommitId) -> Result<()> {
         let author = Author::new(id, self.sink);
         let mut log = CommitLog::list(self.root, Since::Beginning).await?;
@@ -245,7 +246,7 @@ impl Committer<'_> {
         {
             return Ok(());
         }
-        // Checkpoints of earlier releases may have such a name. Trying again would not help.
+        // Checkpoints of earlier releases may contain such a name. A retry would not help.
         check_length(self.root, &staged.file.name)?;
         let (from, to) = (self.root.display(&from), self.root.display(&to));
         Err(Error::storage(format!("move '{from}' to '{to}'"), error))
@@ -258,7 +259,7 @@ impl Committer<'_> {
         self.delete_records(id).await
     }
 
-    /// Returns the names of the files that attempts of the job before this one have staged.
+    /// Returns the names of the files staged by earlier attempts of the job.
     async fn staged_before(&self, id: &CommitId, attempt: AttemptNumber) -> Result<Vec<String>> {
         let staging = format!("{STAGING}/{}", self.sink);
         let mut names = self.root.list(&join(&self.root.path, &staging)?).await?;
@@ -267,7 +268,7 @@ impl Committer<'_> {
         Ok(names.into_keys().collect())
     }
 
-    /// Returns which attempt of the job has staged a file, if one has.
+    /// Returns the attempt of the job that staged a file, if any.
     fn attempt_of(&self, name: &str, id: &CommitId) -> Option<AttemptNumber> {
         let staging = format!("{STAGING}/{}/", self.sink);
         attempt_of_folder(name.strip_prefix(&staging)?.split('/').next()?, id.job.as_str())
@@ -279,7 +280,7 @@ impl Committer<'_> {
     }
 }
 
-/// Names the file that marks a partition.
+/// Returns the name of a partition's success file.
 fn mark_in(folder: &str, partitions: &PartitionCommit) -> String {
     format!("{folder}/{}", partitions.success_file)
 }
@@ -287,8 +288,8 @@ fn mark_in(folder: &str, partitions: &PartitionCommit) -> String {
 /// A generation, and the number of the attempt within it.
 type AttemptNumber = (Generation, u64);
 
-/// Returns the attempt of a staging folder if it is one of the job's: the job's name, then
-/// generation, attempt and stage. Names of jobs may begin with those of others.
+/// Parses the attempt from a staging folder of this job, whose name is the job's name, generation,
+/// attempt and stage. One job's name may be a prefix of another's.
 fn attempt_of_folder(folder: &str, job: &str) -> Option<AttemptNumber> {
     let numbers = folder.strip_prefix(job)?.strip_prefix('-')?;
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());

@@ -92,8 +92,8 @@ impl Committer<'_> {
         Ok(warning)
     }
 
-    /// Publishes the overwrite unless that has been done, and returns the commit's number and the
-    /// warning. The commit is decided again whenever another job takes its number.
+    /// Publishes the overwrite unless it is already published, and returns the commit's number and
+    /// the warning. The commit is recomputed whenever another job takes its number.
     async fn replace(
         &self,
         overwrite: &Overwrite,
@@ -115,7 +115,7 @@ impl Committer<'_> {
             let replacement = match overwrite.replacement(&table, base.as_ref(), new_files()) {
                 Ok(replacement) => replacement,
                 Err(conflict) => {
-                    // The base stays, so that a repetition of the commit fails in the same way.
+                    // The base is kept, so that a retry of the commit fails in the same way.
                     let names = staged.iter().flat_map(|it| [&it.name, &it.file.name]);
                     self.delete(names.collect::<Vec<_>>()).await?;
                     return Err(conflict);
@@ -149,9 +149,9 @@ impl Committer<'_> {
         self.delete(names).await
     }
 
-    /// Returns whether it is certain, without a look at old commits, that neither this generation
-    /// nor a later one has replaced the table. This one would have moved its staged files; a later
-    /// one would have left a list, which goes only after those files.
+    /// Returns whether it is certain, without reading old commits, that neither this generation nor
+    /// a later one has replaced the table. This generation would have moved its staged files. A
+    /// later one would have left a record, which is deleted only after those files.
     async fn is_unpublished(&self, id: &CommitId, staged: &[Staged]) -> Result<bool> {
         let Some(first) = staged.first() else { return Ok(false) };
         let records = self.records(&id.job).await?;
@@ -160,7 +160,7 @@ impl Committer<'_> {
             && self.root.head(&join(&self.root.path, &first.name)?).await?.is_some())
     }
 
-    /// Deletes the records of a job's generations up to that of a commit.
+    /// Deletes the records of a job's generations, up to the generation of commit `id`.
     pub(super) async fn delete_records(&self, id: &CommitId) -> Result<()> {
         let mut names: Vec<_> = self.records(&id.job).await?.into_keys().collect();
         names.retain(|name| {
@@ -191,8 +191,8 @@ impl Committer<'_> {
         self.read_record(&self.base_path(job, generation)?, parse).await
     }
 
-    /// Keeps what a job made ready until it ends. The record is named by the generation too,
-    /// because the generation that finishes may not continue from it.
+    /// Records the files that a job has staged, until it ends. The record's name includes the
+    /// generation, because the generation that finishes may not descend from this one.
     async fn hold(&self, id: &CommitId, staged: &[Staged]) -> Result<()> {
         let name = format!("{:020}-{:020}", id.generation.0, id.epoch.0);
         let staged = staged.iter().map(Staged::to_json).collect::<Vec<_>>();
@@ -200,7 +200,7 @@ impl Committer<'_> {
         self.put_record(&join(&self.folder(&id.job)?, &name)?, &record).await
     }
 
-    /// Returns what the checkpoints made ready that this one continues from.
+    /// Returns the staged files of the checkpoints that this commit descends from.
     async fn held(&self, id: &CommitId) -> Result<Vec<Staged>> {
         let parse = |record: &Value| -> Option<Vec<Staged>> {
             record.get("staged")?.as_array()?.iter().map(Staged::of_json).collect()
@@ -240,7 +240,7 @@ impl Committer<'_> {
     }
 }
 
-/// Returns the generation that made a record, and the checkpoint unless the record is a base.
+/// Returns the generation that wrote a record, and the checkpoint unless the record is a base.
 fn maker_of_record(name: &str) -> Option<(Generation, Option<Epoch>)> {
     let name = name.rsplit('/').next()?;
     // Before release 0.1.0 the name was the checkpoint alone. Migrated jobs descend from generation

@@ -6,7 +6,7 @@ use crate::connector::Sink;
 use crate::connector::filesystem::FilesystemSink;
 use crate::connector::filesystem::testing::{Table, id, last};
 
-/// Commits one row for each epoch.
+/// Commits one row per checkpoint.
 async fn commit(table: &Table, sink: &FilesystemSink, job: &str, epochs: std::ops::Range<u64>) {
     for epoch in epochs {
         let attempt = format!("{job}-1-1-{epoch}");
@@ -15,7 +15,7 @@ async fn commit(table: &Table, sink: &FilesystemSink, job: &str, epochs: std::op
     }
 }
 
-/// Makes all that there is of the log older than anybody looks back.
+/// Backdates all files of the log beyond the grace period.
 fn age(table: &Table) {
     for name in commits(table) {
         let path = table.directory.path().join("t").join(name);
@@ -42,10 +42,10 @@ async fn a_long_log_stays_small_and_keeps_all_rows() {
     age(&table);
     commit(&table, &sink, "j", 230..240).await;
     let left = commits(&table);
-    // Two packs of a hundred, three of ten and one of the last, and what is new.
+    // The packs of a hundred and of ten, plus the recent commits.
     assert!(left.len() <= 20, "{left:?}");
     assert_eq!(count(&table).await, 239);
-    // Repeated by somebody who knows nothing of it.
+    // A new sink without cached state repeats the commit.
     let ready = table.stage(&table.sink(), "j-1-1-150", &["150"]).await;
     table.sink().commit(&id("j", 1, 150, false), &ready).await.unwrap();
     assert_eq!(count(&table).await, 239);
@@ -103,11 +103,11 @@ async fn a_table_that_was_removed_begins_anew_for_all_who_write_it() {
     commit(&table, &other, "b", 1..3).await;
     commit(&table, &one, "a", 5..7).await;
     assert_eq!(count(&table).await, 4);
-    // Whoever follows the table reads on from the last number.
+    // A reader that monitors the table resumes from the last commit number.
     assert_eq!(commits(&table).last().unwrap(), "_commits/00000000000000000004");
 }
 
-/// Replaces the table by one row, and returns what the job made ready.
+/// Overwrites the table with one row, and returns the job's committables.
 async fn overwrite(table: &Table, job: &str, row: &str) -> Vec<crate::connector::Committable> {
     let ready = table.stage(&table.overwriting(), &format!("{job}-1-1-0"), &[row]).await;
     table.overwriting().commit(&last(job, 1), &ready).await.unwrap();

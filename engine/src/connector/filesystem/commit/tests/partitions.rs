@@ -25,7 +25,7 @@ fn by_partition_time() -> Table {
     ])
 }
 
-/// Stages rows of one writer, and says how far the watermark is.
+/// Stages rows from one writer, with the given watermark.
 async fn ready(
     table: &Table,
     sink: &FilesystemSink,
@@ -56,7 +56,7 @@ async fn partitions_are_marked_when_the_watermark_has_passed_their_time_and_the_
     let second = ready(&table, &sink, "j-1-1-2", &[], HOUR + 1).await;
     sink.commit(&id("j", 1, 2, false), &second).await.unwrap();
     assert_eq!(marks(&table), ["day=1"]);
-    // A late row marks its partition again, as it is published.
+    // Publishing a late row rewrites the partition's success file.
     std::fs::remove_file(table.directory.path().join("t/day=1/_SUCCESS")).unwrap();
     let third = ready(&table, &sink, "j-1-1-3", &["1|4"], HOUR + 2).await;
     sink.commit(&id("j", 1, 3, false), &third).await.unwrap();
@@ -80,7 +80,7 @@ async fn a_writer_that_is_idle_holds_no_partition_back() {
         (&["3|3"], [None, None], &[]),
         (&[], [None, Some(HOUR + 1)], &["day=1"]),
         (&[], [Some(2 * HOUR), Some(40 * HOUR)], &["day=1"]),
-        // One that is idle may have rows again, though the other one has ended.
+        // An idle writer may get more rows, even though the other writer has ended.
         (&[], [Some(ended), None], &["day=1"]),
         (&[], [Some(ended), Some(30 * HOUR)], &["day=1", "day=2"]),
         (&[], [Some(ended), Some(ended)], &["day=1", "day=2", "day=3"]),
@@ -116,7 +116,7 @@ async fn a_job_that_goes_on_marks_what_it_had_published_before() {
     let second = ready(&table, &sink, "j-2-1-0", &[], 30 * HOUR).await;
     sink.commit(&after("j", 2, 2, false, &[(1, 1)]), &second).await.unwrap();
     assert_eq!(marks(&table), ["day=1"], "what was taken back is not marked");
-    // A run that begins anew marks its own partitions, though those of the last had all ended.
+    // A run from the beginning commits its own partitions, even if the last run's all ended.
     sink.commit(&after("j", 2, 3, true, &[(1, 1)]), &[]).await.unwrap();
     let anew = ready(&table, &sink, "j-3-1-0", &["5|1"], 0).await;
     sink.commit(&id("j", 3, 4, false), &anew).await.unwrap();

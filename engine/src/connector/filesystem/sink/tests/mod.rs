@@ -99,7 +99,7 @@ async fn a_commit_that_was_interrupted_is_completed() {
     writer.write(table.batch(&["2"])).await.unwrap();
     ready.extend(writer.prepare(Epoch(1), Some(Watermark::MIN)).await.unwrap());
     sink.commit(&id("j", 1, 0, false), &[]).await.unwrap();
-    // The first file has been moved, and then the committer died.
+    // The committer crashed after moving the first file.
     let root = table.directory.path().join("t");
     let staged = root.join("_staging/0000000000000001/j-1-1-0/j-1-1-0-0-0.csv");
     std::fs::rename(staged, root.join("part-j-1-1-0-0-0.csv")).unwrap();
@@ -200,7 +200,7 @@ async fn an_overwrite_shows_all_epochs_at_its_end() {
     let lost = table.stage(&sink, "new-1-1-0x", &["99"]).await;
     sink.commit(&id("new", 1, 2, false), &lost).await.unwrap();
     assert_eq!(table.rows().await, ["1", "2"]);
-    // Restored from epoch 1, so what epoch 2 made ready is made again.
+    // Restored from checkpoint 1, so the files of checkpoint 2 are staged again.
     let sink = table.overwriting();
     sink.commit(&id("new", 1, 1, false), &first).await.unwrap();
     let second = table.stage(&sink, "new-2-1-0", &["4"]).await;
@@ -243,12 +243,12 @@ async fn a_commit_of_an_older_run_that_comes_late_leaves_the_new_run_alone() {
     let first = table.stage(&sink, "j-2-1-0", &["1"]).await;
     sink.commit(&id("j", 2, 5, false), &first).await.unwrap();
     let second = table.stage(&sink, "j-2-2-0", &["2"]).await;
-    // The old run's master wakes up, once with a commit in the middle and once with the last.
+    // The old run's master wakes up, once with an intermediate commit and once with the last.
     sink.commit(&id("j", 1, 2, false), &old).await.unwrap();
     sink.commit(&id("j", 1, 3, true), &old).await.unwrap();
     sink.commit(&id("j", 2, 6, true), &second).await.unwrap();
     assert_eq!(table.rows().await, ["1", "2"]);
-    // After the end it does not bring its rows back either.
+    // Its rows do not reappear after the job has ended either.
     let late = table.stage(&sink, "j-1-2-0", &["99"]).await;
     sink.commit(&id("j", 1, 4, true), &late).await.unwrap();
     assert_eq!(table.rows().await, ["1", "2"]);
@@ -318,7 +318,7 @@ async fn partitions_become_folders() {
     }
 }
 
-/// Rows of 200 partitions in turns, more than a writer holds in memory.
+/// Interleaves rows of 200 partitions, more than a writer holds in memory.
 async fn check_partitions(options: &[(&str, &str)]) {
     const PARTITIONS: usize = 200;
     let mut table = Table::new("k INT, a INT, s STRING", options);

@@ -27,7 +27,7 @@ async fn partitions_are_marked_once_their_rows_are_published() {
     sink.commit(&id("j", 1, 1, false), &first).await.unwrap();
     let expected = ["day=__HIVE_DEFAULT_PARTITION__/_SUCCESS", "day=a%3Ab/_SUCCESS"];
     assert_eq!(marks(&table), expected);
-    // A repetition makes up for a mark that was not put any more.
+    // Repeating the commit writes a success file that was missing.
     std::fs::remove_file(table.directory.path().join("t").join(expected[1])).unwrap();
     sink.commit(&id("j", 1, 1, false), &first).await.unwrap();
     assert_eq!(marks(&table), expected);

@@ -73,7 +73,7 @@ async fn a_file_that_changes_is_not_read_on() {
         split.position = reader.position();
         assert!(!read_split(&source, &split).await.unwrap().is_empty());
 
-        // Written anew, it has another time of modification, which is all that a store knows.
+        // A rewritten file has a new modification time, which is all that the store can see.
         write(files.directory.path(), name, second.as_bytes());
         let later = std::time::SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1);
         let file = std::fs::File::options().write(true).open(files.directory.path().join(name));
@@ -107,7 +107,8 @@ async fn a_file_that_was_read_to_its_end_may_be_gone() {
     }
 }
 
-/// Returns a file of rows of one text of so many bytes each, with what formats escape in it.
+/// Returns a file whose rows are each one string of the given size, with characters that need
+/// escaping.
 pub(crate) fn wide_file(format: Format, rows: usize, bytes: usize) -> Vec<u8> {
     let text = "a\"\n\\é,".repeat(bytes / 7 + 1);
     let texts = (0..rows).map(|row| Some(format!("{row}{text}")));

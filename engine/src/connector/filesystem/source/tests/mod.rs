@@ -21,7 +21,7 @@ use crate::graph::SourceSpec;
 use crate::storage::Storage;
 use crate::time::SimulatedClock;
 
-/// A table's options, a file of it and its content.
+/// A table's options, and the name and content of one of its files.
 type Case<'a> = (&'a [(&'a str, &'a str)], &'a str, &'a [u8]);
 
 #[tokio::test]
@@ -122,7 +122,7 @@ async fn what_has_no_length_is_refused() {
         let error = read(&source).await.unwrap_err().to_string();
         assert_eq!(error, format!("'{path}' {what}"));
     }
-    // Among files too, where it would be passed over in silence.
+    // Also inside a directory, where it would otherwise be skipped silently.
     std::fs::write(directory.path().join("file"), "1\n").unwrap();
     for of_table in ["", "/pi*"] {
         let url = format!("file://{}{of_table}", directory.path().display());
@@ -224,7 +224,7 @@ async fn columns_go_by_position_without_a_header() {
         ],
     ]
     .concat();
-    // The column of the folder is not in the file, wherever it was declared.
+    // The partition column is not in the file, wherever it was declared.
     let source = files.source(&options, "n INT, day INT, s STRING", "day INT, s STRING");
     assert_eq!(read(&source).await.unwrap(), ["7|NULL", "7|a;b"]);
 }

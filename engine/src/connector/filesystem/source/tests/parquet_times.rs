@@ -14,7 +14,7 @@ use crate::connector::filesystem::source::testing::{Files, PARQUET};
 
 const JULIAN_DAY_OF_1970: u32 = 2_440_588;
 
-/// Returns a file of a column `t` of times.
+/// Returns a file with a timestamp column `t`.
 fn times(unit: TimeUnit, numbers: &[i64]) -> Vec<u8> {
     let numbers = Int64Array::from_iter_values(numbers.iter().copied());
     let times: ArrayRef = cast(&numbers, &DataType::Timestamp(unit, None)).unwrap();
@@ -24,7 +24,7 @@ fn times(unit: TimeUnit, numbers: &[i64]) -> Vec<u8> {
     writer.into_inner().unwrap()
 }
 
-/// Returns a file of a column `t` of times of twelve bytes: days since 1970 and nanoseconds.
+/// Returns a file with an INT96 timestamp column `t`, given days since 1970 and nanoseconds.
 pub(crate) fn long_times(times: &[(i32, u64)]) -> Vec<u8> {
     let schema = Arc::new(parse_message_type("message m { optional int96 t; }").unwrap());
     let mut writer = SerializedFileWriter::new(Vec::new(), schema, Arc::default()).unwrap();

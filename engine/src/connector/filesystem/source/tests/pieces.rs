@@ -22,7 +22,7 @@ fn size(bytes: usize) -> PieceSize {
     PieceSize { readers: 2, bytes: 1..=bytes }
 }
 
-/// Cuts the only file of a table into pieces of at most so many bytes.
+/// Cuts the only file of a table into pieces of at most the given size.
 async fn pieces(source: &FilesystemSource, bytes: usize) -> Result<Vec<(Split, Vec<String>)>> {
     let split = source.splits(1).await?.remove(0);
     let mut pieces = source.pieces(&split, size(bytes)).await?;
@@ -40,7 +40,7 @@ async fn pieces(source: &FilesystemSource, bytes: usize) -> Result<Vec<(Split, V
     }
 }
 
-/// Reads the only file of a table in pieces, and after each batch anew from the positions.
+/// Reads the only file of a table in pieces, reopening them at their positions after each batch.
 async fn read_with_restores(source: &FilesystemSource, bytes: usize) -> Result<Vec<String>> {
     let mut left = VecDeque::from(source.splits(1).await?);
     let mut rows = Vec::new();
@@ -58,7 +58,7 @@ async fn read_with_restores(source: &FilesystemSource, bytes: usize) -> Result<V
     Ok(rows)
 }
 
-/// Returns a Parquet file with row groups of so many rows.
+/// Returns a Parquet file with row groups of the given size.
 pub(crate) fn numbers(rows: i64, group: usize) -> Vec<u8> {
     let numbers = Arc::new(Int64Array::from_iter_values(0..rows)) as ArrayRef;
     let rows = RecordBatch::try_from_iter([("n", numbers)]).unwrap();

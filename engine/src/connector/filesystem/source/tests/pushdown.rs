@@ -27,7 +27,7 @@ use crate::time::SimulatedClock;
 
 const COLUMNS: &str = "n INT, s STRING, t TIMESTAMP";
 
-/// Makes the source of some columns of the rows that meet a condition.
+/// Creates a source for some columns, with a pushed-down predicate.
 fn source(files: &Files, columns: &str, wanted: &str, filter: &Expr) -> FilesystemSource {
     let table = schema(columns);
     let declared = DFSchema::try_from(Arc::clone(&table)).unwrap();
@@ -39,7 +39,7 @@ fn source(files: &Files, columns: &str, wanted: &str, filter: &Expr) -> Filesyst
     FilesystemSource::new(&spec, &context).unwrap()
 }
 
-/// A row of a file: a number, a text, and a time in microseconds.
+/// A row of a file: an integer, a string, and a timestamp in microseconds.
 type Row = (Option<i64>, Option<String>, Option<i64>);
 
 fn batch(rows: &[Row]) -> RecordBatch {
@@ -51,7 +51,7 @@ fn batch(rows: &[Row]) -> RecordBatch {
     RecordBatch::try_from_iter_with_nullable(columns.map(|(name, it)| (name, it, true))).unwrap()
 }
 
-/// Writes a file whose row groups and pages have so many rows.
+/// Writes a file with the given numbers of rows per row group and per page.
 fn file(rows: &RecordBatch, group: usize, page: usize) -> Vec<u8> {
     let properties = WriterProperties::builder()
         .set_max_row_group_row_count(Some(group))
@@ -64,7 +64,7 @@ fn file(rows: &RecordBatch, group: usize, page: usize) -> Vec<u8> {
     writer.into_inner().unwrap()
 }
 
-/// Reads a table, and after each batch anew from the position.
+/// Reads a table, reopening it at its position after each batch.
 async fn read_with_restores(source: &FilesystemSource) -> Vec<String> {
     let mut rows = Vec::new();
     for split in source.splits(1).await.unwrap() {

@@ -13,8 +13,7 @@ use crate::format::testing::schema;
 use crate::storage::Storage;
 use crate::time::SimulatedClock;
 
-/// Reads a file that is replaced after some rows. Returns how many came, and the error that ended
-/// them.
+/// Reads a file that is replaced after some rows. Returns the number of rows read, and the error.
 async fn check(format: &str, file: Vec<u8>, after: usize, other: Vec<u8>) -> (usize, String) {
     let store = Arc::new(InMemory::new());
     store.put(&"t".into(), file.into()).await.unwrap();

@@ -40,7 +40,7 @@ impl LogFollower {
         Ok(())
     }
 
-    /// Returns whether a new file is named after a log that may be about to be emptied.
+    /// Returns whether a new file is named after a log that may be about to be truncated.
     pub(super) fn may_be_copy(&self, file: &ObjectMeta, now: Option<TimestampMs>) -> bool {
         let age_ms = now.map_or(0, |now| now.abs_diff(file.last_modified.timestamp_millis()));
         u128::from(age_ms) < CLOSED_AFTER.as_millis()

@@ -14,7 +14,7 @@ type Piece = (Split, Box<dyn SplitReader>);
 
 /// Cuts the found lines of a log into pieces, and checks after each cut that the file still has the
 /// last of these lines. If it does not, the piece is dropped and the position stays, so that the
-/// next look finds the lines in the log's copy.
+/// next poll finds the lines in the log's copy.
 pub(crate) struct GuardedPieces {
     root: TableRoot,
     path: Path,
@@ -53,7 +53,7 @@ impl GuardedPieces {
         let range = until.saturating_sub(end.bytes as u64)..until;
         Ok(match self.root.read(&mut file, identity, range).await {
             Ok(text) => text.is_some_and(|text| !end.begins(&text)),
-            // It may have been truncated just now. The next look reports an error that persists.
+            // It may have been truncated just now. The next poll reports an error that persists.
             Err(_) => true,
         })
     }

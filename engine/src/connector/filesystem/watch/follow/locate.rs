@@ -15,7 +15,7 @@ use crate::time::TimestampMs;
 /// rotated logs.
 pub(super) type Located = BTreeMap<String, (ObjectMeta, bool)>;
 
-/// The directories that one look has listed, each with its files by their identities.
+/// The directories that one poll has listed, each with its files by their identities.
 type Listings = BTreeMap<String, BTreeMap<String, ObjectMeta>>;
 
 impl LogFollower {
@@ -84,7 +84,7 @@ impl LogFollower {
                 gone.push((identity, log));
                 continue;
             };
-            // A log without a line shows no trace of a truncation.
+            // A truncation cannot be detected in a log from which no line has been read.
             let may_be_truncated =
                 is_current && log.position.byte == 0 && log.version != Some(version_of(file));
             let is_rotated = !log.is_at(file) && (is_current || names.contains(&*log.sequence));

@@ -1,7 +1,7 @@
 //! Rotated files that were never seen under the followed name.
 //!
-//! A log that is rotated twice between two looks leaves such a file. So does an empty log that gets
-//! a line and is copied and truncated before the next look.
+//! A log that is rotated twice between two polls leaves such a file. So does an empty log that gets
+//! a line and is copied and truncated before the next poll.
 
 use std::collections::BTreeMap;
 
@@ -79,8 +79,8 @@ impl LogFollower {
         Ok(has_changed && !self.is_intact(file, &log).await?)
     }
 
-    /// Returns whether a followed file begins with the content of `file`, as a log does that has
-    /// been copied and not yet truncated.
+    /// Returns whether a followed file begins with the content of `file`, as after a log has been
+    /// copied but not yet truncated.
     async fn is_duplicate(&self, file: &ObjectMeta, sequence: &[ObjectMeta]) -> Result<bool> {
         let Some(end) = self.end_of(file).await? else { return Ok(true) };
         let log = LogId { identity: String::new(), tail: Some(end), start: 0, end: None };

@@ -56,7 +56,7 @@ pub(crate) struct LogFollower {
     root: TableRoot,
     poller: Poller,
     options: Options,
-    /// The shares in all identities that it looks after.
+    /// The shards of file identities that this worker follows.
     shards: Vec<Shard>,
     state: Mutex<State>,
 }
@@ -74,26 +74,26 @@ struct Log {
     path: String,
     /// The path of the file that the program writes to. It stays when the log is rotated.
     sequence: String,
-    /// Up to where it has been cut into pieces.
+    /// The position up to which the file has been cut into pieces.
     position: Position,
     /// Whether the position has the start of the text, which checkpoints do not keep.
     knows_start: bool,
-    /// Whether that is less than what has been found of it.
+    /// Whether some discovered lines have not been cut into pieces yet.
     is_being_cut: bool,
     /// The file's version at the last poll.
     version: Option<u32>,
-    /// Since when it is that, under a name that is not followed.
+    /// Since when the file has had that version under a name that is not followed.
     rotated: Option<Instant>,
 }
 
 /// The result of probing a file.
 enum Probe {
-    /// No line has been completed.
+    /// There is no new complete line.
     NoLine,
     Lines,
-    /// It is not what was read.
+    /// The content that was already read has changed.
     Changed,
-    /// It has gone or changed since it was found: looking again will tell.
+    /// The file was removed or changed after it was listed. The next poll decides.
     Gone,
 }
 
@@ -214,7 +214,7 @@ impl LogFollower {
         }
         let range = file.size.saturating_sub(Tail::BYTES_MAX as u64)..file.size;
         let end = self.read(&mut file.clone(), range).await?;
-        // A file that has become shorter gives a part of the range.
+        // A file that has shrunk returns only part of the range.
         let end = end.filter(|end| end.len() as u64 == file.size.min(Tail::BYTES_MAX as u64));
         Ok(end.map(|end| Tail::of(&[end])))
     }
@@ -224,7 +224,7 @@ impl LogFollower {
         match self.probe(file, &log.position).await? {
             Probe::Gone => return Ok(None),
             Probe::NoLine | Probe::Lines => return Ok(Some(log)),
-            // A new file has got the identity of a removed one.
+            // A new file has reused the identity of a removed one.
             Probe::Changed if !log.is_at(file) => return Ok(Some(self.unread(file))),
             Probe::Changed => {}
         }
@@ -243,7 +243,7 @@ impl LogFollower {
     async fn read(&self, file: &mut ObjectMeta, range: Range<u64>) -> Result<Option<Bytes>> {
         let (listed, identity) = (file.clone(), self.root.identity_of(file));
         match self.root.read(file, &identity, range).await {
-            // It may have been emptied just now.
+            // It may have been truncated just now.
             Err(_) if self.root.head(&listed.location).await?.as_ref() != Some(&listed) => Ok(None),
             text => text,
         }
@@ -262,7 +262,7 @@ impl LogFollower {
         }
         let mut now = file.clone();
         let Some(text) = self.read(&mut now, range).await? else { return Ok(Probe::Gone) };
-        // A header leaves no tail.
+        // A position directly after a header has no tail fingerprint.
         let is_hole = position.byte > 0 && text.first() == Some(&0);
         if tail.map_or(is_hole, |tail| !tail.begins(&text)) {
             return Ok(if now.e_tag == file.e_tag { Probe::Changed } else { Probe::Gone });
@@ -303,8 +303,8 @@ impl LogFollower {
         ))
     }
 
-    /// Returns the line without an end that is left of a rotated log, once that has been left
-    /// alone.
+    /// Returns the position of a rotated log's unterminated last line, once the log has been
+    /// unchanged for long enough.
     fn last_line(&self, file: &ObjectMeta) -> Option<Position> {
         let (now, mut state) = (self.poller.now(), self.lock());
         let log = state.logs.get_mut(&self.root.identity_of(file))?;
@@ -350,7 +350,7 @@ impl Watch for LogFollower {
         let mut listed = listed?;
         listed.retain(|file| self.is_own(&self.root.identity_of(file)));
         sort_by_time(&mut listed);
-        // A cut may end during this look, after the search for the log's copy has passed it over.
+        // A cut may end during this poll, after the search for the log's copy has skipped it.
         let being_cut = self.being_cut();
         let mut files: Vec<_> = self.locate(&listed, now).await?.into_values().collect();
         // The end of a rotated file comes before the beginning of the next, though their times may
@@ -364,7 +364,7 @@ impl Watch for LogFollower {
             (Vec::new(), self.ranks(), BTreeSet::<String>::new());
         for (file, is_listed) in files {
             if being_cut.contains(&self.root.identity_of(&file)) {
-                // The last lines of a rotated log are found by a later look, and newer files wait
+                // The last lines of a rotated log are found by a later poll, and newer files wait
                 // for them.
                 let rotated = self.log_of(&file).filter(|log| !log.is_at(&file));
                 waiting.extend(rotated.map(|log| log.sequence));

@@ -15,7 +15,7 @@ const VERSION: u64 = 1;
 /// A log in a checkpoint: path, identity, byte, lines, rank, and the bytes and hash of its tail.
 type Saved = (String, String, u64, u64, i64, Option<(usize, u64)>);
 
-/// Writes how far logs have been read, in about 25 bytes each.
+/// Encodes the read positions of logs, in about 25 bytes each.
 pub(super) fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Log)>) -> String {
     let saved = logs.map(|(identity, Log { path, position, .. })| {
         let tail = position.tail().map(|it| (it.bytes, it.hash));
@@ -25,7 +25,7 @@ pub(super) fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Log)>) -> Str
     BASE64_STANDARD.encode(zstd::bulk::compress(&text, 1).expect("any bytes can be compressed"))
 }
 
-/// Reads that form, or the list of paths and positions that earlier releases wrote.
+/// Decodes the output of [`save`], or the list of paths and positions that earlier releases wrote.
 pub(super) fn restore(text: &str) -> Result<Vec<Log>> {
     versioned(text, "the positions of followed logs", VERSION)?;
     parse(text).ok_or_else(|| malformed_shard(text))

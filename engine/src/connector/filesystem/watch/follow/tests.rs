@@ -22,7 +22,7 @@ use crate::format::testing::rows_as_text;
 use crate::storage::Storage;
 use crate::time::{Clock, SimulatedClock};
 
-/// What is read of a log, whose rows are a text each.
+/// The rows read from a log, each a single string.
 struct Followed {
     files: Files,
     path: &'static str,
@@ -67,7 +67,7 @@ impl Followed {
         File::open(self.log(name)).unwrap().set_modified(time).unwrap();
     }
 
-    /// Reads what has come, in pieces of a few bytes.
+    /// Reads the new data, in pieces of a few bytes.
     async fn read(&mut self) -> Result<()> {
         self.clock.advance_to(self.clock.now_ms() + 1000);
         let found = self.watch.look().await?;
@@ -131,7 +131,7 @@ async fn a_log_that_is_rotated_is_read_to_its_end() {
         followed.restore();
         followed.read().await.unwrap();
         assert_eq!(followed.rows, ["one", "two", "three"], "{path}");
-        // Who has the old one open still writes into it.
+        // A writer that has the old file open still appends to it.
         let mut old = OpenOptions::new().append(true).open(followed.log("a.log.1")).unwrap();
         old.write_all(b"late\n").unwrap();
         followed.read().await.unwrap();
@@ -183,7 +183,7 @@ async fn a_new_log_may_get_the_identity_of_one_that_was_removed() {
     let mut followed = Followed::new("file:///t");
     followed.append("one\n");
     followed.read().await.unwrap();
-    // As if: the file is the same, its name and its content are others.
+    // Simulates inode reuse: the same identity with another name and content.
     std::fs::rename(followed.log("a.log"), followed.log("b.log")).unwrap();
     std::fs::write(followed.log("b.log"), "two\n").unwrap();
     followed.read().await.unwrap();

@@ -53,7 +53,7 @@ pub(crate) struct KnownFiles {
 pub(crate) struct Vanished(HashSet<VersionHash>);
 
 impl Vanished {
-    /// Returns whether a file with a new name is one of them.
+    /// Returns whether a file with a new name is a renamed known file.
     pub(crate) fn contains(&self, version: u64) -> bool {
         self.0.contains(&VersionHash::Whole(version))
             || self.0.contains(&VersionHash::Half(version as u32))
@@ -61,12 +61,12 @@ impl Vanished {
 }
 
 impl KnownFiles {
-    /// Returns the position of a share of a new job.
+    /// Returns the initial position of a shard.
     pub(crate) fn none() -> String {
         Self::default().position(&[])
     }
 
-    /// Reads the positions of shares.
+    /// Restores the known files from the positions of shards.
     pub(crate) fn restore(shards: Vec<(Shard, String)>) -> Result<Self> {
         let mut known = Self::default();
         for (shard, position) in shards {
@@ -80,7 +80,7 @@ impl KnownFiles {
         Ok(known)
     }
 
-    /// Returns the split of each share.
+    /// Returns the placeholder split of each shard.
     pub(crate) fn splits(&self) -> Vec<Split> {
         let split = |shard: &Shard| {
             let files = self.files.iter().map(|(name, version)| (*name, version.half()));
@@ -105,13 +105,12 @@ impl KnownFiles {
         if self.shards_by_name { name } else { version.into() }
     }
 
-    /// Returns whether this worker is the one to take a file.
+    /// Returns whether a file belongs to this worker's shards.
     pub(crate) fn is_own(&self, name: u64, version: u64) -> bool {
         self.shards.iter().any(|shard| shard.holds(self.shard_key(name, version as u32)))
     }
 
-    /// Returns whether the file that was taken under a name has this version. Returns `None` if
-    /// there is none.
+    /// Returns whether the known file with a name has this version; `None` if the name is unknown.
     pub(crate) fn is_unchanged(&mut self, name: u64, version: u64) -> Option<bool> {
         let known = self.files.get_mut(&name)?;
         if *known == VersionHash::Half(version as u32) {
@@ -120,7 +119,7 @@ impl KnownFiles {
         Some(*known == VersionHash::Whole(version))
     }
 
-    /// Returns the taken files whose names are not among `listed`.
+    /// Returns the known files whose names are not in `listed`.
     pub(crate) fn vanished(&self, listed: &HashMap<u64, u64>) -> Vanished {
         let gone = self.files.iter().filter(|(name, _)| !listed.contains_key(name));
         Vanished(gone.map(|(_, version)| *version).collect())

@@ -51,7 +51,7 @@ impl Shard {
     /// The number of shards if the rows need not be read in time order.
     const MANY: u64 = 16;
 
-    /// Returns whether a file is of it.
+    /// Returns whether a file belongs to this shard.
     pub(crate) fn holds(self, hash: u64) -> bool {
         hash % self.of == self.number
     }
@@ -67,7 +67,7 @@ impl Shard {
     }
 }
 
-/// Returns the initial placeholder splits, which are one if `is_one`. A table with a watermark
+/// Returns the initial placeholder splits; just one if `is_one` is set. A table with a watermark
 /// needs a single shard: workers would discover files at different times and make each other's rows
 /// late.
 pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
@@ -144,7 +144,7 @@ pub(crate) struct DirectoryMonitor {
 #[derive(Debug)]
 struct State {
     known: KnownFiles,
-    /// The files of the last look: a hash of each file's version by the hash of its name.
+    /// The files of the last poll: the hash of each file's version, by the hash of its name.
     seen: HashMap<u64, u64>,
     log: CommitLog,
     has_looked: bool,
@@ -183,7 +183,7 @@ impl DirectoryMonitor {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Picks the files out of a listing that may be read now and are not known, each with its rank.
+    /// Selects the unknown files of a listing that may be read now, each with its rank.
     fn sort_out(
         &self,
         files: Vec<ObjectMeta>,
@@ -204,10 +204,10 @@ impl DirectoryMonitor {
                 Some(false) if before.is_some() || !state.has_looked => {
                     return Err(self.changed(&file));
                 }
-                // Another file has the name of one that had gone.
+                // A new file has reused the name of a removed one.
                 Some(false) | None => state.known.remove(name),
             }
-            // Without an etag, two files of one size and time would pass for one.
+            // Without an etag, two files with equal size and time would be indistinguishable.
             if file.e_tag.is_some() && vanished.contains(version) {
                 state.known.insert(name, version);
                 continue;
@@ -220,9 +220,9 @@ impl DirectoryMonitor {
                 found.push((rank, file));
             }
         }
-        // A directory without any may be a mount that is away.
+        // An empty directory may be an unavailable mount.
         if !seen.is_empty() && state.has_looked {
-            // A file stays known for one more look: a listing may miss both names of a renamed
+            // A file stays known for one more poll: a listing may miss both names of a renamed
             // file.
             state.known.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
         }
@@ -231,12 +231,12 @@ impl DirectoryMonitor {
         Ok(found)
     }
 
-    /// Returns whether a file has been left alone for long enough to be read.
+    /// Returns whether a file has been unchanged for long enough to be read.
     fn is_complete(&self, file: &ObjectMeta, is_unchanged: bool, now: Option<TimestampMs>) -> bool {
         let left_alone_ms = now.map(|now| now - file.last_modified.timestamp_millis());
         let is_older = |ms: i64| left_alone_ms.is_some_and(|time| time >= ms);
         let suffix = temporary_suffix(file.location.as_ref());
-        // A path that names the suffix asks for such files.
+        // A path that includes the suffix selects such files explicitly.
         let is_upload = suffix.is_some() && suffix != temporary_suffix(self.root.url());
         (is_unchanged || is_older(self.poller.interval.as_millis() as i64))
             && (!is_upload || is_older(TEMPORARY_MS))
@@ -256,7 +256,7 @@ fn temporary_suffix(path: &str) -> Option<&'static str> {
     TEMPORARY_SUFFIXES.into_iter().find(|it| it.eq_ignore_ascii_case(suffix))
 }
 
-/// Sorts files by the times when they were written, then by name.
+/// Sorts files by modification time, then by name.
 pub(crate) fn sort_by_time(files: &mut [ObjectMeta]) {
     files.sort_unstable_by(|one, other| {
         let times = one.last_modified.cmp(&other.last_modified);
@@ -272,7 +272,7 @@ fn version_hash(file: &ObjectMeta) -> u64 {
     }
 }
 
-/// Returns the lower half of that hash.
+/// Returns the lower half of [`version_hash`].
 pub(crate) fn version_of(file: &ObjectMeta) -> u32 {
     version_hash(file) as u32
 }

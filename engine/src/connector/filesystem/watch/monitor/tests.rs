@@ -40,7 +40,7 @@ impl Watched {
         Self { files, clock, watch: watch.unwrap() }
     }
 
-    /// Looks, as soon as it may, and knows what it finds.
+    /// Polls as soon as the interval allows, and records the discovered files as known.
     async fn look(&self) -> Vec<String> {
         self.clock.advance_to(self.clock.now_ms() + 1000);
         let found = self.watch.look().await.unwrap();
@@ -76,7 +76,7 @@ async fn new_files_come_once_and_in_the_order_of_their_times() {
     let known = watched.watch.splits();
     let restored = Watched::new(watched.files, LATER, known);
     assert_eq!(restored.look().await, ["e"]);
-    // One that was taken away and comes again is another one.
+    // A file that is removed and reappears counts as a new file.
     std::fs::remove_file(restored.path("a")).unwrap();
     assert!(restored.look().await.is_empty() && restored.look().await.is_empty());
     restored.write("a", "1\n");
@@ -96,7 +96,7 @@ async fn a_file_is_taken_when_nobody_writes_it_and_stays_as_it_is() {
     watched.clock.advance_to(LATER);
     let error = watched.watch.look().await.unwrap_err().to_string();
     assert!(error.starts_with("file '/t/a' has changed after it was discovered"), "{error}");
-    // Also where nobody was there when it did.
+    // Also if the file changed while the job was stopped.
     let known = watched.watch.splits();
     let restored = Watched::new(watched.files, LATER, known);
     assert_eq!(restored.watch.look().await.unwrap_err().to_string(), error);
@@ -112,7 +112,7 @@ async fn a_hundred_thousand_known_files_are_twelve_bytes_each() {
     assert!(bytes < 100_000 * 12 * 4 / 3 + 100, "{bytes}");
 }
 
-/// A clock of which somebody sets the time of day.
+/// A clock whose wall-clock time can be adjusted.
 #[derive(Debug)]
 struct ClockThatIsSet {
     clock: SimulatedClock,
