@@ -26,7 +26,8 @@ use crate::graph::BatchQuery;
 /// all of it counts towards `ulimit -d`, so small plans get a smaller one.
 const STACK_BYTES: usize = 64 << 20;
 const SMALL_STACK_BYTES: usize = 16 << 20;
-/// The most expression nodes of a small plan. An operator counts as [`OPERATOR_WEIGHT`] of them.
+/// The maximum number of expression nodes in a small plan. An operator counts as
+/// [`OPERATOR_WEIGHT`] of them.
 const SMALL_PLAN_MAX: usize = 200;
 const OPERATOR_WEIGHT: usize = 8;
 /// Result batches that wait for the reader.

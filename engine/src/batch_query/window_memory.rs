@@ -61,7 +61,7 @@ pub(super) fn counted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionP
 struct Shared {
     /// How many results each row gets.
     results: usize,
-    /// Whether all rows are held until the last has come out.
+    /// Whether all rows are held until the last one has been emitted.
     keeps_all: bool,
     /// By partition.
     accounts: Vec<Mutex<Accounts>>,
@@ -236,8 +236,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs a query and returns the most that was reserved when rows came out, and what is at the
-    /// end, beside what sorting takes.
+    /// Runs a query. Returns the peak reservation while rows were emitted and the final
+    /// reservation, excluding the memory of sorting.
     async fn check(over: &str) -> (usize, usize) {
         let pool: Arc<dyn MemoryPool> = Arc::new(UnboundedMemoryPool::default());
         let runtime = RuntimeEnvBuilder::new().with_memory_pool(Arc::clone(&pool));

@@ -6,8 +6,7 @@ use zstd::stream::raw::Operation;
 
 use crate::{Error, Result};
 
-/// The content after which one step of decompression ends. A few bytes of a file can stand for
-/// gigabytes.
+/// The maximum output of one decompression step. A few compressed bytes can expand to gigabytes.
 const STEP_BYTES: usize = 1 << 20;
 
 /// The compression of a whole file.
@@ -100,8 +99,8 @@ impl Decompressor {
     }
 }
 
-/// Decodes Zstandard frames and knows whether the last one is complete, which zstd's own writer
-/// does not tell.
+/// Decodes Zstandard frames and tracks whether the last one is complete, which zstd's own writer
+/// does not report.
 pub(crate) struct ZstdDecompressor {
     decoder: zstd::stream::raw::Decoder<'static>,
     space: Vec<u8>,
@@ -124,7 +123,7 @@ impl ZstdDecompressor {
             if status.bytes_read > 0 || status.bytes_written > 0 {
                 self.within_frame = status.remaining > 0;
             }
-            // A full output may mean that more is waiting inside.
+            // A full output buffer may mean that the decoder has more.
             if block.is_empty() && status.bytes_written < self.space.len() {
                 return Ok(content);
             }
@@ -138,7 +137,7 @@ impl ZstdDecompressor {
     }
 }
 
-/// Marks an error of the decoder as one in the data, so that the job does not try again.
+/// Marks a decoder error as invalid data, so that the job is not retried.
 fn invalid_zstd(error: &std::io::Error) -> std::io::Error {
     let mut reason = error.to_string();
     // The crate has no error codes. The limit is the library's default.
@@ -189,7 +188,7 @@ impl Compressor {
         .map_err(failed)
     }
 
-    /// Takes the bytes of the file that are ready.
+    /// Removes and returns the compressed bytes that are ready.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         std::mem::take(match self {
             Self::Paused(_) => return Vec::new(),
@@ -210,7 +209,7 @@ impl Compressor {
         std::mem::replace(self, Self::Paused(compression)).finish()
     }
 
-    /// Returns an estimate of the bytes that it works with.
+    /// Returns an estimate of its working memory, in bytes.
     pub(crate) fn held_bytes(&self) -> u64 {
         match self {
             Self::Paused(_) | Self::None(_) => 0,

@@ -15,11 +15,11 @@ use super::json::values::JsonValues;
 use super::{Compression, Compressor, CsvStyle, Format};
 use crate::{Error, Result};
 
-/// Rows of a row group: what is encoded in memory before it is written.
+/// The maximum number of rows in a row group, which is encoded in memory before it is written.
 const GROUP_ROWS: usize = 96 << 10;
-/// Bytes of a row group, where its rows are wide.
+/// The maximum size of a row group, which limits groups of wide rows.
 const GROUP_BYTES: usize = 32 << 20;
-/// What is kept for the footer of each column of each row group, in bytes: statistics and indexes.
+/// The footer memory per column chunk, in bytes: statistics and indexes.
 const CHUNK_FOOTER_BYTES: usize = 1 << 10;
 /// The buffer of a Parquet writer, in bytes.
 const BUFFER_BYTES: usize = 8 << 10;
@@ -34,7 +34,7 @@ enum Kind {
 }
 
 impl Encoder {
-    /// Begins a file for rows of `schema`.
+    /// Starts a file for rows of `schema`.
     pub(crate) fn new(
         format: Format,
         style: &CsvStyle,
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn rows() -> impl Strategy<Value = Vec<(Option<String>, i64)>> {
-        // What CSV has to quote, what it has to double, and text of more than one byte.
+        // Characters that CSV must quote or double, and multi-byte characters.
         let text = proptest::option::of("[a-c,;'\"\\\\\r\n é\u{1f327}{}]{0,8}");
         proptest::collection::vec((text, any::<i64>()), 1..30)
     }

@@ -118,7 +118,7 @@ fn instant(text: &str) -> Option<DateTime<Utc>> {
 fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     let Ok(finer) = parse_decimal::<Decimal128Type>(text, DECIMAL128_MAX_PRECISION, scale + 1)
     else {
-        // A number with as many digits as there can be has none to round by.
+        // A number with the maximum precision has no extra digit to round by.
         return parse_decimal::<Decimal128Type>(text, precision, scale).ok();
     };
     let rounded = (finer + 5 * finer.signum()) / 10;

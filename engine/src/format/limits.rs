@@ -5,9 +5,9 @@ use std::fmt;
 
 use memchr::memchr2_iter;
 
-/// The longest CSV record. A quote that is not closed makes one record of the rest of the file.
+/// The longest CSV record. An unclosed quote turns the rest of the file into one record.
 pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
-/// The most fields in a CSV record. Empty fields take memory but no bytes.
+/// The maximum number of fields in a CSV record. Empty fields take memory but no bytes.
 pub(super) const RECORD_FIELDS_MAX: usize = 1_000_000;
 /// The longest JSON line, without its line feed.
 pub(crate) const JSON_LINE_BYTES_MAX: usize = 64 << 20;
@@ -52,7 +52,7 @@ impl fmt::Display for ExceededLimit {
     }
 }
 
-/// Returns whether a line of JSON passes the limit on nesting.
+/// Returns whether a line of JSON exceeds the nesting limit.
 pub(super) fn is_nested_too_deeply(line: &[u8]) -> bool {
     if line.len() <= JSON_DEPTH_MAX || memchr2_iter(b'[', b'{', line).nth(JSON_DEPTH_MAX).is_none()
     {

@@ -81,8 +81,8 @@ impl RecordEnds {
         last
     }
 
-    /// Passes over what is outside of quotes, and the character that ends it. Returns how much that
-    /// is, and where the last record ends in it.
+    /// Skips unquoted input and the character that ends it. Returns the length skipped, and the end
+    /// of the last record in it.
     fn pass_plain(&mut self, style: Style, text: &[u8]) -> (usize, Option<usize>) {
         let special = memchr2(style.quote, style.escape.unwrap_or(style.quote), text);
         let plain = &text[..special.unwrap_or(text.len())];
@@ -100,7 +100,7 @@ impl RecordEnds {
         (special + 1, end)
     }
 
-    /// Passes over what is in quotes, and the character that ends it.
+    /// Skips quoted input and the character that ends it.
     fn pass_quoted(&mut self, style: Style, text: &[u8]) -> usize {
         let special = memchr2(style.quote, style.escape.unwrap_or(style.quote), text);
         let Some(special) = special else { return text.len() };
@@ -118,7 +118,7 @@ mod tests {
     use crate::format::csv::records::Records;
     use crate::format::testing::STYLE;
 
-    /// Returns where the last record ends, by the reader of records.
+    /// Returns the end of the last record according to the CSV parser.
     fn expected(style: &CsvStyle, content: &[u8]) -> Option<usize> {
         let mut records = Records::new(style);
         let mut last = None;

@@ -8,7 +8,7 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use super::{CsvStyle, RowDecoder};
 
-/// Makes a schema of text such as `a INT, b STRING NOT NULL`.
+/// Parses a schema such as `a INT, b STRING NOT NULL`.
 pub(crate) fn schema(columns: &str) -> SchemaRef {
     let columns = columns.split(", ").filter(|column| !column.is_empty());
     Arc::new(Schema::new(columns.map(field).collect::<Vec<_>>()))
@@ -52,7 +52,7 @@ pub(crate) const STYLE: &CsvStyle = &CsvStyle {
     null_literal: String::new(),
 };
 
-/// Writes each row as its values between bars.
+/// Formats each row as its values separated by `|`.
 pub(crate) fn rows_as_text(rows: &RecordBatch) -> Vec<String> {
     let options = FormatOptions::new().with_null("NULL");
     let columns = rows.columns().iter().map(|column| ArrayFormatter::try_new(column, &options));
@@ -64,7 +64,8 @@ pub(crate) fn rows_as_text(rows: &RecordBatch) -> Vec<String> {
     (0..rows.num_rows()).map(row).collect()
 }
 
-/// Decodes a file that arrives in blocks: its rows, and its malformed ones with their lines.
+/// Decodes a file that arrives in blocks. Returns its rows, and its malformed records with their
+/// lines.
 pub(crate) fn decode_all(
     mut decoder: impl RowDecoder,
     content: &[u8],

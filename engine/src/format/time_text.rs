@@ -19,7 +19,7 @@ pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> 
     Ok(Arc::new(texts.finish()))
 }
 
-/// Returns how many of a unit are a second.
+/// Returns the number of units per second.
 pub(super) fn per_second(unit: TimeUnit) -> i64 {
     match unit {
         TimeUnit::Second => 1,
@@ -35,9 +35,9 @@ pub(crate) struct TimestampFormatter {
     unit: TimeUnit,
     per_second: i64,
     zoned: bool,
-    /// The least number of digits of a second: 3, 6 or 9.
+    /// The minimum number of fractional digits: 3, 6 or 9.
     digits_min: u32,
-    /// The second that was written last, and its text: rows come in the order of time.
+    /// The last formatted second and its string, cached because rows arrive in time order.
     second: Option<i64>,
     second_text: Vec<u8>,
 }
@@ -55,7 +55,7 @@ impl TimestampFormatter {
         Self { digits_min, ..self }
     }
 
-    /// Calls `visit` with the text of each row of a column of the type.
+    /// Calls `visit` with each formatted value of a timestamp column.
     pub(crate) fn each_text(
         mut self,
         column: &ArrayRef,

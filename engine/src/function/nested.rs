@@ -47,6 +47,6 @@ fn map_struct_leaves(
     let columns = rows.columns().iter().zip(fields);
     let columns = columns.map(|(column, field)| map_leaves(column, field.data_type(), simple));
     let columns = columns.collect::<Result<_, ArrowError>>()?;
-    // Rows may have no fields, which then do not say how many there are.
+    // The length is explicit because a row type may have no fields.
     StructArray::try_new_with_length(fields.clone(), columns, rows.nulls().cloned(), rows.len())
 }

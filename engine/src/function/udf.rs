@@ -84,7 +84,7 @@ pub(super) fn coerce_strictly(found: &[DataType], wanted: &[DataType]) -> Option
             DataType::Utf8View => found.is_string(),
             DataType::Int64 => found.is_integer(),
             DataType::Float64 => found.is_floating(),
-            // Its scale is its own.
+            // A decimal keeps its own precision and scale.
             DataType::Decimal128(..) if matches!(found, DataType::Decimal128(..)) => {
                 return Some(found.clone());
             }
@@ -303,7 +303,7 @@ pub(super) mod testing {
 
     use super::*;
 
-    /// Calls a function on arguments that have their types already.
+    /// Calls a function on arguments that are already coerced.
     pub(crate) fn call(
         functions: &[Arc<ScalarUDF>],
         name: &str,
@@ -324,22 +324,22 @@ pub(super) mod testing {
         udf.invoke_with_args(args)?.into_array(number_rows)
     }
 
-    /// Makes a column of texts.
+    /// Creates a string column.
     pub(crate) fn texts(values: &[Option<&str>]) -> ColumnarValue {
         ColumnarValue::Array(Arc::new(values.iter().copied().collect::<StringViewArray>()))
     }
 
-    /// Makes a literal text.
+    /// Creates a string literal.
     pub(crate) fn text(value: &str) -> ColumnarValue {
         ColumnarValue::Scalar(ScalarValue::Utf8View(Some(value.to_owned())))
     }
 
-    /// Makes a literal number.
+    /// Creates a numeric literal.
     pub(crate) fn number(value: i64) -> ColumnarValue {
         ColumnarValue::Scalar(ScalarValue::Int64(Some(value)))
     }
 
-    /// Returns a column's texts.
+    /// Returns the strings of a column.
     pub(crate) fn results(array: &ArrayRef) -> Vec<Option<&str>> {
         array.as_string_view().iter().collect()
     }

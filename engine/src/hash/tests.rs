@@ -86,7 +86,7 @@ fn the_order_of_columns_counts() {
     assert_ne!(found[0], found[1]);
 }
 
-/// State in checkpoints is placed by these: a change needs a new version of the hash.
+/// Checkpointed state is partitioned by these hashes, so any change needs a new hash version.
 #[test]
 fn hashes_are_stable() {
     let numbers: ArrayRef = Arc::new(Int64Array::from(vec![Some(0), Some(1), None, Some(-7)]));

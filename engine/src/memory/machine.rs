@@ -4,7 +4,7 @@ use std::path::Path;
 
 /// The memory that is assumed if the operating system does not report any.
 const FALLBACK_BYTES: usize = 8 << 30;
-/// Memory that a process needs whatever its jobs hold: code, buffers, caches.
+/// Memory that a process needs regardless of its jobs: code, buffers, caches.
 const RESERVED_BYTES: usize = 256 << 20;
 /// The share of the remainder that jobs may hold. The rest covers batches in flight and the
 /// allocator.

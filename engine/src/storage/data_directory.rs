@@ -10,7 +10,7 @@ pub(crate) const IDENTITY_FILE: &str = "identity";
 const MAGIC: &str = "\"rainstorm data directory\"";
 /// How much of an identity file is searched for that text, in bytes.
 const MAGIC_WITHIN: u64 = 256;
-/// What a node keeps in its data directory. Users may have tables beside it.
+/// The entries that a node creates in its data directory. Users may keep tables beside them.
 const ENTRIES: [&str; 7] =
     [IDENTITY_FILE, "lock", "logs", "masters", "original", "reserve", "sdfs"];
 

@@ -11,9 +11,9 @@ use tokio::sync::mpsc;
 
 use crate::{Error, Result};
 
-/// How much is read at once, in bytes, at most.
+/// The maximum size of one read, in bytes.
 const BLOCK_BYTES: usize = 64 << 10;
-/// How many blocks are read before they are asked for.
+/// The number of blocks that are read ahead.
 const BLOCKS_AHEAD: usize = 4;
 
 /// The inherited inputs that have been read. A second reader would find them empty.
@@ -97,7 +97,7 @@ impl InputBlocks {
     }
 }
 
-/// Reads on a thread of its own: it may wait for ever, and the process does not wait for it.
+/// Reads on a dedicated thread, because the read may block forever and must not delay exit.
 fn read_standard_input(blocks: Blocks) -> io::Result<()> {
     let read = move || {
         let mut block = vec![0; BLOCK_BYTES];
@@ -136,7 +136,7 @@ mod pipe {
     /// Reads until the last writer closes the pipe or the receiver is dropped.
     pub(super) fn read(path: &Path, blocks: Blocks) -> io::Result<()> {
         let file = File::from(OpenOptions::new().open_receiver(path)?.into_nonblocking_fd()?);
-        // Two readers would get some of the rows each.
+        // Two readers would each get only some of the rows.
         file.try_lock()?;
         let pipe = ReaderStream::with_capacity(Receiver::from_file(file)?, BLOCK_BYTES);
         tokio::spawn(async move {

@@ -55,7 +55,7 @@ pub(super) fn plain_files(
     Ok(Some(found))
 }
 
-/// Returns whether a character of a name means itself wherever it stands.
+/// Returns whether a character needs no special handling at any position in a name.
 fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'=')
 }

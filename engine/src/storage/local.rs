@@ -81,7 +81,7 @@ impl LocalStore {
         Ok(self.files.list(prefix.as_ref()).chain(special).boxed())
     }
 
-    /// Makes the directory that a file is to be put into.
+    /// Creates the parent directory of a file.
     async fn make_directory_of(&self, path: &Path) -> Result<()> {
         let path = self.files.path_to_filesystem(path)?;
         blocking(move || make_directory_of(&path)).await
@@ -110,7 +110,7 @@ impl fmt::Display for LocalStore {
     }
 }
 
-/// Has the bytes of a file read as [our blocking work](crate::spawn_blocking).
+/// Reads a file's bytes through [our blocking pool](crate::spawn_blocking).
 fn read_by_us(mut found: GetResult) -> GetResult {
     let Range { start, end } = found.range;
     if let GetResultPayload::File(file, _) = found.payload {
@@ -191,12 +191,12 @@ fn put(
         }
         Ok(outcome)
     })();
-    // Gone already where it was renamed.
+    // The temporary file no longer exists if it was renamed.
     let _ = fs::remove_file(&temporary);
     result
 }
 
-/// Makes a new file whose name hides it from listings: `#` and digits at the end.
+/// Creates a temporary file. Its name ends with `#` and digits, which hides it from listings.
 fn create_beside(path: &FilePath) -> std::io::Result<(PathBuf, File)> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -213,7 +213,7 @@ fn create_beside(path: &FilePath) -> std::io::Result<(PathBuf, File)> {
     Ok((temporary, file))
 }
 
-/// Gives a file a modification time of its own and returns its etag.
+/// Gives a file a unique modification time and returns its etag.
 fn stamp(file: &File, order: &Mutex<Order>) -> std::io::Result<String> {
     const STEP: Duration = Duration::from_micros(1);
     let written = file.metadata()?.modified()?;
@@ -224,7 +224,7 @@ fn stamp(file: &File, order: &Mutex<Order>) -> std::io::Result<String> {
     etag_of(&file.metadata()?)
 }
 
-/// Returns the etag under which `object_store` knows a file.
+/// Returns the etag that `object_store` computes for a file.
 fn etag_of(metadata: &Metadata) -> std::io::Result<String> {
     let since = metadata.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Ok(format!("{:x}-{:x}-{:x}", inode(metadata), since.as_micros(), metadata.len()))
@@ -240,7 +240,7 @@ fn inode(_metadata: &Metadata) -> u64 {
     0
 }
 
-/// Makes the directory of a file where it is missing, to outlive a crash.
+/// Durably creates the parent directory of a file if it is missing.
 fn make_directory_of(path: &FilePath) -> std::io::Result<()> {
     let Some(directory) = path.parent() else { return Ok(()) };
     if directory.is_dir() {
@@ -253,7 +253,7 @@ fn make_directory_of(path: &FilePath) -> std::io::Result<()> {
     }
 }
 
-/// Makes a file's entry in its directory outlive a crash.
+/// Syncs a file's directory, so that its entry survives a crash.
 fn sync_directory_of(path: &FilePath) -> std::io::Result<()> {
     match path.parent() {
         Some(directory) => File::open(directory)?.sync_all(),
@@ -364,7 +364,7 @@ impl ObjectStore for LocalStore {
     }
 }
 
-/// An upload in parts that is on the disk once it is complete.
+/// A multipart upload that is synced to disk when it completes.
 #[derive(Debug)]
 struct DurableUpload {
     upload: Box<dyn MultipartUpload>,

@@ -5,7 +5,7 @@
 
 use object_store::path::Path;
 
-/// The directories of SDFS that have system data in them.
+/// The directories of SDFS that contain system data.
 pub const SYSTEM_DIRECTORIES: [&str; 5] = ["_logs", "_uploads", "catalog", "jobs", "members"];
 
 /// Returns whether a path of SDFS is system data: a file of the cluster's own, or a directory that

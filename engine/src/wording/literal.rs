@@ -41,7 +41,7 @@ pub(super) fn value_sql(value: &ScalarValue) -> Option<String> {
     }
 }
 
-/// Writes an interval by its parts, such as `1 mon 2 d 12 h`.
+/// Formats an interval by its parts, such as `1 mon 2 d 12 h`.
 fn interval_text(interval: IntervalMonthDayNano) -> String {
     let IntervalMonthDayNano { months, days, nanoseconds } = interval;
     let mut parts = Vec::new();

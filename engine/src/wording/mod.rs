@@ -78,7 +78,7 @@ fn nested_sql(field: &Field) -> String {
     format!("{}{not_null}", type_sql(field.data_type()))
 }
 
-/// Returns the number of digits of a second that a unit has.
+/// Returns the fractional precision of a time unit.
 fn digits(unit: TimeUnit) -> u8 {
     match unit {
         TimeUnit::Second => 0,
@@ -244,7 +244,7 @@ fn field_path(call: &ScalarFunctionExpr) -> Option<String> {
 pub fn aggregate_sql(function: &str, arguments: &[Arc<dyn PhysicalExpr>]) -> String {
     let is_made = |expr: &Arc<dyn PhysicalExpr>| {
         let name = expr.downcast_ref::<Column>().map(Column::name);
-        // DataFusion groups by what is DISTINCT, under this name.
+        // DataFusion rewrites DISTINCT to a GROUP BY whose key has this name.
         name.is_some_and(|name| name.contains('(') || name == "alias1")
     };
     let function = aggregate_name(function).to_uppercase();
@@ -382,8 +382,8 @@ pub fn with_sql_types(message: &str) -> String {
     out
 }
 
-/// Writes a type with something in parentheses, as `List(Int32)`, or a literal that DataFusion
-/// writes with its type, as `Int64(1)`, and tells how long it was.
+/// Rewrites a parameterized type such as `List(Int32)`, or a typed literal such as `Int64(1)`. Also
+/// returns the length of the original.
 fn in_parentheses(text: &str, word_end: usize) -> Option<(String, usize)> {
     if !text[word_end..].starts_with('(') || !text.starts_with(char::is_uppercase) {
         return None;
@@ -404,7 +404,7 @@ fn in_parentheses(text: &str, word_end: usize) -> Option<(String, usize)> {
     Some((literal, length))
 }
 
-/// Returns SQL's name of a type that is one word, also of DataFusion's families of types.
+/// Returns the SQL name of a one-word Arrow type or DataFusion type family.
 fn word_sql(word: &str) -> &str {
     match word {
         "Utf8View" | "LargeUtf8" | "Utf8" => "STRING",

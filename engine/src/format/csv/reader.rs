@@ -62,7 +62,7 @@ impl CsvDecoder {
         })
     }
 
-    /// Sorts out the last record where it has too few or too many fields, or its quotes are wrong.
+    /// Rejects the last record if it has the wrong number of fields or invalid quoting.
     fn check_record(&mut self) {
         let Some(&width) = self.records.widths.last() else { return };
         let flaw = self.records.flaw.take().or_else(|| {
@@ -75,7 +75,7 @@ impl CsvDecoder {
         }
     }
 
-    /// Parses a column and tells the rows whose field does not fit it.
+    /// Parses a column, and adds the rows with an invalid field to `misfits`.
     fn parse(
         &self,
         text: Option<&str>,
@@ -118,7 +118,7 @@ impl CsvDecoder {
         })
     }
 
-    /// Parses all columns and leaves out the rows that do not fit.
+    /// Parses all columns and drops the malformed rows.
     fn decode(&mut self) -> Result<RecordBatch> {
         let failed = |error| Error::compute("read rows of a csv file", error);
         let text = std::str::from_utf8(&self.records.data).ok();

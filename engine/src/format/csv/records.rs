@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::format::CsvStyle;
 use crate::format::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
 
-/// What a field adds to the size of a batch besides its text, so that empty fields fill it too.
+/// The size charged per field in addition to its content, so that empty fields fill a batch too.
 const FIELD_BYTES: usize = 4;
 
 /// Records split into fields, stored consecutively in one buffer.
@@ -16,7 +16,7 @@ pub(crate) struct Records {
     quote: u8,
     delimiter: u8,
     escape: Option<u8>,
-    /// The bytes that end what is outside of quotes, or need a look.
+    /// The bytes that end an unquoted field or need special handling.
     is_special: [bool; 256],
     /// Whether an empty line is a record, as it is in files of one column.
     pub(crate) has_empty: bool,
@@ -27,9 +27,9 @@ pub(crate) struct Records {
     /// The line on which each record begins.
     pub(crate) lines: Vec<u64>,
     state: State,
-    /// Where the fields and the data of the record begin that is being read.
+    /// The offsets in `fields` and `data` at which the current record begins.
     record: (usize, usize),
-    /// Whether the field that is being read is in quotes.
+    /// Whether the current field is quoted.
     quoted: bool,
     /// Why the last record is malformed, if it is.
     pub(crate) flaw: Option<String>,
@@ -48,7 +48,7 @@ pub(crate) struct FieldPlace {
     pub(crate) quoted: bool,
 }
 
-/// Where in a record reading stands.
+/// The state of the parser within a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     /// Between two records.
@@ -66,7 +66,7 @@ enum State {
 }
 
 impl Records {
-    /// Returns the bytes that its buffers take.
+    /// Returns the size of its buffers, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.data.capacity()
             + self.fields.capacity() * size_of::<FieldPlace>()
@@ -102,7 +102,7 @@ impl Records {
         self.widths.len()
     }
 
-    /// Returns whether it stands between two records.
+    /// Returns whether the parser is between two records.
     pub(crate) fn is_outside(&self) -> bool {
         self.state == State::Outside
     }
@@ -132,7 +132,7 @@ impl Records {
         at
     }
 
-    /// Takes the end of a blank line.
+    /// Consumes the end of a blank line.
     fn end_blank_line(&mut self, byte: u8) {
         self.after_return = byte == b'\r';
         if self.has_empty {
@@ -143,7 +143,7 @@ impl Records {
         self.line += u64::from(byte == b'\n');
     }
 
-    /// Takes input of a record, at most up to its end, and returns how much of it.
+    /// Consumes input up to the end of the current record at most, and returns the bytes consumed.
     fn read(&mut self, input: &[u8]) -> usize {
         if self.state == State::Outside {
             self.lines.push(self.line);
@@ -173,7 +173,7 @@ impl Records {
         input.len() - rest.len()
     }
 
-    /// Takes what is outside of quotes, up to the end of its field, and returns what remains.
+    /// Consumes unquoted input up to the end of its field, and returns the rest.
     fn read_plain<'a>(&mut self, input: &'a [u8]) -> &'a [u8] {
         let special = input.iter().position(|byte| self.is_special[usize::from(*byte)]);
         let (plain, rest) = input.split_at(special.unwrap_or(input.len()));
@@ -187,7 +187,7 @@ impl Records {
         rest
     }
 
-    /// Takes what is in quotes, up to the next one, and returns what remains.
+    /// Consumes quoted input up to the next quote, and returns the rest.
     fn read_quoted<'a>(&mut self, input: &'a [u8]) -> &'a [u8] {
         let special = memchr::memchr2(self.quote, self.escape.unwrap_or(self.quote), input);
         let (text, rest) = input.split_at(special.unwrap_or(input.len()));
@@ -198,7 +198,7 @@ impl Records {
         rest
     }
 
-    /// Finds out what the quote before `byte`, the first of `input`, was.
+    /// Decides whether the quote before `byte`, the first of `input`, was closing or doubled.
     fn read_after_quote<'a>(&mut self, byte: u8, input: &'a [u8]) -> &'a [u8] {
         if byte == self.quote {
             self.keep(&[byte]);
@@ -213,7 +213,7 @@ impl Records {
         input
     }
 
-    /// Takes the byte after an escape character.
+    /// Consumes the byte after an escape character.
     fn unescape(&mut self, byte: u8) {
         self.line += u64::from(byte == b'\n');
         self.keep(&[match byte {
@@ -233,7 +233,7 @@ impl Records {
         }
     }
 
-    /// Drops what has been read of a record that has passed a limit.
+    /// Discards the data of a record that exceeds a limit.
     #[cold]
     fn discard(&mut self, excess: ExceededLimit) {
         self.fields.truncate(self.record.0);
@@ -241,13 +241,13 @@ impl Records {
         self.flaw = Some(self.excess.get_or_insert(excess).to_string());
     }
 
-    /// Notes what is wrong with the field that is being read, unless something was before it.
+    /// Records an error in the current field, unless the record already has one.
     fn complain(&mut self, reason: &str) {
         let field = self.fields.len() - self.record.0 + 1;
         self.flaw.get_or_insert_with(|| format!("field {field}: {reason}"));
     }
 
-    /// Ends a field, and its record where a line ends.
+    /// Ends a field, and also its record at the end of a line.
     fn end_field(&mut self, byte: u8) {
         if self.fields.len() - self.record.0 == RECORD_FIELDS_MAX {
             self.discard(ExceededLimit::CsvFields);
@@ -286,7 +286,7 @@ impl Records {
         String::from_utf8_lossy(&self.data[self.range(field)]).into_owned()
     }
 
-    /// Forgets the last record.
+    /// Removes the last record.
     pub(crate) fn pop(&mut self) {
         let width = self.widths.pop().unwrap_or(0);
         self.lines.pop();

@@ -55,10 +55,10 @@ fn begin_field(index: usize, style: &CsvStyle, text: &mut Vec<u8>) {
     }
 }
 
-/// When a field is put into quotes.
+/// Decides which fields are quoted.
 struct Quoting<'a> {
     style: &'a CsvStyle,
-    /// Whether numbers and times may contain what is special in the style.
+    /// Whether numbers and times can contain a special character of the dialect.
     plain_values_too: bool,
 }
 
@@ -90,11 +90,11 @@ impl<'a> Quoting<'a> {
     }
 }
 
-/// A column with its type found out.
+/// A column downcast to its concrete type.
 struct Column<'a> {
     nulls: Option<&'a NullBuffer>,
     values: Values<'a>,
-    /// Where a value is written that may have to be quoted.
+    /// A buffer for values that may need quoting.
     scratch: Option<Vec<u8>>,
 }
 

@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, SchemaRef};
 
 use crate::format::field::parse_column;
 
-/// Objects and arrays within each other that are passed over.
+/// The maximum nesting depth of skipped objects and arrays.
 const DEPTH_MAX: usize = 32;
 
 /// Decodes the lines that end at the offsets `ends`. Returns `None` if a column is nested, a
@@ -54,13 +54,13 @@ enum Kind {
     Boolean,
     Number,
     Text,
-    /// A text that may begin or end with a blank, which parsing would pass over.
+    /// A string that may have leading or trailing whitespace, which parsing would ignore.
     PaddedText,
-    /// A text with escapes, an array or an object.
+    /// A string with escapes, an array or an object.
     Compound,
 }
 
-/// Returns the kinds of values that mean in a column what their text does in CSV.
+/// Returns the kinds of JSON values that can be parsed like CSV fields for a column type.
 fn kinds_of(data_type: &DataType) -> Option<&'static [Kind]> {
     Some(match data_type {
         DataType::Utf8View => &[Kind::Text, Kind::PaddedText, Kind::Number, Kind::Boolean],
@@ -87,14 +87,14 @@ impl<'a> Column<'a> {
 /// For each value of a line, the text since the previous value, and its column.
 type Layout<'a> = Vec<(&'a str, Option<usize>)>;
 
-/// Reads one line. Its methods return `None` if something else comes than they read.
+/// Scans one line. Its methods return `None` on unexpected input.
 struct Scanner<'a> {
     text: &'a str,
     at: usize,
 }
 
 impl<'a> Scanner<'a> {
-    /// Reads a line that differs from another one in its values alone, as most do.
+    /// Reads a line that has the same layout as an earlier one, as most do.
     fn row_like(
         &mut self,
         layout: &Layout<'a>,
@@ -111,7 +111,7 @@ impl<'a> Scanner<'a> {
         self.take(b'}').filter(|()| !layout.is_empty())
     }
 
-    /// Reads a line and notes its layout.
+    /// Reads a line and records its layout.
     fn any_row(
         &mut self,
         layout: &mut Layout<'a>,
@@ -136,7 +136,7 @@ impl<'a> Scanner<'a> {
         &self.text.as_bytes()[self.at..]
     }
 
-    /// Passes over blanks.
+    /// Skips whitespace and returns the next byte.
     #[inline]
     fn peek(&mut self) -> Option<u8> {
         loop {
@@ -152,7 +152,7 @@ impl<'a> Scanner<'a> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    /// Reads items with commas between them, and their brackets.
+    /// Reads a comma-separated list, including its brackets.
     fn list(
         &mut self,
         [open, close]: [u8; 2],
@@ -220,7 +220,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// Looks at eight bytes at a time: most texts are over before `memchr` has begun.
+/// Scans eight bytes at a time: most strings are too short for `memchr` to pay off.
 #[inline]
 fn quote_or_escape(bytes: &[u8]) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; 8]);

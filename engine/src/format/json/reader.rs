@@ -35,7 +35,7 @@ pub(crate) struct JsonDecoder {
     /// Where each complete line ends, and its number.
     ends: Vec<(usize, u64)>,
     line: u64,
-    /// Whether the current line has passed the limit, so that the rest of it is dropped.
+    /// Whether the current line exceeds the limit, so that the rest of it is dropped.
     is_oversized: bool,
     /// The complete lines that were dropped for their length.
     dropped: Vec<Malformed>,
@@ -66,7 +66,7 @@ impl JsonDecoder {
         self.ends.last().map_or(0, |(end, _)| *end)
     }
 
-    /// Adds text to the current line, unless that passes the limit.
+    /// Appends to the current line, unless that exceeds the limit.
     fn extend_line(&mut self, text: &[u8]) {
         let begin = self.complete_bytes();
         let added = text.strip_suffix(b"\n").unwrap_or(text).len();
@@ -113,7 +113,7 @@ impl JsonDecoder {
         self.with_last_entries(self.with_numbers(rows)?)
     }
 
-    /// Parses the numbers that have been decoded as text.
+    /// Parses the numbers that have been decoded as strings.
     fn with_numbers(&self, rows: RecordBatch) -> Result<RecordBatch, ArrowError> {
         if !self.schema.fields().iter().any(is_text_first) {
             return Ok(rows);
@@ -123,7 +123,7 @@ impl JsonDecoder {
         RecordBatch::try_new(Arc::clone(&self.schema), columns.collect::<Result<_, _>>()?)
     }
 
-    /// Drops entries of maps whose keys come again.
+    /// Keeps only the last entry for each duplicate map key.
     fn with_last_entries(&self, rows: RecordBatch) -> Result<RecordBatch, ArrowError> {
         if !self.has_maps {
             return Ok(rows);
@@ -132,7 +132,7 @@ impl JsonDecoder {
         RecordBatch::try_new(rows.schema(), columns)
     }
 
-    /// Decodes line by line, and then together those that are sound.
+    /// Decodes line by line to find the malformed ones, then decodes the valid lines together.
     fn sort_out(&self) -> Result<(RecordBatch, Vec<Malformed>), ArrowError> {
         let (mut sound, mut count) = (Vec::with_capacity(self.lines.len()), 0);
         let mut malformed = Vec::new();
@@ -161,8 +161,8 @@ impl JsonDecoder {
     }
 }
 
-/// Feeds lines to Arrow's decoder and returns how many bytes it has taken. They are fed one by one,
-/// so that no value spans lines and passes the limit on nesting that way.
+/// Feeds lines to Arrow's decoder and returns the bytes consumed. They are fed one by one, so that
+/// no value can span lines and evade the nesting limit.
 fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
     let (mut taken, mut count) = (0, 0);
     while taken < lines.len() {
@@ -183,7 +183,7 @@ fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
     Ok(taken)
 }
 
-/// Returns whether a column is, or contains, numbers that are decoded as text.
+/// Returns whether a column is, or contains, numbers that are decoded as strings.
 fn is_text_first(field: &FieldRef) -> bool {
     decoded_type(field.data_type()) != *field.data_type()
 }

@@ -48,7 +48,7 @@ impl EncoderFactory for JsonValues {
     }
 }
 
-/// Timestamps, with the digits that their type has.
+/// Encodes timestamps with the precision of their type.
 struct Times(StringArray);
 
 impl Encoder for Times {
@@ -61,7 +61,7 @@ impl Encoder for Times {
 
 struct Bytes<'a> {
     array: &'a BinaryArray,
-    /// The text of one value; kept for its memory.
+    /// The buffer for one value; retained to reuse the allocation.
     text: String,
 }
 
@@ -75,17 +75,17 @@ impl Encoder for Bytes<'_> {
     }
 }
 
-/// How arrow writes what is left to it.
+/// The options for values that Arrow encodes itself.
 static PLAIN: LazyLock<EncoderOptions> = LazyLock::new(EncoderOptions::default);
 
-/// Numbers of which some are not finite.
+/// Encodes a column that contains non-finite numbers.
 struct Numbers<'a> {
     finite: NullableEncoder<'a>,
     /// The strings for the non-finite values.
     texts: Vec<Option<&'static str>>,
 }
 
-/// Returns an encoder for numbers of which some are not finite, `None` for others.
+/// Returns an encoder if a column contains non-finite numbers, and otherwise `None`.
 fn not_finite<'a>(
     numbers: impl Iterator<Item = f64> + Clone,
     field: &'a FieldRef,

@@ -145,7 +145,7 @@ pub(crate) fn adapt_fields(
     wanted.iter().map(column).collect()
 }
 
-/// Makes an array have the wanted type.
+/// Casts an array to the requested type.
 pub(crate) fn adapt(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError> {
     const EXACT: CastOptions<'_> =
         CastOptions { safe: false, format_options: FormatOptions::new() };
@@ -179,7 +179,7 @@ pub(crate) fn adapt(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arr
     }
 }
 
-/// Makes the entries of a map, whose fields go by position, have the wanted type.
+/// Casts the entries of a map to the requested type, matching fields by position.
 fn adapt_entries(entries: &StructArray, wanted: &FieldRef) -> Result<StructArray, ArrowError> {
     let DataType::Struct(fields) = wanted.data_type() else {
         return Err(ArrowError::SchemaError("map entries must be structs".to_owned()));
@@ -190,7 +190,7 @@ fn adapt_entries(entries: &StructArray, wanted: &FieldRef) -> Result<StructArray
     StructArray::try_new(fields.clone(), columns, entries.nulls().cloned())
 }
 
-/// Counts times in another unit; what does not fit a coarser one is rounded down, before 1970 too.
+/// Converts timestamps to another unit. A coarser unit rounds down, also before 1970.
 fn rescale(times: &ArrayRef, from: TimeUnit, to: TimeUnit) -> Result<ArrayRef, ArrowError> {
     let zone = match times.data_type() {
         DataType::Timestamp(_, zone) => zone.clone(),

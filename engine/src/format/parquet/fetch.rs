@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 /// The size of the first read from the end of a file, which covers most footers.
 const FOOTER_BYTES: usize = 64 << 10;
 
-/// The ranges of bytes that are asked for together: the wanted columns of a row group.
+/// The byte ranges that are requested together: the projected columns of a row group.
 pub(crate) type Request = Vec<Range<u64>>;
 
 type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
@@ -27,7 +27,7 @@ type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
 pub(crate) struct ParquetBytes {
     store: Arc<dyn ObjectStore>,
     meta: ObjectMeta,
-    /// The requests that are to come, in their order.
+    /// The expected requests, in order.
     expected: Arc<[Request]>,
     ahead: Arc<Mutex<Ahead>>,
 }
@@ -36,8 +36,8 @@ pub(crate) struct ParquetBytes {
 struct Ahead {
     /// The prefetches, by the index of their request.
     fetches: BTreeMap<usize, Fetch>,
-    /// The last request that was fetched ahead: none before it is any more, so nothing is fetched
-    /// twice.
+    /// The last request that was prefetched. Earlier ones are never prefetched again, so nothing is
+    /// fetched twice.
     last: usize,
 }
 
@@ -51,13 +51,13 @@ impl ParquetBytes {
         self.expected = requests.collect();
     }
 
-    /// Returns how much is fetched ahead at most, in bytes.
+    /// Returns the maximum size of the prefetched data, in bytes.
     pub(crate) fn ahead_bytes(&self) -> usize {
         let bytes = |request: &Request| request.iter().map(|it| it.end - it.start).sum::<u64>();
         self.expected.iter().skip(1).map(bytes).max().unwrap_or(0) as usize
     }
 
-    /// Begins with the request after this one, and returns this one's fetch if that has begun.
+    /// Starts prefetching the next request, and returns this request's prefetch, if any.
     fn advance(&self, request: &Request) -> Option<Fetch> {
         let place = self.expected.iter().position(|expected| expected == request)?;
         let mut ahead = self.ahead.lock().unwrap_or_else(PoisonError::into_inner);
@@ -73,7 +73,7 @@ impl ParquetBytes {
     }
 }
 
-/// Fetches bytes of a file, and fails where they may be of another one under its name.
+/// Fetches ranges of a file, and fails if the file may have been replaced.
 async fn fetched(
     store: &dyn ObjectStore,
     file: &ObjectMeta,

@@ -129,7 +129,7 @@ struct Statistics<'a> {
     metadata: &'a ArrowReaderMetadata,
     predicate: &'a Predicate,
     group: usize,
-    /// The number of pages, where it is about these; `None` for the row group as a whole.
+    /// The number of pages for page statistics; `None` for row group statistics.
     of_pages: Option<usize>,
 }
 
@@ -140,7 +140,7 @@ enum Bound {
 }
 
 impl<'a> Statistics<'a> {
-    /// Returns what reads about a column, where it is known how its values are ordered.
+    /// Returns the statistics converter for a column, if its sort order is known.
     fn converter(&self, name: &str) -> Option<StatisticsConverter<'a>> {
         let (found, file) = (self.metadata.schema().as_ref(), self.metadata.parquet_schema());
         let converter = StatisticsConverter::try_new(name, found, file).ok()?;
@@ -151,7 +151,7 @@ impl<'a> Statistics<'a> {
         is_ordered.then(|| converter.with_missing_null_counts_as_zero(false))
     }
 
-    /// Returns the first row of each page of a column, where the file tells of them.
+    /// Returns the first row of each page of a column, if the file has a page index.
     fn first_rows(&self, name: &str) -> Option<Vec<usize>> {
         let leaf = self.converter(name)?.parquet_column_index()?;
         self.metadata.metadata().column_index()?;
@@ -159,7 +159,7 @@ impl<'a> Statistics<'a> {
         let rows = self.metadata.metadata().row_group(self.group).num_rows() as usize;
         let firsts = pages.page_locations().iter().map(|page| page.first_row_index as usize);
         let firsts: Vec<usize> = firsts.collect();
-        // A file may say anything.
+        // The file's index is untrusted.
         let is_sound = firsts.first() == Some(&0)
             && firsts.last().is_some_and(|last| *last < rows)
             && firsts.is_sorted_by(|one, next| one < next);
@@ -179,7 +179,7 @@ impl<'a> Statistics<'a> {
             let group = metadata.row_group(self.group);
             let statistics = group.column(converter.parquet_column_index()?).statistics()?;
             if statistics.is_min_max_deprecated() {
-                // Nobody knows in which order.
+                // The sort order of these statistics is unknown.
                 return None;
             }
             match bound {

@@ -45,7 +45,7 @@ pub(crate) struct ParquetFile {
     leaves: Vec<usize>,
     /// The predicate, and the leaf columns that it reads.
     predicate: Option<(Predicate, Vec<usize>)>,
-    /// The rows that may meet it, in order.
+    /// The rows that may match the predicate, in order.
     candidates: Vec<Range<u64>>,
 }
 
@@ -113,7 +113,7 @@ impl ParquetFile {
         self.file.expect(groups.into_iter().map(request));
     }
 
-    /// Returns where a piece ends that begins with `row`: after some whole row groups.
+    /// Returns the end of a piece that starts at `row`. Pieces end at row group boundaries.
     pub(crate) fn piece_end(&self, row: u64) -> u64 {
         self.group_end(row + PIECE_ROWS_MIN)
     }
@@ -127,7 +127,7 @@ impl ParquetFile {
         ends.into_iter().scan(0, |start, end| Some(std::mem::replace(start, end)..end)).collect()
     }
 
-    /// Returns the first end of a row group that is not before a row.
+    /// Returns the first row group boundary at or after a row.
     fn group_end(&self, row: u64) -> u64 {
         let groups = self.metadata.metadata().row_groups().iter();
         let mut ends = groups.scan(0, |end, group| {
@@ -137,12 +137,12 @@ impl ParquetFile {
         ends.find(|end| *end >= row).unwrap_or_else(|| self.num_rows())
     }
 
-    /// Returns the number of all rows.
+    /// Returns the total number of rows.
     pub(crate) fn num_rows(&self) -> u64 {
         self.metadata.metadata().file_metadata().num_rows() as u64
     }
 
-    /// Begins to read these rows. The end is that of a row group, or beyond the last.
+    /// Starts reading a range of rows, which must end at a row group boundary or beyond the file.
     pub(crate) fn rows(self: Arc<Self>, range: Range<u64>) -> Result<ParquetRows> {
         let end = range.end.min(self.num_rows());
         let candidates = within(&self.candidates, &(range.start..end));
@@ -163,7 +163,7 @@ impl ParquetFile {
         leaves
     }
 
-    /// Begins to decode those of some rows that are chosen.
+    /// Starts decoding the given rows, filtered by `chooser` if there is one.
     fn decode(&self, rows: &[Range<u64>], chooser: Option<RecordingFilter>) -> ParquetResult<Rows> {
         let of_predicate =
             self.predicate.iter().flat_map(|(predicate, _)| predicate.schema.fields());
@@ -181,7 +181,7 @@ impl ParquetFile {
         })
     }
 
-    /// Begins to decode leaves of rows, times of twelve bytes in `unit`.
+    /// Starts decoding leaf columns of some rows, with INT96 timestamps in `unit`.
     fn decode_in(
         &self,
         unit: TimeUnit,
@@ -213,12 +213,12 @@ impl ParquetFile {
 }
 
 impl ParquetRows {
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         if self.ended() { 0 } else { self.held_bytes }
     }
 
-    /// Returns whether the rows that were returned are known to be all.
+    /// Returns whether all rows are known to have been returned.
     pub(crate) fn ended(&self) -> bool {
         self.places.next().is_none()
     }
@@ -265,7 +265,7 @@ fn opened(name: &str, error: ParquetError) -> Error {
     }
 }
 
-/// Returns how many rows make a batch: fewer where rows are wide.
+/// Returns the number of rows per batch, which is smaller for wide rows.
 fn batch_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     let groups = metadata.row_groups().iter();
     let group_rows = |group: &RowGroupMetaData| {
@@ -276,8 +276,8 @@ fn batch_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     rows.unwrap_or(i64::MAX).clamp(1, TARGET_BATCH_ROWS as i64) as usize
 }
 
-/// Returns what reading leaves takes: the wanted columns of a row group as they are in the file,
-/// and of each a page and a dictionary that are decoded.
+/// Returns the memory needed to read leaf columns: their encoded chunks in one row group, plus a
+/// decoded page and dictionary for each.
 fn held_bytes(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     let bytes = |group: &RowGroupMetaData| {
         let column = |leaf: &usize| {
@@ -290,7 +290,7 @@ fn held_bytes(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     usize::try_from(largest.unwrap_or(0)).unwrap_or(0)
 }
 
-/// Refuses times that were read in nanoseconds and are not those that were read in seconds.
+/// Rejects timestamps whose values in nanoseconds and in seconds disagree.
 fn checked(rows: Rows, seconds: Rows) -> Rows {
     let check = |(rows, seconds): (ParquetResult<RecordBatch>, ParquetResult<RecordBatch>)| {
         let (rows, seconds) = (rows?, seconds?);
@@ -302,13 +302,14 @@ fn checked(rows: Rows, seconds: Rows) -> Rows {
     rows.zip(seconds).map(check).boxed()
 }
 
-/// Returns what lies within a range.
+/// Intersects row ranges with a range.
 fn within(rows: &[Range<u64>], range: &Range<u64>) -> Vec<Range<u64>> {
     let parts = rows.iter().map(|part| part.start.max(range.start)..part.end.min(range.end));
     parts.filter(|part| !part.is_empty()).collect()
 }
 
-/// Returns the row groups that hold any of some rows, and which of theirs these are, unless all.
+/// Returns the row groups that contain any of the rows, and a selection within them unless all
+/// their rows are included.
 fn groups_of(
     metadata: &ParquetMetaData,
     rows: &[Range<u64>],

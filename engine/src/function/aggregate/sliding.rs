@@ -25,7 +25,7 @@ pub(crate) fn accumulator(function: &str, args: &AccumulatorArgs) -> Option<Box<
     Some(Box::new(Sliding { older, newer, of_newer, finish }))
 }
 
-/// Returns whether there is an accumulator for a function.
+/// Returns whether this module has an accumulator for a function.
 pub(crate) fn has(function: &str) -> bool {
     finish_of(function).is_some()
 }
@@ -66,7 +66,7 @@ impl Moments {
         Self { count: 1.0, sums: point, means: point, squares, products: squares[0] + squares[1] }
     }
 
-    /// Puts rows together (Chan, Golub, LeVeque 1979).
+    /// Merges two partial aggregates (Chan, Golub, LeVeque 1979).
     fn with(self, other: Self) -> Self {
         if self.count == 0.0 || other.count == 0.0 {
             return if self.count == 0.0 { other } else { self };
@@ -124,7 +124,7 @@ impl Accumulator for Sliding {
         Ok(())
     }
 
-    /// Rows leave in the order in which they came.
+    /// Rows are retracted in arrival order.
     fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         for _ in points(values) {
             if self.older.is_empty() {

@@ -76,7 +76,7 @@ fn text(argument: &ColumnarValue) -> Result<String> {
     }
 }
 
-/// Casts values, or says which of them does not fit.
+/// Casts values, or reports the one that does not fit.
 fn assign(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
     let told = |error: ArrowError| reason(&DataFusionError::from(error));
     if !to.is_numeric() {

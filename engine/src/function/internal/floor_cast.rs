@@ -111,7 +111,7 @@ fn floor_cast_leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowErr
             if per_second(*from) > per_second(*unit) =>
         {
             let width = per_second(*from) / per_second(*unit);
-            // Both casts keep the numbers as they are.
+            // Both casts preserve the underlying integers.
             let numbers = cast(array, &DataType::Int64)?;
             let coarser: Int64Array =
                 numbers.as_primitive::<Int64Type>().unary(|number| number.div_euclid(width));

@@ -72,7 +72,7 @@ pub(crate) fn in_days_function() -> Arc<ScalarUDF> {
     of_lengths(INTERVAL_IN_DAYS, |_| INTERVAL, in_days)
 }
 
-/// Makes a function of intervals and of durations.
+/// Creates a function that accepts intervals and durations.
 fn of_lengths(name: &'static str, returns: Returns, body: Body) -> Arc<ScalarUDF> {
     let units =
         [TimeUnit::Second, TimeUnit::Millisecond, TimeUnit::Microsecond, TimeUnit::Nanosecond];
@@ -89,13 +89,14 @@ pub fn interval_length(interval: IntervalMonthDayNano) -> i128 {
     days * DAY_NANOS + i128::from(interval.nanoseconds)
 }
 
-/// Returns the interval of a length in days and nanoseconds, `None` if days are not enough.
+/// Converts a length to an interval of days and nanoseconds; `None` if the days overflow.
 fn interval_of(length: i128) -> Option<IntervalMonthDayNano> {
     let days = i32::try_from(length / DAY_NANOS).ok()?;
     Some(IntervalMonthDayNano::new(0, days, (length % DAY_NANOS) as i64))
 }
 
-/// The length, and below it the months and days, from which the nanoseconds follow.
+/// Packs the length into the high bits and the months and days into the low bits. The nanoseconds
+/// can be derived from these.
 fn key(interval: IntervalMonthDayNano) -> i256 {
     let ordered = |part: i32| u128::from(part.cast_unsigned() ^ (1 << 31));
     let parts = (ordered(interval.months) << 32) | ordered(interval.days);
@@ -130,7 +131,7 @@ fn lengths_of(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(lengths.with_data_type(LENGTH)))
 }
 
-/// Returns how long intervals or durations are, in nanoseconds.
+/// Returns the lengths of intervals or durations, in nanoseconds.
 fn lengths(column: &ArrayRef) -> Result<Decimal128Array> {
     Ok(match column.data_type() {
         DataType::Duration(_) => {
@@ -162,7 +163,7 @@ mod tests {
     use super::*;
     use crate::function::udf::testing::call;
 
-    /// One interval per length, in their order; those of one line are equally long.
+    /// Intervals in ascending order of length. Those on one line are equally long.
     fn ordered() -> Vec<Vec<IntervalMonthDayNano>> {
         const HOUR: i64 = 3_600_000_000_000;
         let new = IntervalMonthDayNano::new;
@@ -229,7 +230,7 @@ mod tests {
         let new = IntervalMonthDayNano::new;
         for (duration, interval) in [
             (ScalarValue::DurationMillisecond(Some(-129_600_001)), new(0, -1, -43_200_001_000_000)),
-            // Longer than 64 bits have nanoseconds.
+            // Too long for 64-bit nanoseconds.
             (ScalarValue::DurationSecond(Some(86_400 * 365_000)), new(0, 365_000, 0)),
         ] {
             let written = intervals_in_days(&duration.to_array().unwrap()).unwrap();

@@ -85,7 +85,7 @@ fn renamed_field(from: &FieldRef, to: &FieldRef) -> FieldRef {
     Arc::new(Field::new(to.name(), data_type, from.is_nullable()))
 }
 
-/// Gives the same values a type that differs in names only.
+/// Relabels values with a type that differs only in field names.
 fn rename(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     map_leaves(array, to, &|value, _| Ok(Arc::clone(value)))
 }

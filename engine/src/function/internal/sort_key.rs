@@ -75,7 +75,7 @@ impl ScalarUDFImpl for FirstInOrder {
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let arrays = args.args[0].to_array(args.number_rows)?;
         let (_, offsets, elements, _) = arrays.as_list::<i32>().clone().into_parts();
-        // The order of MIN and MAX, in which a NULL within a value is least.
+        // The order of MIN and MAX, in which a nested NULL sorts first.
         let descending = is_set(&args.args[1]);
         let compare =
             make_comparator(&elements, &elements, SortOptions::new(descending, !descending))?;
@@ -98,7 +98,7 @@ pub(crate) struct ByKeys {
 }
 
 impl ByKeys {
-    /// Takes an accumulator of `Binary`, and the type of the values.
+    /// Wraps an accumulator over `Binary` sort keys, for values of the given type.
     pub(crate) fn new(of_keys: Box<dyn Accumulator>, kind: &DataType) -> Result<Self> {
         let converter = RowConverter::new(vec![SortField::new(kind.clone())])?;
         Ok(Self { of_keys, converter, kind: kind.clone() })

@@ -84,7 +84,7 @@ impl ScalarUDFImpl for NumberedCall {
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
-        // Two columns of one name would be one too many.
+        // The call number keeps column names unique.
         Ok(format!("{}#{}", self.function.schema_name(args)?, self.written))
     }
 

@@ -94,7 +94,7 @@ struct Averages {
 }
 
 impl Averages {
-    /// Returns how averages of decimals are made, `None` for other types.
+    /// Returns the parameters for an average of decimals; `None` for other types.
     fn of(args: &AccumulatorArgs) -> Option<Self> {
         let (DataType::Decimal128(_, from), DataType::Decimal128(precision, scale)) =
             (args.expr_fields.first()?.data_type(), args.return_field.data_type())
@@ -105,8 +105,8 @@ impl Averages {
         Some(Self { precision: *precision, scale: *scale, factor })
     }
 
-    /// Makes averages of what the state of DataFusion's AVG has: numbers of values and their sums,
-    /// or lists of distinct values.
+    /// Computes averages from the state of DataFusion's AVG: counts and sums, or lists of distinct
+    /// values.
     fn column(&self, state: &[ArrayRef]) -> Result<Decimal128Array> {
         let averages = match state {
             [counts, sums] => self.of_sums(counts.as_primitive(), sums),

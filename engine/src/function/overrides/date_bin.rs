@@ -62,9 +62,9 @@ fn units(width: &ScalarValue, times: &DataType) -> Option<i64> {
     is_whole.then(|| nanoseconds / unit)
 }
 
-/// Takes times down to multiples of a width since 1970.
+/// Rounds timestamps down to multiples of a width since 1970.
 fn binned(times: &ArrayRef, width: i64) -> Result<ArrayRef> {
-    // Both casts keep the numbers as they are.
+    // Both casts preserve the underlying integers.
     let numbers = cast(times, &DataType::Int64)?;
     let bins: Int64Array = numbers
         .as_primitive::<Int64Type>()

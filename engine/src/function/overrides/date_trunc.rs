@@ -43,7 +43,7 @@ fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
 fn begun(unit: &str, times: &ArrayRef) -> Result<Option<ArrayRef>> {
     let DataType::Timestamp(part, _) = times.data_type() else { return Ok(None) };
     let per_second = per_second(*part);
-    // Both casts keep the numbers as they are.
+    // Both casts preserve the underlying integers.
     let numbers = cast(times, &DataType::Int64)?;
     let first = |number: i64| {
         let seconds = number.div_euclid(per_second);

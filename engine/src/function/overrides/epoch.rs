@@ -30,7 +30,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     ]
     .into_iter()
     .map(|(inner, unit)| {
-        // No table has times of whole seconds.
+        // No column type has a precision of seconds.
         let returned = if unit == TimeUnit::Second { TimeUnit::Millisecond } else { unit };
         let returns = DataType::Timestamp(returned, None);
         Arc::new(ScalarUDF::from(Epoch { inner, unit, returns }))

@@ -34,7 +34,7 @@ use crate::function::internal::sort_key::ByKeys;
 pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     let is_wrong = |function: &Arc<AggregateUDF>| match function.name() {
         "min" | "max" | "bool_and" | "bool_or" => true,
-        // These are ours.
+        // Rainstorm has its own SUM and AVG.
         "sum" | "avg" => false,
         other => sliding::has(other),
     };

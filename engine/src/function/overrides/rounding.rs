@@ -57,7 +57,7 @@ fn truncated(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     })
 }
 
-/// Makes the last digits of a number 0.
+/// Sets the last digits of a number to 0.
 fn cut(number: i128, digits: i64) -> i128 {
     match u32::try_from(digits) {
         Err(_) if digits < 0 => number,
@@ -79,7 +79,7 @@ fn cut_float(number: f64, digits: i64) -> f64 {
 
 /// Rounds to `digits` decimal places, half away from zero.
 fn round_float(number: f64, digits: i64) -> f64 {
-    /// How far a product may be off, as a part of it.
+    /// The maximum relative error of a product.
     const ERROR: f64 = 4.0 * f64::EPSILON;
     let Some(scale) = Scale::new(digits) else { return number };
     let Some(shifted) = scale.shifted(number) else { return number };
@@ -95,8 +95,8 @@ fn round_float(number: f64, digits: i64) -> f64 {
     scale.back(shifted.trunc() + up)
 }
 
-/// Returns whether the first digit that rounding to `digits` after the point takes away is 5 or
-/// more, of a number that is written as in `1.5e-3`.
+/// Returns whether the first digit dropped by rounding to `digits` decimal places is 5 or more. The
+/// number is formatted as in `1.5e-3`.
 fn is_half_or_more(text: &str, digits: i64) -> bool {
     let Some((mantissa, exponent)) = text.split_once('e') else { return false };
     let Ok(exponent) = exponent.parse::<i64>() else { return false };
@@ -105,7 +105,7 @@ fn is_half_or_more(text: &str, digits: i64) -> bool {
     index.is_ok_and(|index| written.nth(index).is_some_and(|digit| digit >= b'5'))
 }
 
-/// A power of ten by which numbers are shifted, so that the digits to keep stand before the point.
+/// A power of ten that shifts the digits to keep to the left of the decimal point.
 #[derive(Clone, Copy)]
 struct Scale {
     /// Positive for digits after the point.
@@ -114,14 +114,14 @@ struct Scale {
 }
 
 impl Scale {
-    /// Returns `None` if a number has no digits to take away.
+    /// Returns `None` if no number has digits to drop at this scale.
     fn new(digits: i64) -> Option<Self> {
         let digits = i32::try_from(digits.max(-i64::from(f64::MAX_10_EXP))).ok()?;
         let power = 10_f64.powi(digits.abs());
         (digits <= f64::MAX_10_EXP).then_some(Self { digits, power })
     }
 
-    /// Returns `None` if all digits stand before the point.
+    /// Returns `None` if the shifted number has no fractional digits.
     fn shifted(self, number: f64) -> Option<f64> {
         let shifted = if self.digits >= 0 { number * self.power } else { number / self.power };
         (shifted.abs() < 2_f64.powi(52)).then_some(shifted)
@@ -157,8 +157,7 @@ fn doubles(numbers: &ArrayRef) -> Result<Float64Array> {
     Ok(reals.unary(written_alike))
 }
 
-/// Returns how many digits after the point are left of each row's number: none where that is not
-/// said.
+/// Returns the number of decimal places to keep for each row; 0 if the argument is omitted.
 fn digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     match args.args.get(1) {
         Some(digits) => Ok(cast(&digits.to_array(args.number_rows)?, &DataType::Int64)?),

@@ -181,7 +181,7 @@ impl FunctionRegistry for Registry {
     }
 
     fn higher_order_function_names(&self) -> HashSet<String> {
-        // Lambdas are not planned.
+        // Lambdas are not supported.
         HashSet::new()
     }
 

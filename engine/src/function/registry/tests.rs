@@ -18,7 +18,7 @@ use crate::function::sql_type;
 use crate::time::SimulatedClock;
 use crate::wording::type_sql;
 
-/// Texts that some function or other takes for an option of its own.
+/// Strings that some function accepts as an option.
 const TEXTS: [&str; 3] = ["1", "day", "hex"];
 
 fn registry_of_tests() -> Registry {
@@ -30,7 +30,7 @@ fn list(item: DataType) -> DataType {
     DataType::List(Arc::new(Field::new_list_field(item, true)))
 }
 
-/// The types that columns have.
+/// The column types.
 fn types() -> Vec<DataType> {
     let row = Fields::from(vec![Field::new("a", DataType::Int32, true)]);
     let entry = Fields::from(vec![
@@ -114,7 +114,7 @@ fn entries_of_one(entries: &Field) -> Option<StructArray> {
     StructArray::try_new(fields.clone(), columns, None).ok()
 }
 
-/// A call of a function with some arguments literals and some columns.
+/// A function call whose arguments are a mix of literals and columns.
 struct Case {
     types: Vec<DataType>,
     /// Whether an argument is a literal.
@@ -165,7 +165,7 @@ impl Case {
     }
 }
 
-/// Says what is wrong with a column of a planned type.
+/// Describes how a column differs from its planned type.
 fn compared(planned: &FieldRef, found: &ArrayRef) -> Result<(), String> {
     if planned.data_type() != found.data_type() {
         return Err(format!("is {}, planned as {}", found.data_type(), planned.data_type()));
@@ -179,7 +179,7 @@ fn compared(planned: &FieldRef, found: &ArrayRef) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns whether a table can have a column of a type. All kinds of texts have one name.
+/// Returns whether a table can have a column of a type. All string types count as one.
 fn is_of_tables(data_type: &DataType) -> bool {
     let of_tables = sql_type(data_type);
     let is_time = matches!(data_type, DataType::Time32(_) | DataType::Time64(_));

@@ -188,7 +188,7 @@ fn any_fulfils(op: Operator, values: &ArrayRef, lists: &ArrayRef) -> Result<Arra
     let offsets = lists.value_offsets();
     let (first, last) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
     let elements = lists.values().slice(first, last - first);
-    // Each value as often as there are elements to compare it with.
+    // Repeats each value once per element that it is compared with.
     let rows = lists.offsets().lengths().enumerate();
     let rows: UInt32Array =
         rows.flat_map(|(row, length)| std::iter::repeat_n(row as u32, length)).collect();
@@ -225,7 +225,7 @@ mod tests {
             None,
             Some(vec![None]),
         ];
-        // Cut off from a longer one: its first element is not the first of its buffer.
+        // A slice of a longer array, so its first element is not at the start of the buffer.
         let longer = std::iter::once(Some(vec![Some(7), Some(2)])).chain(lists);
         let longer = ListArray::from_iter_primitive::<Int64Type, _, _>(longer);
         Arc::new(longer.slice(1, 5))

@@ -37,7 +37,7 @@ fn sha2_digits<const BITS: i64>(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(texts(&sha2(BITS, &args.args[0], args.number_rows)?))
 }
 
-/// SHA2 of a length that may be another one in each row: all digests of a length are made at once.
+/// SHA2 with a length that may vary by row. All digests of one length are computed together.
 fn sha2_of_length(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let rows = args.number_rows;
     let lengths = args.args[1].to_array(rows)?;
@@ -78,7 +78,7 @@ fn sha1_digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(texts(&(Arc::new(digests.collect::<BinaryArray>()) as ArrayRef)))
 }
 
-/// Writes digests, which are of one length, as hexadecimal digits.
+/// Formats digests of equal length as hexadecimal strings.
 fn texts(digests: &ArrayRef) -> ArrayRef {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut texts = StringViewBuilder::with_capacity(digests.len());

@@ -122,8 +122,8 @@ fn is_duration(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Duration(_))
 }
 
-/// Returns whether an expression is an interval. A sum of them begins with one, and a product is a
-/// call by now.
+/// Returns whether an expression is an interval. A sum of intervals starts with one, and a product
+/// has already been rewritten to a call.
 fn is_interval(mut expr: &Expr, schema: &DFSchema) -> bool {
     while let Expr::BinaryExpr(BinaryExpr { left, op, .. }) = expr {
         if !matches!(op, Operator::Plus | Operator::Minus) {
@@ -134,7 +134,7 @@ fn is_interval(mut expr: &Expr, schema: &DFSchema) -> bool {
     expr.get_type(schema).is_ok_and(|data_type| data_type == INTERVAL)
 }
 
-/// Moves a date by a length of time.
+/// Adds an interval or duration to a date, or subtracts it.
 fn moved(date: Expr, operator: Operator, by: Expr, schema: &DFSchema) -> Expr {
     let cast = |expr: Expr, to: DataType| Expr::Cast(Cast::new(Box::new(expr), to));
     let by_days = is_of_days(&by, schema);
@@ -145,7 +145,7 @@ fn moved(date: Expr, operator: Operator, by: Expr, schema: &DFSchema) -> Expr {
     Expr::BinaryExpr(BinaryExpr::new(Box::new(date), operator, Box::new(by)))
 }
 
-/// Returns whether the form of an expression shows that it is whole days and months in every row.
+/// Returns whether an expression's form guarantees an interval of whole days and months.
 fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
     match by {
         Expr::Literal(ScalarValue::IntervalMonthDayNano(value), _) => {
@@ -156,7 +156,7 @@ fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
         Expr::ScalarFunction(call) if call.func.name() == INTERVAL_TIMES => {
             call.args.first().is_some_and(|interval| is_of_days(interval, schema))
         }
-        // A number of lengths that are fixed is a number of milliseconds.
+        // A multiple of a fixed-length interval is planned as a number of milliseconds.
         Expr::ScalarFunction(call) if call.func.name() == "arrow_cast" => {
             call.args.first().is_some_and(|count| is_number_of_days(count, schema))
         }

@@ -79,7 +79,7 @@ impl Extractor {
         }
     }
 
-    /// Returns what a group of the first match holds.
+    /// Returns a capture group of the first match.
     fn extract<'t>(&mut self, text: &'t str, group: usize) -> Option<&'t str> {
         if group == 0 {
             return self.regex.find(text).map(|found| found.as_str());
@@ -88,7 +88,7 @@ impl Extractor {
         self.groups.get(group).map(|(start, end)| &text[start..end])
     }
 
-    /// Appends what the groups of the first match hold, and tells whether there is a match.
+    /// Appends the capture groups of the first match, and returns whether there is a match.
     fn groups(&mut self, text: &str, out: &mut ListBuilder<StringViewBuilder>) -> bool {
         if self.regex.captures_read(&mut self.groups, text).is_none() {
             return false;

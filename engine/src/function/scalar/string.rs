@@ -70,8 +70,8 @@ fn nth_part(text: &str, delimiter: u8, index: usize) -> Option<&str> {
     Some(&text[start..end])
 }
 
-/// Finds the occurrence of a byte with this number, from 0. Eight bytes are looked at together,
-/// which takes half the time of a loop over bytes: parts are too short for a vectorised search.
+/// Finds the n-th occurrence of a byte, from 0. It scans eight bytes at a time, which is twice as
+/// fast as a byte loop. Parts are too short for a vectorised search.
 fn nth_byte(bytes: &[u8], wanted: u8, mut number: usize) -> Option<usize> {
     let (words, rest) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {

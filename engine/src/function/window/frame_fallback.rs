@@ -87,7 +87,7 @@ impl FramedCall {
         let counts = cast(times, &DataType::Int64)?;
         let counts = counts.as_primitive::<Int64Type>().values();
         let sign: i8 = if order.descending { -1 } else { 1 };
-        // The first row that is not before a row's bound, or with `beyond` the first behind it.
+        // Finds the first row at or after a row's bound or, with `beyond`, strictly after it.
         let find = |row: usize, bound: &WindowFrameBound, beyond: bool| {
             let sign_of_bound =
                 if matches!(bound, WindowFrameBound::Preceding(_)) { -sign } else { sign };
@@ -114,7 +114,7 @@ impl FramedCall {
     }
 }
 
-/// Returns how far a bound is from its row, where an interval says so.
+/// Returns the distance of an interval bound from its row.
 fn reach(bound: &WindowFrameBound) -> IntervalMonthDayNano {
     match bound {
         WindowFrameBound::Preceding(ScalarValue::IntervalMonthDayNano(Some(it)))
@@ -146,7 +146,7 @@ impl WindowUDFImpl for Fallback {
         let call = self.0.clone();
         let count = args.input_exprs().len() - call.order.len() - 1;
         let schema = Schema::new(&args.input_fields()[..count]);
-        // Functions look at those of their arguments that are constants.
+        // Literals are kept, because functions inspect their constant arguments.
         let argument = |(index, expr): (usize, &PhysicalExprRef)| -> PhysicalExprRef {
             if expr.is::<Literal>() {
                 Arc::clone(expr)
@@ -213,7 +213,7 @@ fn aggregated(
     taken: &BooleanArray,
     frames: &[Range<usize>],
 ) -> Result<Vec<ScalarValue>> {
-    // BIT_XOR takes rows back, but does not become NULL again without any.
+    // BIT_XOR can retract rows, but does not return to NULL when its frame is empty.
     let retracts = slides
         && aggregate.fun().name() != "bit_xor"
         && aggregate.create_sliding_accumulator().is_ok();

@@ -28,7 +28,7 @@ pub(super) fn known(message: &str) -> Option<(usize, String)> {
 
 /// Message patterns and their translations. The first match wins.
 pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
-    // Texts are read with more digits than the type has.
+    // Strings are parsed with more digits than the type has.
     ("Cannot cast string {} to value of Decimal", Words("cannot cast {0r} to DECIMAL")),
     ("Cannot cast string {} to value of {} type", Words("cannot cast {0r} to {1}")),
     ("Cannot cast value {} to value of {} type", Words("cannot cast {0r} to {1}")),
@@ -193,7 +193,7 @@ fn place_of_expression(tree: &[&str]) -> Option<String> {
     Some(format!("{kind} is not supported here"))
 }
 
-/// Messages with the name of a Rust type and a number of this type's units.
+/// Translates messages that contain a Rust type name and a count of that type's units.
 fn time_out_of_range(of: &[&str]) -> Option<String> {
     let value = of[1].split(' ').next()?.trim_end_matches(['.', ',']);
     let unit = ["Nanosecond", "Microsecond", "Millisecond", "Second"]

@@ -9,7 +9,7 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 use super::{KNOWN, known};
 use crate::wording::{has_jargon, reason, tidy};
 
-/// Statements that DataFusion refuses by their values, with what is said.
+/// Statements that DataFusion rejects because of their values, with the expected messages.
 const STATEMENTS: &[(&str, &str)] = &[
     ("SELECT CAST('a' AS INT)", "cannot cast 'a' to INT"),
     ("SELECT CAST('a' AS BOOLEAN)", "cannot cast 'a' to BOOLEAN"),
@@ -130,7 +130,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Messages of what is seldom, takes much memory, or fails before it gets to DataFusion.
+/// Messages of errors that are rare, need much memory, or are caught before DataFusion.
 const MESSAGES: &[(&str, &str)] = &[
     ("Cannot cast value 'a' to value of Boolean type", "cannot cast 'a' to BOOLEAN"),
     ("value of 300 is out of range Int8", "cannot cast 300 to TINYINT"),
@@ -204,7 +204,7 @@ const MESSAGES: &[(&str, &str)] = &[
     ("step can't be 0 for function range(start)", "the step of a series must not be 0"),
 ];
 
-/// Returns what DataFusion says about a statement.
+/// Returns DataFusion's error message for a statement.
 async fn refused(sql: &str) -> Option<DataFusionError> {
     let context = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
     match context.sql(sql).await {

@@ -15,19 +15,19 @@ use datafusion::logical_expr::Accumulator;
 use super::Fraction;
 use super::sorted_values::SortedValues;
 
-/// Makes the accumulator of a percentile of DOUBLEs.
+/// Creates the accumulator for a percentile of DOUBLE values.
 pub(super) fn of_doubles(fraction: Fraction, distinct: bool) -> Box<dyn Accumulator> {
     Box::new(Percentile::<Float64Type>::new(DataType::Float64, fraction, distinct))
 }
 
-/// Makes the accumulator of a median of decimals, which are cast to the type of the result.
+/// Creates the accumulator for a median of decimals, which are cast to the result type.
 pub(super) fn of_decimals(result: DataType, distinct: bool) -> Box<dyn Accumulator> {
     Box::new(Percentile::<Decimal128Type>::new(result, Fraction::HALF, distinct))
 }
 
-/// A type of numbers that have percentiles.
+/// A numeric type that supports percentiles.
 trait Number: ArrowPrimitiveType + Debug + Send + Sync {
-    /// An integer that is ordered as the numbers are.
+    /// An integer with the same order as the numbers.
     type Key: Ord + Copy + Debug + Send + Sync;
 
     /// Returns the key of a number. With `distinct`, numbers that GROUP BY treats as equal share
@@ -81,20 +81,20 @@ impl Number for Decimal128Type {
         key
     }
 
-    /// Only medians are taken of decimals.
+    /// For decimals, only the median is supported.
     fn between(below: i128, above: i128, _part: f64) -> i128 {
         below.midpoint(above)
     }
 }
 
-/// Its state is one list of the numbers, in any order. Neither evaluating it nor taking its state
-/// changes it, and any number can be retracted.
+/// The state is an unordered list of the numbers. Neither evaluation nor reading the state consumes
+/// it, and any number can be retracted.
 #[derive(Debug)]
 struct Percentile<T: Number> {
     data_type: DataType,
     fraction: Fraction,
     values: SortedValues<T::Key>,
-    /// With DISTINCT, the copies of each number; `values` has it once.
+    /// With DISTINCT, the count of each number, which `values` then holds once.
     copies: Option<BTreeMap<T::Key, usize>>,
 }
 

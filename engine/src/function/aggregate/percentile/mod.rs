@@ -75,7 +75,7 @@ impl AggregateUDFImpl for Percentile {
     }
 }
 
-/// `MEDIAN(number)`: a DECIMAL of decimals, else a DOUBLE.
+/// `MEDIAN(number)`: a DECIMAL for decimal input, otherwise a DOUBLE.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Median {
     signature: Signature,
@@ -169,7 +169,7 @@ struct Fraction {
     denominator: i128,
 }
 
-/// More digits than these do not matter: they are those of a DOUBLE near 0.
+/// Further digits are ignored: only a DOUBLE near 0 has them.
 const MAX_DIGITS: usize = 18;
 
 impl Fraction {

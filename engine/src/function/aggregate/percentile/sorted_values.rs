@@ -12,7 +12,7 @@ const RUN_VALUES_MAX: usize = 256;
 pub(super) struct SortedValues<T> {
     /// The values that are in no run yet.
     unsorted: Vec<T>,
-    /// Each is sorted and not empty; together they are sorted.
+    /// Non-empty sorted runs whose concatenation is sorted.
     runs: Vec<Vec<T>>,
     len: usize,
     /// The run that was read last, and the number of values in the runs before it.
@@ -85,7 +85,7 @@ impl<T: Ord + Copy> SortedValues<T> {
         self.runs.iter().flatten().chain(&self.unsorted).copied()
     }
 
-    /// Returns an estimate of the bytes that it holds beside itself.
+    /// Returns an estimate of its heap memory, in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
         // Runs are two thirds full on average.
         let in_runs = (self.len - self.unsorted.len()) * 3 / 2;

@@ -12,10 +12,10 @@ use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 
 use super::total::{SumResult, Total};
 
-/// Adds up values `T` in totals `W`.
+/// Sums values of type `T` in totals of type `W`.
 pub(super) struct SumGroups<T, W: ArrowPrimitiveType> {
     sums: Vec<W::Native>,
-    /// Whether a group has had a value: without, its sum is null.
+    /// Whether a group has had a value. Otherwise its sum is NULL.
     seen: Vec<bool>,
     result: SumResult,
     values: std::marker::PhantomData<fn() -> T>,
@@ -54,7 +54,7 @@ impl<T, W: Total> SumGroups<T, W> {
     }
 }
 
-/// Returns which rows count: those that are not null and that FILTER lets through.
+/// Returns which rows count: those that are not NULL and pass FILTER.
 fn counted(nulls: Option<&NullBuffer>, filter: Option<&BooleanArray>) -> Option<NullBuffer> {
     let filter = filter.map(|filter| match filter.nulls() {
         None => NullBuffer::new(filter.values().clone()),

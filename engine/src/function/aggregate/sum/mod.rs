@@ -41,7 +41,7 @@ struct Sum {
     name: &'static str,
 }
 
-/// Makes an accumulator for the type of a sum's argument, `None` for types that are DataFusion's.
+/// Creates an accumulator for the argument type of a sum; `None` for types that DataFusion handles.
 macro_rules! with_types {
     ($args:expr, $make:ident) => {
         match $args.expr_fields.first().map(|field| field.data_type()) {

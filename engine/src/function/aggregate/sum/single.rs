@@ -10,7 +10,7 @@ use datafusion::logical_expr::Accumulator;
 
 use super::total::{SumResult, Total};
 
-/// Adds up values `T` in a total `W`.
+/// Sums values of type `T` in a total of type `W`.
 pub(super) struct SingleSum<T, W: ArrowPrimitiveType> {
     sum: W::Native,
     count: u64,
@@ -32,7 +32,7 @@ fn present<T: ArrowPrimitiveType>(values: &[ArrayRef]) -> Result<impl Iterator<I
     Ok(column.iter().flatten())
 }
 
-/// Returns a sum as a column of one row, null where nothing was added.
+/// Returns a sum as a one-row column, which is NULL if no value was added.
 fn total<W: Total>(sum: W::Native, is_any: bool, result: &SumResult) -> PrimitiveArray<W> {
     PrimitiveArray::<W>::from_iter([is_any.then_some(sum)]).with_data_type(result.held_in::<W>())
 }
@@ -94,9 +94,9 @@ where
     }
 }
 
-/// Adds up the distinct values `T` in a total `W`.
+/// Sums the distinct values of type `T` in a total of type `W`.
 pub(super) struct DistinctSum<T: ArrowPrimitiveType, W> {
-    /// How often each value is there.
+    /// The count of each value.
     counts: BTreeMap<T::Native, u64>,
     result: SumResult,
     kind: DataType,

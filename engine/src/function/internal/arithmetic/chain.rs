@@ -41,7 +41,7 @@ struct Chain {
     signature: Signature,
 }
 
-/// Writes a call as the operators that it stands for.
+/// Formats a call as the operators that it stands for.
 fn written(args: &[Expr], name: impl Fn(&Expr) -> String) -> Result<String> {
     let (operators, operands) = match args.split_first() {
         Some((Expr::Literal(written, _), operands)) => (operators_of_chain(written), operands),

@@ -37,8 +37,8 @@ pub(super) fn compute(
         Err(error) if is_overflow(&error) => {}
         found => return found,
     }
-    // A result does not fit, or there was no room for a dividend on the way, which is not seldom
-    // where decimals are long: it gets the digits behind the point before it is divided.
+    // Either a result overflows or only the intermediate dividend does. The latter is common for
+    // wide decimals, because the dividend is scaled up before the division.
     let is_scalar = matches!((left, right), (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)));
     let number_rows = if is_scalar { 1 } else { number_rows };
     let (left, right) = (left.to_array(number_rows)?, right.to_array(number_rows)?);
@@ -60,7 +60,7 @@ pub(super) fn result_type(
     right: &DataType,
 ) -> Result<DataType> {
     match (arithmetic, left, right) {
-        // By Arrow's rule. Arrow itself fails where the factor of dividends is too large for it.
+        // Follows Arrow's rule. Arrow itself fails if the dividend's scale factor is too large.
         (
             Arithmetic::Divide,
             DataType::Decimal128(precision, scale),
@@ -73,7 +73,7 @@ pub(super) fn result_type(
     }
 }
 
-/// Returns the precision and scale of quotients of a dividend with these.
+/// Returns the precision and scale of a quotient, given those of its dividend.
 fn quotient_type((precision, scale): (u8, i8), divisor_scale: i8) -> (u8, i8) {
     let to_scale = scale.saturating_add(QUOTIENT_DIGITS).min(DECIMAL128_MAX_SCALE);
     let more_digits = (to_scale - scale).saturating_add(divisor_scale);
@@ -147,7 +147,7 @@ pub(crate) fn rounded_quotient<N: ArrowNativeTypeOp>(dividend: N, divisor: N) ->
     let absolute = |value: N| if value.is_lt(N::ZERO) { value.neg_wrapping() } else { value };
     let quotient = dividend.div_wrapping(divisor);
     let rest = absolute(dividend.sub_wrapping(quotient.mul_wrapping(divisor)));
-    // Twice the rest may not fit.
+    // Twice the remainder may overflow.
     if rest.is_lt(absolute(divisor).sub_wrapping(rest)) {
         quotient
     } else if dividend.is_lt(N::ZERO) == divisor.is_lt(N::ZERO) {
@@ -157,7 +157,7 @@ pub(crate) fn rounded_quotient<N: ArrowNativeTypeOp>(dividend: N, divisor: N) ->
     }
 }
 
-/// Only where the number of digits was cut to the most that there are can results have more.
+/// Validates the precision, which results can exceed only if it was capped at the maximum.
 fn checked(results: ArrayRef) -> Result<ArrayRef, ArrowError> {
     if let DataType::Decimal128(precision @ DECIMAL128_MAX_PRECISION, _) = results.data_type() {
         results.as_primitive::<Decimal128Type>().validate_decimal_precision(*precision)?;
@@ -185,8 +185,8 @@ fn compute_wide(
         if arithmetic == Arithmetic::Divide && right.value(row) == 0 {
             return Err(ArrowError::DivideByZero.into());
         }
-        // Where even these digits do not suffice, no result fits: what a dividend has too many
-        // of, no divisor takes away.
+        // If even 256 bits overflow, the result cannot fit: no divisor is large enough to bring
+        // such a dividend back into range.
         let wide = factors.and_then(|factors| {
             let (left, right) = (left.value(row), right.value(row));
             wide_result(arithmetic, i256::from_i128(left), i256::from_i128(right), factors)
@@ -203,7 +203,7 @@ fn compute_wide(
     Ok(results.with_precision_and_scale(precision, scale)?)
 }
 
-/// Returns by what both sides are multiplied first, so that the result has its scale.
+/// Returns the factors by which the operands are scaled, so that the result has the right scale.
 fn factors(
     arithmetic: Arithmetic,
     left_scale: i8,

@@ -31,8 +31,8 @@ macro_rules! signed {
         impl Integer for $native {
             #[inline]
             fn add(self, other: Self) -> (Self, bool) {
-                // A sum has a sign that neither summand has only where it does not fit. Said so,
-                // it is computed for several rows at once.
+                // A sum overflowed if its sign differs from that of both operands. This form of the
+                // test can be vectorized.
                 let sum = self.wrapping_add(other);
                 (sum, ((self ^ sum) & (other ^ sum)) < 0)
             }
@@ -130,9 +130,9 @@ fn of<T: ArrowPrimitiveType<Native: Integer>>(
     }
 }
 
-/// One side of an operator.
+/// An operand.
 enum Operand<'a, T: ArrowPrimitiveType> {
-    /// The same in every row, or null.
+    /// The same value in every row, possibly NULL.
     Scalar(Option<T::Native>),
     Array(&'a PrimitiveArray<T>),
 }

@@ -68,7 +68,7 @@ fn operations(mut expr: &Expr) -> usize {
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Link {
-    /// Of what it was made around: two columns of one name would be one too many.
+    /// The hash of the wrapped expression, which keeps column names unique.
     hash: u64,
     signature: Signature,
 }

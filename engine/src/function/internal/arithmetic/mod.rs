@@ -144,7 +144,7 @@ impl Checked {
         Self { arithmetic, signature }
     }
 
-    /// Writes a call as the operators that it stands for.
+    /// Formats a call as the operators that it stands for.
     fn written(&self, args: &[Expr], name: impl Fn(&Expr) -> String) -> String {
         match args {
             [operand] => format!("(- {})", name(operand)),
@@ -173,8 +173,8 @@ fn step(
     }
 }
 
-/// Computes one operation of floating point numbers, as IEEE 754 has it, or moves a time by the
-/// calendar.
+/// Computes one operation with Arrow's kernels: IEEE 754 arithmetic on floats, or calendar
+/// arithmetic on times.
 fn as_arrow(
     arithmetic: Arithmetic,
     left: &ColumnarValue,

@@ -41,7 +41,7 @@ impl ExprPlanner for LongQuotients {
 fn long_quotient(expr: &RawBinaryExpr, schema: &DFSchema) -> Option<Expr> {
     let right = expr.right.get_type(schema).ok().filter(is_decimal)?;
     let left = expr.left.get_type(schema).ok()?;
-    // Both sides are made decimals as they are where they are added.
+    // Both sides are coerced to decimals as for an addition.
     let added = BinaryTypeCoercer::new(&left, &Operator::Plus, &right);
     let (left, right) = added.get_input_types().ok()?;
     if !is_decimal(&left) || div(&new_empty_array(&left), &new_empty_array(&right)).is_ok() {

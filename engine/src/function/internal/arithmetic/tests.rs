@@ -193,7 +193,7 @@ fn quotients_with_and_without_room_on_the_way_are_rounded_alike() {
     let fit = quotients(&left[..2], &right[..2]);
     let all = quotients(&left, &right);
     assert_eq!(&all.slice(0, 2), &fit, "the first have room");
-    // 7 thirds are rounded down, 20,000 thirds up, and both away from zero below it.
+    // 7/3 is rounded down and 20,000/3 up. Negative values are rounded symmetrically.
     let third = |value: i128| value * 10_i128.pow(22) / 3;
     let rounded = [third(7), third(-7), third(20_000) + 1, third(-20_000) - 1].map(Some);
     let expected = decimals(&rounded, 38, 22);

@@ -198,7 +198,8 @@ impl fmt::Debug for StepReference {
 impl PhysicalExpr for StepReference {
     fn evaluate(&self, rows: &RecordBatch) -> Result<ColumnarValue> {
         let positions = self.position.evaluate(rows)?.into_array(rows.num_rows())?;
-        // CASE derives its nullability by trying conditions on a batch without real columns.
+        // CASE derives its nullability by evaluating its predicates on a batch without real
+        // columns.
         let Some(positions) = positions.as_primitive_opt::<UInt32Type>() else {
             return internal_err!("{self} is evaluated without positions");
         };

@@ -31,10 +31,10 @@ pub(crate) const ESTIMATED: &[&str] = &[
     "replace",
 ];
 
-/// A result that is surely smaller than this is estimated, which saves counting its matches.
+/// If an upper bound on a result's size is below this, its matches are not counted.
 const ESTIMATED_BYTES_MAX: usize = 16 << 10;
 
-/// Refuses a call whose result would be too large.
+/// Rejects a call whose result would be too large.
 pub(crate) fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
     match name {
         "replace" => check_replace(args),

@@ -72,7 +72,7 @@ fn call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue
     inner.invoke_with_args(args)
 }
 
-/// Counts where the numbers fit into memory; a series of times that cannot be made is an error.
+/// Generates a series if it fits in memory. A series of times that cannot be generated is an error.
 fn count(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
     let is_whole = |arg: &ColumnarValue| arg.data_type().is_integer();
     if args.args.iter().all(is_whole) {
@@ -143,7 +143,7 @@ pub(crate) fn string_argument(
     }
 }
 
-/// Returns what an array is filled with.
+/// Returns the element that an array is filled with.
 fn repeated(name: &str, args: &ScalarFunctionArgs) -> Result<ColumnarValue> {
     Ok(match (name, args.args.as_slice()) {
         ("array_resize", [_, _, element]) => element.clone(),
@@ -158,7 +158,7 @@ fn repeated(name: &str, args: &ScalarFunctionArgs) -> Result<ColumnarValue> {
     })
 }
 
-/// Checks the bytes of each row's value, by its length, and of all.
+/// Checks the size of each row's value, computed from its length, and the total size.
 fn check_rows(
     name: &str,
     args: &ScalarFunctionArgs,
@@ -192,7 +192,7 @@ pub(crate) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> R
     Ok(())
 }
 
-/// Makes lengths below zero zero: not all functions take them as that.
+/// Clamps negative lengths to zero, because not all functions do so.
 fn from_zero(lengths: &ColumnarValue) -> Result<ColumnarValue> {
     each(lengths, |length| length.max(0))
 }
@@ -228,7 +228,7 @@ fn padded_bytes(text: &str, fill: &str, length: i64) -> i64 {
 /// Returns the size of each row's element, or a single size for a scalar. String data is included,
 /// because it is copied when rows are concatenated.
 pub(crate) fn element_bytes(elements: &ColumnarValue) -> Result<Vec<i64>> {
-    // Elements are picked by numbers that are as wide.
+    // Elements are gathered by 64-bit indices, so each costs at least that.
     const LEAST: usize = size_of::<u64>();
     let array = match elements {
         ColumnarValue::Scalar(one) => one.to_array()?,

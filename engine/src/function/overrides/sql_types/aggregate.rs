@@ -13,12 +13,12 @@ use datafusion::logical_expr::{
 
 use super::{cast_to_planned, sql_type};
 
-/// Wraps a function.
+/// Wraps an aggregate function so that its result has a SQL type.
 pub(crate) fn sql_aggregate(inner: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     Arc::new(AggregateUDF::from(SqlAggregate { inner }))
 }
 
-/// An aggregate function whose results get SQL's types; its state stays what it is.
+/// An aggregate function whose result is cast to a SQL type. Its state is unchanged.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SqlAggregate {
     inner: Arc<AggregateUDF>,

@@ -11,12 +11,12 @@ use datafusion::logical_expr::{
 
 use super::{cast_to_planned, sql_type};
 
-/// Wraps a function.
+/// Wraps a scalar function so that its result has a SQL type.
 pub(crate) fn sql_scalar(inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     Arc::new(ScalarUDF::from(SqlScalar { inner }))
 }
 
-/// A function whose results get SQL's types.
+/// A scalar function whose result is cast to a SQL type.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SqlScalar {
     inner: Arc<ScalarUDF>,

@@ -19,12 +19,12 @@ use datafusion::physical_expr::PhysicalExpr;
 
 use super::{cast_to_planned, sql_type};
 
-/// Wraps a function.
+/// Wraps a window function so that its result has a SQL type.
 pub(crate) fn sql_window(inner: Arc<WindowUDF>) -> Arc<WindowUDF> {
     Arc::new(WindowUDF::from(SqlWindow { inner }))
 }
 
-/// A window function whose results get SQL's types.
+/// A window function whose result is cast to a SQL type.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SqlWindow {
     inner: Arc<WindowUDF>,

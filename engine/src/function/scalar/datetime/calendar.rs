@@ -82,7 +82,7 @@ impl DateTimeParts {
         (year, (thursday - days_from_civil(year, 1, 1)) / 7 + 1)
     }
 
-    /// Returns the hour as clocks of twelve hours show it.
+    /// Returns the hour on a 12-hour clock.
     pub(crate) fn hour_of_twelve(&self) -> i64 {
         (self.hour + 11) % 12 + 1
     }
@@ -91,7 +91,7 @@ impl DateTimeParts {
 /// Appends a number, padded with zeros to `width`.
 pub(crate) fn number(value: i64, width: usize, out: &mut String) {
     if (0..100).contains(&value) && width == 2 {
-        // The bulk of all digits: two of them, without the formatter.
+        // Fast path for the common case of two digits, without the formatter.
         out.push(char::from(b'0' + (value / 10) as u8));
         out.push(char::from(b'0' + (value % 10) as u8));
         return;
@@ -100,7 +100,7 @@ pub(crate) fn number(value: i64, width: usize, out: &mut String) {
     let _ = write!(out, "{value:0width$}");
 }
 
-/// Returns the number of days that a month has.
+/// Returns the number of days in a month.
 pub(crate) fn days_of_month(year: i64, month: i64) -> i64 {
     match month {
         4 | 6 | 9 | 11 => 30,
@@ -110,7 +110,7 @@ pub(crate) fn days_of_month(year: i64, month: i64) -> i64 {
     }
 }
 
-/// Returns the number of days that a year has.
+/// Returns the number of days in a year.
 pub(crate) fn days_of_year(year: i64) -> i64 {
     days_from_civil(year + 1, 1, 1) - days_from_civil(year, 1, 1)
 }
@@ -183,7 +183,7 @@ pub(crate) fn counts_of_numbers(
                 let number = numbers.value(row);
                 let count =
                     if width == 1 { number.floor() } else { (number * width as f64).round() };
-                // Numbers beyond are all too large.
+                // The cast saturates, and such numbers are out of range anyway.
                 count.is_finite().then_some(count as i128)
             })
         }
@@ -216,7 +216,7 @@ fn counts(
     (0..array.len()).map(count_of_row).collect()
 }
 
-/// Returns whether a number of units since 1970 is a time that has a date.
+/// Returns whether a number of units since 1970 is within the range of the calendar.
 fn is_time(count: i64, unit: TimeUnit) -> bool {
     match unit {
         TimeUnit::Second => DateTime::from_timestamp(count, 0).is_some(),
@@ -245,7 +245,7 @@ mod tests {
             (doubles(-1.5), 1, -2),
             (doubles(1.9), 1, 1),
             (doubles(1_672_535_000.123_456), MICROS_PER_SECOND, 1_672_535_000_123_456),
-            // With ten digits behind the point.
+            // With a scale of ten.
             (decimals(-1), MICROS_PER_SECOND, -1),
             (decimals(19_999), MICROS_PER_SECOND, 1),
         ] {

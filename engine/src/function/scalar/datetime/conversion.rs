@@ -59,7 +59,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     ]
 }
 
-/// Seconds with a fraction may have more digits than milliseconds.
+/// Fractional seconds may be more precise than milliseconds.
 fn timestamp_type(types: &[DataType]) -> DataType {
     match types {
         [DataType::Float64 | DataType::Decimal128(..)] => MICROS,
@@ -102,7 +102,7 @@ pub(crate) fn micros_of_numbers(
     counts_of_numbers(&array, TimeUnit::Microsecond, width)
 }
 
-/// TO_TIMESTAMP(text [, pattern]); TO_TIMESTAMP(seconds since 1970).
+/// TO_TIMESTAMP(string [, pattern]); TO_TIMESTAMP(seconds since 1970).
 fn to_timestamp(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     if args.args[0].data_type().is_numeric() {
         let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
@@ -146,7 +146,7 @@ fn to_timestamp_ltz(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(millis(&micros_of_numbers(args, 0, width)?)))
 }
 
-/// TO_DATE(text [, pattern]); TO_DATE(time).
+/// TO_DATE(string [, pattern]); TO_DATE(time).
 fn to_date(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     if args.args.len() == 1 {
         let array = args.args[0].to_array(args.number_rows)?;
@@ -158,7 +158,7 @@ fn to_date(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// UNIX_TIMESTAMP(text [, pattern]); UNIX_TIMESTAMP(time).
+/// UNIX_TIMESTAMP(string [, pattern]); UNIX_TIMESTAMP(time).
 pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let mut out = Int64Builder::with_capacity(args.number_rows);
     let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);

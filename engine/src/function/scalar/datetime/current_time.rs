@@ -25,7 +25,7 @@ enum Part {
     Date,
     /// TIME
     Time,
-    /// Seconds since 1970, of the arguments if there are any.
+    /// Seconds since 1970: of the arguments if there are any, and otherwise of the current time.
     Seconds,
 }
 
@@ -43,7 +43,7 @@ const FUNCTIONS: &[(&str, Part)] = &[
     ("unix_timestamp", Part::Seconds),
 ];
 
-/// Of what UNIX_TIMESTAMP gives the seconds, if not of the current time.
+/// The signatures of UNIX_TIMESTAMP with arguments.
 const SECONDS_OF: &[&[DataType]] =
     &[&[TEXT], &[TEXT, TEXT], &[MILLIS], &[MICROS], &[NANOS], &[DataType::Date32]];
 
@@ -55,7 +55,7 @@ pub fn is_current_time(name: &str) -> bool {
 }
 
 thread_local! {
-    /// The time at which the rows were taken that this thread computes on.
+    /// The processing time of the batch that this thread is evaluating.
     static BATCH_TIME: Cell<Option<TimestampMs>> = const { Cell::new(None) };
 }
 

@@ -73,7 +73,7 @@ fn format_timestamps<P: Pattern>(
     if let Strings::Scalar(Some(pattern)) = patterns {
         let pattern = compiled(pattern)?;
         let resolution = pattern.resolution_micros();
-        // Rows come in the order of time: most have the text of the row before.
+        // Rows arrive in time order, so most format to the same string as the previous row.
         let mut row = 0;
         while row < rows {
             let Some(micros) = time(row) else {
@@ -131,7 +131,7 @@ fn format_times<P: Pattern>(
 ) -> Result<ArrayRef> {
     let patterns = Strings::new(args, 1)?;
     let array = args.args[0].to_array(args.number_rows)?;
-    // The usual unit is not copied into another one.
+    // Timestamps in the common unit are not converted.
     if let Some(millis) = array.as_primitive_opt::<TimestampMillisecondType>() {
         let time = |row| millis.is_valid(row).then(|| millis.value(row).saturating_mul(1000));
         return format_timestamps(args.number_rows, time, patterns, compiled);
@@ -175,7 +175,7 @@ fn to_char(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     format_times(args, |pattern| char_pattern(pattern, of_time))
 }
 
-/// Formats rows of which some have patterns of C's.
+/// Formats row by row, because some rows have `strftime` patterns.
 fn row_by_row(args: &ScalarFunctionArgs, patterns: Strings<'_>) -> Result<ArrayRef> {
     let times = args.args[0].to_array(args.number_rows)?;
     let mut out = StringViewBuilder::with_capacity(args.number_rows);

@@ -24,9 +24,9 @@ pub(crate) struct JavaPattern {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Item {
-    /// A letter and how often it stands in a row.
+    /// A pattern letter and its repeat count.
     Field(char, usize),
-    /// Text as it is.
+    /// A literal string.
     Literal(String),
 }
 
@@ -133,7 +133,7 @@ fn literal(items: &mut Vec<Item>, text: &str) {
     }
 }
 
-/// Appends the text that a letter, so often in a row, stands for.
+/// Appends the field for a pattern letter with the given repeat count.
 fn field(time: &DateTimeParts, letter: char, count: usize, out: &mut String) {
     let month = MONTHS[time.month as usize - 1];
     match (letter, count) {
@@ -162,7 +162,7 @@ fn field(time: &DateTimeParts, letter: char, count: usize, out: &mut String) {
     }
 }
 
-/// Appends digits of the second behind its point.
+/// Appends the fractional digits of the second.
 fn fraction(micros: i64, count: usize, out: &mut String) {
     let mut digits = micros;
     (count..6).for_each(|_| digits /= 10);
@@ -178,7 +178,7 @@ struct ParsedFields {
     day: Option<i64>,
     day_of_year: Option<i64>,
     hour: i64,
-    /// Whether the hour is one of twelve.
+    /// Whether the hour is on a 12-hour clock.
     of_twelve: bool,
     afternoon: bool,
     minute: i64,
@@ -263,8 +263,8 @@ fn has_prefix(text: &str, prefix: &str) -> bool {
     text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
-/// Reads a number: of exactly `count` digits where there are several or others follow at once,
-/// else of as many as there are.
+/// Parses a number. It has exactly `count` digits if `count` exceeds 1 or another number follows
+/// directly, and otherwise any number of digits.
 fn take_number(text: &str, count: usize, adjacent: bool) -> Option<(i64, usize, &str)> {
     let most = if count == 1 && !adjacent { 18 } else { count };
     let digits = text.bytes().take(most).take_while(u8::is_ascii_digit).count();

@@ -75,14 +75,14 @@ pub(crate) enum Part {
 const ROMAN: [&str; 12] =
     ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
 
-/// Names are filled up to the length of the longest one.
+/// Names are padded to the length of the longest one.
 const NAME_WIDTH: usize = 9;
 
 /// The Julian day of 1970-01-01.
 const JULIAN_1970: i64 = 2_440_588;
 
 impl Part {
-    /// Returns whether it is a word, which may be written as `Word`.
+    /// Returns whether the part is a name, whose keyword may also be in title case.
     pub(crate) fn is_name(self) -> bool {
         matches!(self, Self::DayName | Self::DayShort | Self::MonthName | Self::MonthShort)
     }
@@ -94,13 +94,13 @@ impl Part {
             Self::Second | Self::SecondOfDay => MICROS_PER_SECOND,
             Self::Minute => MICROS_PER_MINUTE,
             Self::Hour12 | Self::Hour24 | Self::HalfOfDay | Self::HalfOfDayDots => MICROS_PER_HOUR,
-            // These are always the same.
+            // These are constant.
             Self::Zone | Self::Offset | Self::OffsetMinutes | Self::Exact => i64::MAX,
             _ => MICROS_PER_DAY,
         }
     }
 
-    /// Returns the number that it is, and with how many digits that is written at least.
+    /// Returns the value of a numeric part, and its minimum number of digits.
     fn number(self, time: &DateTimeParts) -> Option<(i64, usize)> {
         let second_of_day = time.hour * 3600 + time.minute * 60 + time.second;
         Some(match self {
@@ -132,7 +132,7 @@ impl Part {
         })
     }
 
-    /// Returns the word that it is, and to what width that is filled up.
+    /// Returns the value of a named part, and the width that it is padded to.
     fn word(self, time: &DateTimeParts) -> (&'static str, usize) {
         let afternoon = time.hour >= 12;
         let month = time.month as usize - 1;
@@ -201,7 +201,7 @@ impl Field {
     }
 }
 
-/// Returns what makes a number an ordinal one.
+/// Returns the ordinal suffix of a number, such as `st` or `th`.
 fn ordinal_suffix(digits: &str) -> &'static str {
     let mut last = digits.bytes().rev();
     match (last.next(), last.next()) {

@@ -20,7 +20,7 @@ pub(crate) struct PostgresPattern {
 #[derive(Debug)]
 enum Item {
     Field(Field),
-    /// Text as it is.
+    /// A literal string.
     Literal(String),
 }
 
@@ -120,7 +120,7 @@ impl PostgresPattern {
                      text in double quotes"
                 );
             }
-            // Before a double quote, a backslash makes it one.
+            // A backslash escapes a double quote.
             let first = if rest.starts_with("\\\"") { '"' } else { first };
             literal(&mut items, first);
             rest = &rest[if rest.starts_with("\\\"") { 2 } else { first.len_utf8() }..];
@@ -158,7 +158,7 @@ impl Pattern for PostgresPattern {
     }
 }
 
-/// Takes text up to the closing quote, in which a backslash makes the next character plain.
+/// Consumes a quoted string up to its closing quote. A backslash escapes the next character.
 fn unquoted<'p>(pattern: &'p str, items: &mut Vec<Item>) -> &'p str {
     let mut characters = pattern.char_indices();
     while let Some((index, character)) = characters.next() {
