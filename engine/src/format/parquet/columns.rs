@@ -206,7 +206,7 @@ fn rescale(times: &ArrayRef, from: TimeUnit, to: TimeUnit) -> Result<ArrayRef, A
         let by = per_second_to / from;
         let out_of_range = || {
             let digits = per_second_to.ilog10();
-            ArrowError::ComputeError(format!("a time does not fit into TIMESTAMP({digits})"))
+            ArrowError::ComputeError(format!("timestamp out of range for TIMESTAMP({digits})"))
         };
         numbers.try_unary(|number| number.checked_mul(by).ok_or_else(out_of_range))?
     };
@@ -273,6 +273,6 @@ mod tests {
         let seconds: ArrayRef = Arc::new(TimestampSecondArray::from(vec![253_402_300_799]));
         let wanted = TimestampNanosecondArray::from(vec![0]);
         let error = adapt(&seconds, wanted.data_type()).unwrap_err().to_string();
-        assert!(error.ends_with("a time does not fit into TIMESTAMP(9)"), "{error}");
+        assert!(error.ends_with("timestamp out of range for TIMESTAMP(9)"), "{error}");
     }
 }

@@ -297,7 +297,7 @@ fn checked(rows: Rows, seconds: Rows) -> Rows {
         if are_same_times(&rows, &seconds)? {
             return Ok(rows);
         }
-        Err(ParquetError::General("a time does not fit into TIMESTAMP(9)".to_owned()))
+        Err(ParquetError::General("timestamp out of range for TIMESTAMP(9)".to_owned()))
     };
     rows.zip(seconds).map(check).boxed()
 }

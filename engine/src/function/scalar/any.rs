@@ -135,7 +135,7 @@ impl ScalarUDFImpl for ArrayContains {
             _ => None,
         };
         let Some((common, list)) = types else {
-            return plan_err!("ARRAY_CONTAINS takes an array and a value like its elements");
+            return plan_err!("ARRAY_CONTAINS takes an array and a value of its element type");
         };
         Ok(vec![list, common])
     }

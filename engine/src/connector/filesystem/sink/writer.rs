@@ -194,7 +194,7 @@ impl TableWriter {
     async fn write_part(&mut self, folder: String, rows: Option<RecordBatch>) -> Result<()> {
         let is_crowded = self.is_crowded();
         let Some(part) = self.parts.get_mut(&folder) else {
-            return Err(Error::Internal("a file that was just begun is gone".to_owned()));
+            return Err(Error::Internal("a newly opened part file is missing".to_owned()));
         };
         part.write(rows, &self.spool).await?;
         if is_crowded {

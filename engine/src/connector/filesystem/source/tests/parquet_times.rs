@@ -74,7 +74,7 @@ async fn times_of_twelve_bytes_have_all_years() {
     let files = Files::new(&[("t/x.parquet", &long)]);
     let error = files.rows(PARQUET, "t TIMESTAMP9").await.unwrap_err();
     let causes = crate::Error::causes(&error).join(": ");
-    assert!(causes.contains("a time does not fit into TIMESTAMP(9)"), "{error}: {causes}");
+    assert!(causes.contains("timestamp out of range for TIMESTAMP(9)"), "{error}: {causes}");
     let near = long_times(&[(0, 1), (-1, 86_399_999_999_999)]);
     let nanos = ["1970-01-01T00:00:00.000000001", "1969-12-31T23:59:59.999999999"];
     check(&near, "t TIMESTAMP9", &nanos).await;
