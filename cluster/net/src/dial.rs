@@ -133,7 +133,8 @@ pub(crate) fn name_of<T>(request: &Request<T>) -> Option<&str> {
 pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
     let endpoint = match caller.key() {
         Some(key) => Endpoint::from_shared(format!("https://{address}"))?
-            .tls_config(key.tls_client_config())?,
+            // The connect timeout ends before the handshake, which a starting node does not answer.
+            .tls_config(key.tls_client_config().timeout(CONNECT_TIMEOUT))?,
         None => Endpoint::from_shared(format!("http://{address}"))?,
     };
     Ok(endpoint
@@ -194,6 +195,19 @@ pub fn key_mismatch(error: &dyn std::error::Error) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn connecting_fails_if_the_peer_never_answers_the_tls_handshake() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("key");
+        std::fs::write(&path, ClusterKey::generate().expect("a key")).expect("a key file");
+        let caller = Caller::for_client(Some(ClusterKey::read(&path).expect("a key")));
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = silent.local_addr().expect("an address").to_string();
+        let connected = endpoint(&address, &caller).expect("an endpoint").connect().await;
+        let error = connected.expect_err("no handshake");
+        assert!(format!("{error:?}").contains("HandshakeTimeout"), "{error:?}");
+    }
 
     #[test]
     fn only_requests_of_other_clusters_are_refused() {

@@ -70,10 +70,7 @@ async fn directories_are_told_from_files() {
         ),
         (&["get", "/d/x", "nowhere/x"], "directory nowhere does not exist"),
         (&["ls", "--data", "x"], "x is a file, not a data directory"),
-        (
-            &["rm", "-r", "/"],
-            "/jobs holds the cluster's system data: use --force to remove it",
-        ),
+        (&["rm", "-r", "/"], "/jobs holds the cluster's system data: use --force to remove it"),
         (
             &["rm", "-r", "jobs/a"],
             "/jobs/a holds the cluster's system data: use --force to remove it",
@@ -265,8 +262,14 @@ async fn system_data_changes_only_with_force() {
         ("mv /in/default /catalog", "/catalog/default holds the cluster's system data"),
         ("cp /in/* /members/admin-states", "/members/admin-states holds the cluster's system data"),
         ("put -r local/in local/catalog /", "/catalog/default holds the cluster's system data"),
-        ("put local/in/default /jobs/k/submitted", "/jobs/k/submitted holds the cluster's system data"),
-        ("append - sdfs:///jobs/j/steps/1/head", "/jobs/j/steps/1/head holds the cluster's system data"),
+        (
+            "put local/in/default /jobs/k/submitted",
+            "/jobs/k/submitted holds the cluster's system data",
+        ),
+        (
+            "append - sdfs:///jobs/j/steps/1/head",
+            "/jobs/j/steps/1/head holds the cluster's system data",
+        ),
     ];
     check_refused(here, &refused).await;
 

@@ -67,7 +67,11 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     assert!(stderr.contains("its name is in use by the node at"), "{stderr}");
     refused(here, &[], &["two", "127.0.0.1:", "its name is in use by the node at"]).await;
     let ran = run(here, &["drain", "three"]).await;
-    assert!(ran.stderr.contains("node three does not exist; the nodes are m, one, two"), "{}", ran.stderr);
+    assert!(
+        ran.stderr.contains("node three does not exist; the nodes are m, one, two"),
+        "{}",
+        ran.stderr
+    );
     assert_eq!(run(here, &["drain", "one"]).await.code, Some(0));
     assert_eq!(run(here, &["maintenance", "m", "1 min"]).await.code, Some(0));
     // Whichever node is asked.
@@ -107,9 +111,8 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     master.wait().await.unwrap();
     let ran = run(here, &["jobs", "--master", &by_two]).await;
     assert!(
-        ran.stderr.contains(
-            "knows of no leader; an election needs a quorum of the masters: m is left"
-        ),
+        ran.stderr
+            .contains("knows of no leader; an election needs a quorum of the masters: m is left"),
         "{}",
         ran.stderr
     );

@@ -176,7 +176,11 @@ async fn missing_files_and_masters_are_named() {
     let directory = script();
     let ran = run(directory.path(), &["run", "nothing.sql"]).await;
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.starts_with("error: cannot read nothing.sql\n  caused by: "), "{}", ran.stderr);
+    assert!(
+        ran.stderr.starts_with("error: cannot read nothing.sql\n  caused by: "),
+        "{}",
+        ran.stderr
+    );
     let address = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.local_addr().unwrap().to_string()
