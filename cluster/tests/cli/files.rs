@@ -38,7 +38,7 @@ async fn files_are_kept_between_commands() {
     assert!(stat.contains("size      5600000\n") && stat.contains("etag"), "{stat}");
     let ran = run(here, &["fs", "put", "--create", "big.csv", "/in/x.csv"]).await;
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.contains("in/x.csv exists already"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("in/x.csv already exists"), "{}", ran.stderr);
     assert_eq!(run(here, &["fs", "rm", "/in/x.csv"]).await.code, Some(0));
     let ran = run(here, &["fs", "cat", "/in/x.csv"]).await;
     assert_eq!((ran.code, &*ran.stderr), (Some(1), "error: file /in/x.csv does not exist\n"));
@@ -238,7 +238,7 @@ async fn a_transfer_that_would_lose_a_file_or_stop_halfway_changes_nothing() {
         ("mv /a /dest", "/a/x would replace /dest/a/x"),
         ("mv /a/w /nosuch /dest", "no such file or directory: /nosuch"),
         ("mv /a/w /a/x /c", "/c/x is a directory"),
-        ("put local/a/w nosuch /dest", "read nosuch"),
+        ("put local/a/w nosuch /dest", "cannot read nosuch"),
     ];
     check_refused(here, &refused).await;
     assert_eq!(std::fs::read_dir(here.join("out")).unwrap().count(), 0);
