@@ -48,5 +48,5 @@ async fn nodes_and_users_of_a_cluster_have_its_key() {
     }
     std::fs::write(here.join("none.key"), "abc").unwrap();
     let ran = run(here, &["members", "--cluster-key-file", "none.key"]).await;
-    assert!(ran.stderr.contains("none.key has no cluster key"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("none.key does not contain a cluster key"), "{}", ran.stderr);
 }

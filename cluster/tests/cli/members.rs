@@ -68,7 +68,7 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     refused(here, &[], &["two", "127.0.0.1:", "its name is in use by the node at"]).await;
     let ran = run(here, &["drain", "three"]).await;
     assert!(
-        ran.stderr.contains("node three does not exist; the nodes are m, one, two"),
+        ran.stderr.contains("there is no node three; the nodes are m, one, two"),
         "{}",
         ran.stderr
     );

@@ -371,7 +371,7 @@ fn graphs_that_cannot_run_are_refused_with_the_reason() {
         refused(|graph| {
             graph.edges[0].partitioning = Some(proto::edge::Partitioning::Hash(keys));
         }),
-        "job graph: column 9 of 4 as a key of an edge"
+        "job graph: column 9 is used as a key of an edge, but there are 4 columns"
     );
 }
 
