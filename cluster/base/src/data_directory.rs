@@ -416,7 +416,7 @@ mod tests {
         assert_eq!((held.identity(), first.boot), (first, 1));
         assert!(matches!(DataDirectory::open(directory.path()), Err(IdentityError::InUse { .. })));
         drop(held);
-        // A disk on which the boot cannot be counted.
+        // Simulate a disk on which the boot counter cannot be written.
         fs::create_dir(directory.path().join(format!("{IDENTITY_FILE}.new"))).unwrap();
         assert!(DataDirectory::open(directory.path()).is_err());
         DataDirectory::open_files(directory.path()).unwrap();

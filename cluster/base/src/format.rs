@@ -23,7 +23,7 @@ pub struct NewerFormat {
 }
 
 impl Format {
-    /// The most bytes that [`check_header`](Self::check_header) needs.
+    /// The maximum number of bytes that [`check_header`](Self::check_header) needs.
     pub const HEADER_BYTES_MAX: u64 = 64;
 
     /// Declares a format and the newest version that this release reads.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Parses an integer with a unit, such as `30 s` or `10min`. Without a unit it is milliseconds.
 ///
-/// Returns `None` for malformed text, and for more than `u64::MAX` milliseconds.
+/// Returns `None` for a malformed string, and for more than `u64::MAX` milliseconds.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let (number, unit) = number_and_unit(text)?;
     let millis_per_unit: u64 = match unit.as_str() {
@@ -27,7 +27,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 /// Parses an integer with a unit, such as `512 mb`, into bytes. Units are powers of 1024.
 ///
-/// Returns `None` for malformed text, and for more than `u64::MAX` bytes.
+/// Returns `None` for a malformed string, and for more than `u64::MAX` bytes.
 pub fn parse_size(text: &str) -> Option<u64> {
     let (number, unit) = number_and_unit(text)?;
     let shift = match unit.as_str() {

@@ -55,7 +55,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns how much memory it takes.
+    /// Returns the record's size in memory.
     pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.text.line.capacity() + self.text.lengths.capacity()
     }
@@ -114,7 +114,7 @@ impl Text {
     }
 }
 
-/// Returns the fields of a line by the lengths of its parts.
+/// Splits a line into its fields, given the lengths of its parts.
 pub(crate) fn fields<'a>(
     line: &'a str,
     lengths: &'a [u8],

@@ -17,7 +17,7 @@ use crate::storage::block::{Block, Builder};
 use crate::storage::part::Part;
 use crate::storage::segment::{self, Segment};
 
-/// Any record, of few words.
+/// Generates a record from a small vocabulary.
 pub(crate) fn record() -> impl Strategy<Value = Record> {
     let word = prop_oneof![
         Just("checkpoint"),

@@ -1,6 +1,6 @@
 //! Variable-length integers (LEB128).
 
-/// Writes a number, seven bits a byte, the lowest first.
+/// Writes an integer with seven bits per byte, least significant first.
 pub(crate) fn put(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);

@@ -1,4 +1,4 @@
-//! What a master uses of the node that it runs in.
+//! The resources that a master gets from its node.
 
 use std::sync::Arc;
 

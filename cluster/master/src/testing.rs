@@ -171,7 +171,7 @@ pub(crate) struct FakeMembers {
 }
 
 impl FakeMembers {
-    /// Has a worker with a slot join.
+    /// Adds a worker with one slot.
     pub(crate) fn join(&self, name: &str, boot: u64, address: &str) {
         let member = Member {
             id: NodeId::new(name),
@@ -189,7 +189,7 @@ impl FakeMembers {
         self.tell(&Event::Joined(member));
     }
 
-    /// Has a worker die.
+    /// Declares a worker dead.
     pub(crate) fn die(&self, name: &str) {
         let id = NodeId::new(name);
         self.members.lock().unwrap().retain(|member| member.id != id);

@@ -26,7 +26,7 @@ impl Node {
     async fn start(number: u128, version: &'static str) -> Self {
         let (listener, socket) = loop {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            // The port may be free for one of them only.
+            // The port may be free for TCP but not for UDP.
             if let Ok(socket) = UdpSocket::bind(listener.local_addr().unwrap()).await {
                 break (listener, socket);
             }
@@ -56,7 +56,7 @@ impl Node {
         Self { gossip, address, _running: running }
     }
 
-    /// Returns how many nodes it knows that answer, itself included.
+    /// Returns the number of live members that the node knows, including itself.
     fn alive(&self) -> usize {
         let members = self.gossip.members().into_iter();
         members.filter(|(_, health)| *health == Health::Alive).count()

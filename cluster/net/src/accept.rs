@@ -18,7 +18,7 @@ use crate::refusals::Refusals;
 
 /// How long a peer may take to finish the TLS handshake or to send its first byte.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most handshakes in progress. Further connections wait in the listen backlog.
+/// The maximum number of handshakes in progress. Further connections wait in the listen backlog.
 const PENDING_MAX: usize = 1024;
 /// The pause after a failed `accept`, for example when too many files are open.
 const PAUSE: Duration = Duration::from_millis(100);

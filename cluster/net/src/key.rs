@@ -65,7 +65,7 @@ impl fmt::Debug for ClusterKey {
 }
 
 impl ClusterKey {
-    /// Generates a new key, as hexadecimal text.
+    /// Generates a new key, as a hexadecimal string.
     ///
     /// # Errors
     /// `Crypto`.

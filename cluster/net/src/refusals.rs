@@ -9,9 +9,9 @@ use tonic::{Request, Status};
 
 use crate::dial::{self, Caller};
 
-/// The least time between two log lines for the same refusal.
+/// The minimum time between two log lines for the same refusal.
 const INTERVAL: Duration = Duration::from_mins(1);
-/// The most refusals that are tracked. Beyond it, repeats are logged more often.
+/// The maximum number of refusals that are tracked. Beyond it, repeats are logged more often.
 const TRACKED_MAX: usize = 256;
 
 /// Logs rejected peers, at most once a minute per peer and reason. Cheap to clone.

@@ -16,7 +16,7 @@ use crate::dial::{Caller, connection, endpoint};
 /// How often the membership is checked for a new leader while a call is in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The timeout for asking a master who leads, and the pause between two attempts.
+/// The timeout for asking a master for the leader, and the pause between two attempts.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the address of the current leader, if one is known.
@@ -43,7 +43,7 @@ enum Target {
         /// The last known leader.
         last: Mutex<(Arc<str>, Connection)>,
     },
-    /// A client is not a member, so it asks the masters who leads.
+    /// A client is not a member, so it asks the masters for the leader.
     Masters {
         masters: Vec<String>,
         caller: Caller,
@@ -81,7 +81,7 @@ impl Route {
         Ok(Self(Arc::new(Target::Leader { lookup, caller, runtime: Handle::current(), last })))
     }
 
-    /// Creates a route that asks `masters` who leads, and points to `first` until then.
+    /// Creates a route that asks `masters` for the leader, and points to `first` until then.
     ///
     /// # Errors
     /// If the address is invalid.
@@ -90,7 +90,7 @@ impl Route {
         Ok(Self(Arc::new(Target::Masters { masters, caller, last })))
     }
 
-    /// Asks the masters who leads. Does nothing unless the route is from [`Self::to_masters`].
+    /// Asks the masters for the leader. Does nothing unless the route is from [`Self::to_masters`].
     pub async fn refresh(&self) {
         let Target::Masters { masters, caller, last } = &*self.0 else { return };
         for master in masters {

@@ -72,7 +72,7 @@ impl Group {
 mod tests {
     use super::*;
 
-    /// Lets a group change until it stays, and returns its sizes after each step.
+    /// Applies changes until the group is stable, and returns its sizes after each step.
     fn settled(group: &mut Group, present: &[u128]) -> Vec<(usize, usize)> {
         let present = present.iter().copied().map(Uuid::from_u128).collect();
         let mut sizes = Vec::new();

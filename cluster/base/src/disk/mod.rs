@@ -46,7 +46,7 @@ pub trait Disk: Debug + Send + Sync {
     fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
     /// Creates a directory whose parent exists.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
-    /// Creates the names in a directory durable.
+    /// Makes the names in a directory durable.
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
     /// Returns the space of the disk that holds `path`.
     fn space(&self, path: &Path) -> io::Result<Space>;
@@ -56,7 +56,7 @@ pub trait Disk: Debug + Send + Sync {
 pub trait DiskFile: Write + Debug + Send {
     /// Truncates the file to `length` bytes.
     fn truncate(&mut self, length: u64) -> io::Result<()>;
-    /// Creates the file's bytes durable.
+    /// Makes the file's bytes durable.
     fn sync(&mut self) -> io::Result<()>;
     /// Drops the first `bytes`, which must be synced, from the page cache. This is only a hint.
     fn uncache(&mut self, bytes: u64);

@@ -87,7 +87,7 @@ mod tests {
         Arc::new(sizes.iter().map(|size| Some("x".repeat(*size))).collect::<StringViewArray>())
     }
 
-    /// Cuts rows, checks that nothing is lost and returns how many rows the pieces have.
+    /// Splits rows, checks that none is lost, and returns the row count of each piece.
     fn check(rows: &RecordBatch) -> Vec<usize> {
         let pieces = pieces(rows);
         assert_eq!(concat_batches(&rows.schema(), &pieces).expect("one schema"), *rows);

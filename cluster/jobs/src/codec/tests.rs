@@ -143,7 +143,7 @@ fn chain() -> Vec<OperatorNode> {
     ]
 }
 
-/// Operators that keep rows in their order.
+/// Operators that preserve the order of rows.
 fn ordered() -> [OperatorNode; 3] {
     let top = TopNSpec {
         window: Some((0, -1)),

@@ -26,14 +26,14 @@ use self::sink::SimulatedSink;
 use self::workers::Tasks;
 use super::*;
 
-/// Something that happens at a time; the sequence number makes the order total.
+/// A scheduled event. The sequence number makes the order total.
 struct Event(i64, u64, What);
 
 enum What {
     Deliver(Message),
-    /// What the store says to the master of one run.
+    /// The store's reply to the master of one run.
     Answer(u64, Message),
-    /// An effect that the master of one run wants.
+    /// An effect that the master of one run has requested.
     Perform(u64, Effect),
     Advance(WorkerId, Generation),
     Tick,
@@ -143,8 +143,8 @@ impl Simulation {
         self.after(&format!("{worker}>"), What::Deliver(message));
     }
 
-    /// Hands effects over: those for a worker in its lane, some twice, those for the store in any
-    /// order.
+    /// Schedules effects. Those for a worker stay in order and may be duplicated. Store effects may
+    /// be reordered.
     fn perform_later(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             let _ = writeln!(self.trace, "{} {effect:?}", self.now);
@@ -223,7 +223,7 @@ impl Simulation {
         }
     }
 
-    /// Notes that a run has written `head`. The answer may be lost.
+    /// Records that a run has written `head`. The reply may be lost.
     fn write_head(&mut self, run: u64, answer: Message) {
         self.head_version += 1;
         self.versions.insert(run, self.head_version);
@@ -247,8 +247,8 @@ impl Simulation {
         let restored = from.map(|kept| Arc::clone(&self.manifests[kept]));
         let prepared = Prepared {
             generation: Generation(generation),
-            // Numbers of checkpoints that were begun but not committed may be used again: the
-            // generation tells them apart.
+            // The numbers of uncommitted checkpoints may be reused, because the generation
+            // distinguishes them.
             committed: Epoch(last_epoch),
             restored,
             splits: [(StageId(0), (1..=SPLITS).map(split).collect())].into(),
@@ -268,7 +268,7 @@ impl Simulation {
             self.fresh.insert(self.head.generation);
             self.sink.last_published = false;
         } else if self.sink.overwrites && ended {
-            // A job that has replaced its table does not go back.
+            // A job that has replaced its table is not rolled back.
         } else if self.head.checkpoints.len() > 1 && self.fault() {
             let kept = self.random.random_range(1..self.head.checkpoints.len());
             self.head.checkpoints.truncate(kept);
@@ -287,8 +287,8 @@ impl Simulation {
         }
     }
 
-    /// Has something happen to the job while it runs: workers go, return and join, it is to move or
-    /// is cancelled.
+    /// Injects an event into the running job: a worker leaves, returns or joins, or the job is
+    /// moved or cancelled.
     fn interfere(&mut self) {
         let rescaled = graph(self.random.random_range(1..5));
         let messages = [
@@ -362,7 +362,7 @@ impl Simulation {
         }
     }
 
-    /// Has a job that has ended hear all that is still on its way.
+    /// Delivers all messages still in flight to a job that has ended.
     fn check_stays_ended(&self, job: &mut JobManager) {
         let (end, mut effects) = (job.state(), Vec::new());
         for Event(_, _, what) in &self.events {
@@ -375,8 +375,8 @@ impl Simulation {
         assert_eq!((job.state(), effects), (end, vec![]), "nothing happens after the end");
     }
 
-    /// Checks that the table, with what a checkpoint is to add, has just the rows that were read
-    /// until then.
+    /// Checks that the table, plus a checkpoint's committables, has exactly the rows read up to
+    /// that checkpoint.
     fn check_nothing_is_lost(&self, manifest: &Manifest) {
         let splits = manifest.sources.values().flat_map(|source| &source.splits);
         let read: usize =
@@ -395,7 +395,7 @@ impl Simulation {
             if end == Some(JobState::Finished) {
                 break;
             }
-            // In the end nothing fails any more, so that the job can finish.
+            // Faults stop eventually, so that the job can finish.
             simulation.faults = if runs > 20 { 0.0 } else { simulation.faults };
         }
         assert!(simulation.sink.last_published, "seed {seed}: finished before the last commit");

@@ -15,8 +15,8 @@ use super::*;
 
 const NOW: Instant = Instant::from_millis(0);
 
-/// A source of two subtasks, whose rows go into a table as they are, if anybody wants that, and
-/// limited.
+/// A source with two subtasks. Its rows go through a LIMIT, and optionally straight into a table
+/// too.
 fn graph(also_unlimited: bool) -> Arc<JobGraph> {
     let base = simulated_graph::graph(2);
     let Stage { source, sink, .. } = base.stages[0].clone();
@@ -94,7 +94,7 @@ impl Case {
         self.take(Message::Worker(WorkerId::new("w0"), Generation(1), Attempt(1), message));
     }
 
-    /// Takes what the job wants of workers' sources.
+    /// Takes the job's pending commands to end sources.
     fn ended(&mut self) -> Vec<(String, BTreeSet<StageId>)> {
         let effects = std::mem::take(&mut self.effects).into_iter();
         let ended = effects.filter_map(|effect| match effect {

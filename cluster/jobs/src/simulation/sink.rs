@@ -12,12 +12,12 @@ use crate::Head;
 pub(super) struct SimulatedSink {
     pub(super) published: BTreeMap<(u64, u64), BTreeMap<OperatorId, Vec<Committable>>>,
     pub(super) last_published: bool,
-    /// INSERT OVERWRITE: rows are held back until the job ends, and then are all of the table.
+    /// INSERT OVERWRITE: rows are staged until the job ends, and then replace the table.
     pub(super) overwrites: bool,
     pub(super) held: BTreeMap<(Generation, Epoch), Vec<String>>,
     /// The table that an overwriting job has written, with the generation that did.
     pub(super) table: Option<(Generation, Vec<String>)>,
-    /// The generation and the epoch with which the job went back to an earlier checkpoint.
+    /// The generation and checkpoint number of each rollback.
     pub(super) roll_backs: Vec<(u64, u64)>,
 }
 
@@ -59,7 +59,7 @@ impl SimulatedSink {
         self.held.retain(|(generation, _), _| *generation > id.generation);
     }
 
-    /// Returns whether the job has gone back to a checkpoint before this one.
+    /// Returns whether the job was rolled back to a checkpoint before this one.
     fn is_undone(&self, generation: u64, epoch: u64) -> bool {
         let mut roll_backs = self.roll_backs.iter();
         roll_backs.any(|(later, earlier)| *later > generation && *earlier < epoch)

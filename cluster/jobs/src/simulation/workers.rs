@@ -19,12 +19,12 @@ pub(super) struct Tasks {
     finished: BTreeSet<TaskId>,
     /// Split and rows that are staged but not in a snapshot.
     staged: Vec<String>,
-    /// Those that are in one, and not known to be committed.
+    /// The committables that are in a snapshot, and not known to be committed.
     ready: Vec<(Epoch, Committable)>,
 }
 
 impl Simulation {
-    /// Puts the tasks of the claimed attempt under a run, and returns them if all are there.
+    /// Hands the tasks of the claimed attempt to a run. Returns them if none is missing.
     pub(super) fn adopt(&mut self, run: u64) -> Option<Adopted> {
         let (generation, attempt, graph) = self.resumed.clone()?;
         let (mut placement, mut triggered) = (BTreeMap::new(), Epoch(0));
@@ -100,7 +100,7 @@ impl Simulation {
             return;
         }
         tasks.triggered = epoch;
-        // A barrier may be here before the word of what is committed.
+        // A barrier may arrive before the notice of the last commit.
         tasks.ready.retain(|(epoch, _)| *epoch > committed || self.now % 3 == 0);
         tasks.ready.extend(tasks.staged.drain(..).map(|row| (epoch, Committable(row))));
         let splits = tasks.splits.values().flatten().cloned().collect();

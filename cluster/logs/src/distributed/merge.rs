@@ -19,7 +19,7 @@ pub struct Merge {
 struct Merging {
     source: Source,
     lines: VecDeque<Found>,
-    /// The number after that of the last line received.
+    /// The number that follows the last line received.
     next: u64,
     /// Whether the source has ended or has switched to live lines.
     has_ended: bool,

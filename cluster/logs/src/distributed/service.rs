@@ -17,7 +17,7 @@ use crate::ingest::queue::Queue;
 use crate::search::{Found, Outcome, Search};
 use crate::storage::journal::Journal;
 
-/// The most replies queued for a slow client.
+/// The maximum number of replies queued for a slow client.
 const REPLIES_WAITING: usize = 4;
 /// The target size of a reply.
 const REPLY_BYTES: usize = 1 << 20;

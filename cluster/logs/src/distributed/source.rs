@@ -27,7 +27,7 @@ use crate::storage::part::Part;
 
 /// How long a node may take to send its first reply.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The most answers buffered per source.
+/// The maximum number of answers buffered per source.
 const ANSWERS_WAITING: usize = 4;
 /// The segments fetched at once for sorting by time: about 1 GiB of text, or a fifth of that in
 /// memory.

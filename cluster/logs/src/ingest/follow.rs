@@ -447,13 +447,13 @@ mod tests {
         append(&logs.path().join("b.log"), "new\n");
         append(&logs.path().join("c.txt"), "other\n");
         assert_eq!(news(&mut files), "two|new");
-        // By another name, which the service does not know yet.
+        // Rotation by renaming, which the service has not noticed yet.
         let renamed = logs.path().join("a.log.1");
         fs::rename(&path, &renamed).unwrap();
         append(&renamed, "late\n");
         append(&path, "next\n");
         assert_eq!(news(&mut files), "late|next");
-        // By being copied and emptied.
+        // Rotation by `copytruncate`.
         append(&path, "unread\n");
         fs::copy(&path, logs.path().join("a.log.2")).unwrap();
         File::create(&path).unwrap();
@@ -465,7 +465,7 @@ mod tests {
         assert_eq!(news(&mut files), "");
         files.save_offsets();
         append(&path, " done\n");
-        // While nobody looks.
+        // Rotation while the follower is not running.
         fs::rename(&path, &renamed).unwrap();
         append(&path, "last\n");
         let mut files = start();

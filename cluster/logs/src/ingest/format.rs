@@ -151,7 +151,7 @@ fn of_priority(digits: &str) -> Option<Level> {
 mod tests {
     use super::*;
 
-    /// Expects seconds since 1970, level and text. It is second 7.
+    /// Checks the Unix time in seconds, the level and the text. The current time is second 7.
     fn check(format: &str, line: &str, expected: &str) {
         let record = format.parse::<LineFormat>().unwrap().record(line, "a.log", 7_000_000);
         let Record { time_us, level, text, .. } = record;

@@ -11,7 +11,7 @@ pub struct LineBuffer {
     line: Vec<u8>,
     /// The number of bytes dropped from it.
     more_bytes: usize,
-    /// The NUL bytes before it. A program that writes on at its old offset in a truncated file
+    /// The NUL bytes before it. A program that keeps writing at its old offset in a truncated file
     /// leaves them.
     hole_bytes: usize,
 }

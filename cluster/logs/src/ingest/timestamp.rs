@@ -15,12 +15,12 @@ static LEADING: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&text).expect("the pattern is valid")
 });
 
-/// Reads the time with which a line begins, in µs since 1970.
+/// Parses the timestamp at the start of a line, in µs since 1970.
 pub(crate) fn leading(line: &str, now_us: i64) -> Option<i64> {
     parse(LEADING.find(line)?.as_str().trim_start_matches('['), now_us)
 }
 
-/// Reads a time, in µs since 1970.
+/// Parses a timestamp, in µs since 1970.
 pub(crate) fn parse(text: &str, now_us: i64) -> Option<i64> {
     let text = &text.replace(',', ".");
     let zoned = WITH_ZONE.iter().find_map(|layout| DateTime::parse_from_str(text, layout).ok());

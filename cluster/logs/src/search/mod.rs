@@ -17,7 +17,8 @@ use crate::storage::block::{Block, Line};
 use crate::storage::part::Part;
 use crate::storage::segment::BlockEntry;
 
-/// The most lines buffered for sorting by time. If more overlap, they are sorted in runs.
+/// The maximum number of lines buffered for sorting by time. If more overlap, they are sorted in
+/// runs.
 const WAITING_LINES_MAX: usize = 1 << 20;
 
 /// A line in the result of a search.

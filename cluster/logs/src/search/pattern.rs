@@ -195,7 +195,7 @@ impl RequiredLiterals {
     }
 }
 
-/// Returns the letter of which a class has the upper and the lower case and nothing else.
+/// Returns the letter if a class consists of exactly its upper and lower case.
 fn letter(class: &Class) -> Option<u8> {
     let Class::Unicode(class) = class else { return None };
     let [upper, lower] = class.ranges() else { return None };

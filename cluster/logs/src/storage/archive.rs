@@ -214,7 +214,7 @@ mod tests {
         journal.append(&mut lines, now_us).unwrap();
     }
 
-    /// Returns all that is archived, in order.
+    /// Returns all archived lines, in order.
     async fn lines(files: &dyn ObjectStore) -> String {
         let mut parts = Vec::new();
         for segment in archived(files).await.unwrap() {

@@ -27,7 +27,7 @@ impl Stats {
     pub(crate) const NONE: Self =
         Self { first: 0, count: 0, earliest_us: i64::MAX, latest_us: i64::MIN, levels: 0 };
 
-    /// Returns the number after that of the last line.
+    /// Returns the number that follows the last line.
     pub(crate) fn end(&self) -> u64 {
         self.first + self.count
     }

@@ -17,7 +17,7 @@ const SOURCE: OperatorId = OperatorId(1);
 const SINK: OperatorId = OperatorId(2);
 const TASK: TaskId = TaskId { stage: StageId(0), subtask: 0 };
 
-/// Makes a job of one task, which takes checkpoints when it is asked to and at its end.
+/// Creates a job with one task, which takes checkpoints on request and at its end.
 fn graph(connector: &str) -> SharedGraph {
     let schema = Arc::new(Schema::new(vec![Field::new("n", DataType::Int64, true)]));
     let source = SourceSpec {
@@ -52,7 +52,7 @@ fn graph(connector: &str) -> SharedGraph {
     Arc::new(JobGraph { stages: vec![stage], edges: vec![], settings })
 }
 
-/// A job that is driven, with workers that a test speaks for.
+/// A running driver, whose workers the test impersonates.
 struct Test {
     members: Arc<FakeMembers>,
     files: Arc<dyn ObjectStore>,
@@ -66,7 +66,7 @@ impl Test {
         Self::go_on(connector, files(), None).await
     }
 
-    /// Starts the job with a master of its own on files that there are.
+    /// Starts the job on a new master over existing files.
     async fn go_on(
         connector: &str,
         files: Arc<dyn ObjectStore>,
@@ -93,7 +93,7 @@ impl Test {
         Self { members, files, store, job, generation }
     }
 
-    /// Has a worker join.
+    /// Adds a worker to the cluster.
     async fn join(&self, name: &str) -> FakeWorker {
         let worker = FakeWorker::default();
         self.members.join(name, 1, &worker.serve().await);
@@ -105,7 +105,7 @@ impl Test {
         self.job.send(Message::Worker(worker, self.generation, attempt, message));
     }
 
-    /// Has a worker answer a checkpoint.
+    /// Reports a worker's snapshot for a checkpoint.
     fn saves(&self, worker: &str, attempt: u32, epoch: u64) {
         self.makes_ready(worker, attempt, epoch, &[], None);
     }
@@ -132,7 +132,7 @@ impl Test {
         self.says(worker, attempt, WorkerMessage::Snapshot(Epoch(epoch), snapshot));
     }
 
-    /// Returns what is published with the last checkpoint that `head` names.
+    /// Returns the committables of the last checkpoint that `head` names.
     async fn published(&self) -> Vec<String> {
         let held = self.store.head().await.unwrap().expect("the job is claimed");
         let named = held.head.savepoints.iter().chain(&held.head.checkpoints);
@@ -182,7 +182,7 @@ async fn a_job_goes_on_from_its_last_checkpoint_with_another_worker() {
     };
     let (saved, ()) = tokio::join!(test.job.save(), saved);
     saved.unwrap();
-    // It will not answer any more, and nobody waits for that.
+    // The worker no longer replies, and the job does not wait for it.
     one.answer("cancel", Answer::Hang);
     test.says("one", 1, WorkerMessage::Failed(Failure::new(ErrorKind::Retry, "a broken channel")));
     one.asked("cancel").await;
@@ -191,7 +191,7 @@ async fn a_job_goes_on_from_its_last_checkpoint_with_another_worker() {
     assert_eq!(two.asked("start").await, ["deploy 2", "start"]);
     let (restarts, reason) = test.job.restarts();
     assert_eq!((restarts, &*reason), (1, "a broken channel"));
-    // A late word of the first attempt does not count.
+    // A late report of the first attempt is ignored.
     test.says("one", 1, WorkerMessage::Finished(TASK));
     test.says("two", 2, WorkerMessage::Finished(TASK));
     two.asked("trigger 2").await;
@@ -215,7 +215,7 @@ async fn what_sinks_made_ready_is_lost_only_with_the_attempt_whose_rows_come_aga
     saved.unwrap();
     assert_eq!(test.published().await, ["a", "b"], "of the checkpoint that failed, too");
 
-    // The worker has something that no checkpoint names, and dies with its master.
+    // The worker has a committable that no checkpoint names, and dies with its master.
     test.job.send(Message::Savepoint);
     one.asked("trigger 3").await;
     test.makes_ready("one", 1, 3, &[(3, "c")], failed());
@@ -230,7 +230,7 @@ async fn what_sinks_made_ready_is_lost_only_with_the_attempt_whose_rows_come_aga
     let (saved, ()) = tokio::join!(next.job.save(), saved);
     saved.unwrap();
     assert_eq!(next.published().await, ["c again"]);
-    // The first master is not dead after all, but `head` is not what it has written.
+    // The first master is still alive, but another has rewritten `head`.
     one.asked("trigger 4").await;
     test.makes_ready("one", 1, 4, &[(3, "c"), (4, "d")], None);
     while test.job.state() == JobState::Running {

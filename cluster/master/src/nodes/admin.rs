@@ -135,7 +135,7 @@ impl Admin {
         Ok(Self { node, workers, jobs, saving: Mutex::default() })
     }
 
-    /// Tells whether another worker could take the tasks of this one.
+    /// Returns whether another worker could take the tasks of this one.
     pub fn can_spare(&self, worker: &WorkerId) -> bool {
         self.workers.slots(&BTreeMap::new()).iter().any(|other| other.worker != *worker)
     }

@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use super::packet::{Claim, Update};
 
-/// The most bytes of updates per packet. With the header and encryption, a packet has at most
-/// 1,400.
+/// The maximum number of bytes of updates per packet. With the header and encryption, a packet has
+/// at most 1,400.
 const UPDATE_BYTES_MAX: usize = 1_200;
 /// The largest encoded update, not counting its strings.
 const UPDATE_BYTES: usize = 91;

@@ -44,11 +44,12 @@ use crate::member::{Event, Member};
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a node's ack proves that it still owns a data directory that another process claims.
 const CHALLENGE: Duration = Duration::from_secs(2);
-/// The most changes from one exchange that are gossiped. Larger sets spread by further exchanges.
+/// The maximum number of changes from one exchange that are gossiped. Larger sets spread by further
+/// exchanges.
 const GOSSIPED_CHANGES_MAX: usize = 16;
-/// The most queued updates that gossip rounds can spread without extra exchanges.
+/// The maximum number of queued updates that gossip rounds can spread without extra exchanges.
 const GOSSIP_QUEUE_MAX: usize = 64;
-/// The most nodes probed after an exchange because the other side considers them dead.
+/// The maximum number of nodes probed after an exchange because the other side considers them dead.
 const VERIFIED_MAX: usize = 32;
 /// The interval between exchanges while many updates are pending.
 const BUSY_EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);

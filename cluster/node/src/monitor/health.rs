@@ -26,7 +26,7 @@ impl Monitor {
     }
 
     /// Checks that the node is healthy and that a leader answers it. Gossip is not enough for that,
-    /// since a node that is cut off suspects nobody.
+    /// since an isolated node suspects no other node.
     ///
     /// # Errors
     /// Why the node is not ready.

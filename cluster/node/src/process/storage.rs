@@ -46,8 +46,8 @@ pub(super) fn open_raft_log(
     Ok(log)
 }
 
-/// A master whose log is damaged or gone has forgotten what it voted for and what it acknowledged,
-/// so it must never vote as itself again. It becomes a new node, which takes a snapshot from the
+/// A master whose log is damaged or missing has forgotten its votes and acknowledgements, so it
+/// must never vote under its old id again. It becomes a new node, which gets a snapshot from the
 /// others.
 fn read_or_renew(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
     let files = fs::Config::of(data, Arc::clone(&config.clock));

@@ -9,9 +9,9 @@ use uuid::Uuid;
 use super::{Raft, Role};
 use crate::message::{Content, Entry, Group, Index, Kind, Message, Position};
 
-/// The most bytes of entries in one message, unless a single entry is larger.
+/// The maximum number of bytes of entries in one message, unless a single entry is larger.
 const MESSAGE_BYTES: usize = 1 << 20;
-/// The most unacknowledged AppendEntries messages per follower.
+/// The maximum number of unacknowledged AppendEntries messages per follower.
 const IN_FLIGHT_MAX: usize = 16;
 
 /// Why a configuration change was rejected.

@@ -26,8 +26,8 @@ use crate::message::{Entry, Group, Index, Kind, Message, Position, Term};
 pub struct Config {
     /// The interval between the leader's heartbeats. Default 150 ms.
     pub(crate) heartbeat_interval: Duration,
-    /// The least time without a leader before an election starts. The actual timeout is random, up
-    /// to twice this. Default 1 s, which is the longest pause that a leader survives.
+    /// The minimum time without a leader before an election starts. The actual timeout is random,
+    /// up to twice this. Default 1 s, which is the longest pause that a leader survives.
     pub(crate) election_timeout: Duration,
 }
 

@@ -16,19 +16,19 @@ use uuid::Uuid;
 use crate::message::{Entry, Group, Index, Message, Position, Term};
 use crate::node::{Config, HardState, PersistentState, Raft};
 
-/// How long all that runs may take to agree once nothing goes wrong any more.
+/// The time within which the running nodes must converge after the faults end.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
-/// What happens to a node.
+/// An event for a node.
 #[derive(Debug)]
 enum Event {
     Timer,
     Message(usize, Message),
-    /// The snapshot of another one arrives.
+    /// A snapshot from another node arrives.
     Fetched(usize),
 }
 
-/// What outlives a crash.
+/// The state that survives a crash.
 #[derive(Debug, Clone)]
 struct Disk {
     saved: PersistentState,
@@ -56,7 +56,7 @@ pub struct World {
     queue: BTreeMap<(Instant, u64), (usize, Event)>,
     nodes: Vec<Node>,
     random: StdRng,
-    /// How likely things go wrong with a message, or a step.
+    /// The probability of a fault per message or step.
     fault_rate: f64,
     /// The entries that any node has applied. No node may ever apply different ones.
     committed: Vec<Entry>,
@@ -80,7 +80,7 @@ pub(crate) fn place(id: Uuid) -> usize {
 }
 
 impl World {
-    /// Makes nodes of which the first `voters` decide.
+    /// Creates nodes, of which the first `voters` are voters.
     pub fn new(seed: u64, nodes: usize, voters: usize) -> Self {
         let group = Group { voters: (0..voters).map(id).collect(), ..Group::default() };
         let saved = PersistentState {
@@ -132,7 +132,7 @@ impl World {
         self.drive(node);
     }
 
-    /// Does a node's work as its driver does, and may crash in the midst of it.
+    /// Processes a node's pending work as its driver would, and may crash partway.
     fn drive(&mut self, node: usize) {
         while let Some(raft) = &mut self.nodes[node].raft {
             let mut ready = raft.take_ready();
@@ -357,7 +357,7 @@ impl World {
         }
     }
 
-    /// Takes a node in or out.
+    /// Adds or removes a node.
     fn change_group(&mut self, node: usize) {
         let Some(leader) = self.leader() else { return };
         let as_learner = self.random.random_bool(0.3);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// How long things go wrong in a run.
+/// The duration of the fault phase of a run.
 const TROUBLE: Duration = Duration::from_secs(20);
 
 /// Runs nodes under faults and appends the events to a trace.

@@ -13,7 +13,7 @@ use super::node::Chunks;
 use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
 
-/// The most data chunks that a record lists directly.
+/// The maximum number of data chunks that a record lists directly.
 pub(crate) const DIRECT_CHUNKS: usize = 3;
 const ENTRY_BYTES: usize = 36;
 const FORMAT: Format = Format::new("index", 1);

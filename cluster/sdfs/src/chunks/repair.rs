@@ -35,8 +35,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const CONCURRENT: usize = 2;
 /// The rate limit of each fetch, which leaves disk bandwidth for readers and writers.
 const BYTES_PER_SECOND: f64 = 64e6;
-/// The most chunks per request to the masters and, below, per request to owners, which read each
-/// chunk.
+/// The maximum number of chunks per request to the masters and, below, per request to owners, which
+/// read each chunk.
 const ASKED_MAX: usize = 10_000;
 const CONFIRMED_MAX: usize = 64;
 /// The number of replicas that a departing node leaves on other nodes.

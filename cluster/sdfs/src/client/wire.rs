@@ -195,7 +195,7 @@ pub(crate) fn list_pages(
 /// The largest protobuf overhead per entry.
 const ENTRY_BYTES: usize = 16;
 
-/// The most bytes of a file in one message.
+/// The maximum number of bytes of a file in one message.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
 /// Splits bytes into pieces that fit into messages.

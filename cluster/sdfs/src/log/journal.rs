@@ -17,7 +17,7 @@ use crate::space;
 
 /// The subdirectory that holds the log and the snapshots.
 pub(super) const DIRECTORY: &str = "records";
-/// The least space that a snapshot must free to be worth writing on a full disk.
+/// The minimum space that a snapshot must free to be worth writing on a full disk.
 const WASTED_BYTES_MIN: u64 = 256 << 10;
 /// A marker file: the cluster has moved to a later timeline, so this log must not be used.
 const SUPERSEDED_FILE: &str = "superseded";

@@ -24,7 +24,7 @@ use crate::metadata::command::{Condition, Operation, Request};
 use crate::metadata::record::Record;
 use crate::metadata::table::Table;
 
-/// Records as they were asked for, once each.
+/// Returns a request that writes a record.
 fn put(path: &str, content: &'static str) -> Request {
     let (record, condition) = (Record::inline(content), Condition::Always);
     Request::new(Operation::Put { path: path.into(), record, condition })

@@ -25,7 +25,7 @@ use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::peers::{Peers, remote};
 
-/// The most messages queued per peer. Further ones are dropped.
+/// The maximum number of messages queued per peer. Further ones are dropped.
 const QUEUE: usize = 256;
 /// The pause before reconnecting to a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -13,7 +13,8 @@ use crate::error::{FsError, Result};
 /// The write buffer shrinks back to this capacity after a large frame.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
 
-/// The most bytes of the log that stay in the page cache. The log is read only at startup.
+/// The maximum number of bytes of the log that stay in the page cache. The log is read only at
+/// startup.
 const CACHED_BYTES: u64 = 512 << 10;
 
 /// A file that reserves space next to the log. Freeing a full disk needs it, because deletes must

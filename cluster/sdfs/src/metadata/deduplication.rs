@@ -14,7 +14,7 @@ pub(crate) use rainstorm_proto::files::Outcome;
 
 /// How long a request is remembered, in log time.
 const KEPT_MS: i64 = 10 * 60 * 1000;
-/// The most requests that are remembered.
+/// The maximum number of requests that are remembered.
 const KEPT: usize = 1 << 17;
 
 /// A request that has been applied, with its outcome.

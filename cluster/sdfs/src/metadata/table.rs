@@ -15,7 +15,7 @@ use crate::chunks::references::{Pins, References};
 use crate::error::{FsError, Result};
 use crate::ring::layout::RingLayout;
 
-/// The most log time that passes between two commands. A larger step counts as a clock jump.
+/// The maximum log time that passes between two commands. A larger step counts as a clock jump.
 const STEP_MAX_MS: i64 = 60_000;
 
 /// The state after the applied commands. The cost of a clone does not grow with the records.

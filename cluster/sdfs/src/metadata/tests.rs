@@ -17,7 +17,7 @@ use super::record::{Record, etag_text};
 use super::table::{State, Table};
 
 const CLIENTS: usize = 3;
-/// For how many steps things go wrong and clients make new calls.
+/// The number of steps in which faults occur and clients start calls.
 const STEPS: usize = 150;
 
 /// Etags and contents by path.
@@ -32,13 +32,13 @@ enum Answer {
 
 #[derive(Debug)]
 struct Call {
-    /// Without one it reads all files.
+    /// The write to perform. With `None`, the call reads all files.
     request: Option<Request>,
     /// The step in which it began.
     began: usize,
     /// The node that was asked last, and the number of the read there.
     asked: Option<(usize, u64)>,
-    /// With the step before which it came.
+    /// The response, with the step before which it arrived.
     answer: Option<(usize, Answer)>,
 }
 
@@ -122,7 +122,7 @@ impl Replica {
             *self = Self::new();
         }
         for Entry { at, content } in &entries[self.applied..] {
-            // The simulation proposes bytes of its own, too.
+            // The simulation also proposes its own commands.
             if let Content::Command(bytes) = content
                 && let Ok(command) = Command::decode(bytes.clone())
             {
@@ -147,7 +147,7 @@ struct Run {
     world: World,
     replicas: Vec<Replica>,
     random: StdRng,
-    /// Whether nodes answer reads without a read index, which has to be found out.
+    /// Whether nodes serve reads without a read index: an injected bug that the checker must find.
     reads_stale: bool,
 }
 
@@ -175,7 +175,7 @@ impl Run {
         Some(Request { id: RequestId { uuid: etag, issued_after: Some(0) }, operation })
     }
 
-    /// Sends a call to any node, whatever has become of it at others.
+    /// Sends a call to a random node, regardless of earlier attempts.
     fn ask(&mut self, call: &mut Call) {
         let node = self.world.some_node();
         let Some(request) = call.request.clone() else {

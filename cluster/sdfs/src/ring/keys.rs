@@ -20,7 +20,7 @@ pub(crate) struct KeyRange {
 impl KeyRange {
     /// The whole ring.
     pub(crate) const ALL: Self = Self { first: 0, last: Key::MAX };
-    /// The most parts that a range is split into.
+    /// The maximum number of parts that a range is split into.
     pub(crate) const PARTS: usize = 16;
 
     /// Creates a range, unless its last key comes before its first.
@@ -36,7 +36,7 @@ impl KeyRange {
         self.last
     }
 
-    /// Returns whether a key is among them.
+    /// Returns whether the range contains a key.
     #[cfg(test)]
     pub(crate) fn contains(self, key: Key) -> bool {
         (self.first..=self.last).contains(&key)

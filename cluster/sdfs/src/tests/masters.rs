@@ -53,7 +53,7 @@ impl Membership for Addresses {
     }
 }
 
-/// A master with all that it does: without its runtime nothing of it is left.
+/// A running master. Dropping its runtime stops all its tasks.
 struct Running {
     fs: Sdfs,
     runtime: Option<Runtime>,
@@ -191,7 +191,7 @@ impl Cluster {
         }
     }
 
-    /// Returns whether those nodes have the chunks of a file that own them, and no others.
+    /// Returns whether each chunk of a file is on exactly its owners.
     fn is_in_order(&self, path: &str) -> bool {
         let is_right = |Running { fs, .. }: &Running, chunk: &ChunkRef| {
             let owns = fs.chunks().topology().placement.owns(fs.node(), chunk.id.key());
@@ -203,8 +203,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until all masters have all of the log. Returns the term, and how often each has synced
-    /// its disk.
+    /// Waits until all masters have the whole log. Returns the term and each master's sync count.
     async fn syncs(&self) -> (u64, [usize; 3]) {
         let mut term = 0;
         for Running { fs, .. } in self.all() {
@@ -236,7 +235,7 @@ impl Cluster {
         }
     }
 
-    /// Looks at a file at each master.
+    /// Checks a file on each master.
     async fn check(&self, path: &str, bytes: &Bytes) {
         for Running { fs, .. } in self.all() {
             let found = SdfsStore::new(fs.clone()).get(&Path::from(path)).await.unwrap();
@@ -274,7 +273,7 @@ async fn writes_reach_all_masters_and_survive_the_loss_of_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_comes_late_gets_a_snapshot_and_its_share_of_chunks() {
     let mut cluster = Cluster::start(3).await;
-    // More than is kept in memory.
+    // Write more than the log keeps in memory.
     for number in 0..40 {
         cluster.write(&format!("file-{number:02}"), vec![number; 32 << 10].into()).await;
     }
@@ -395,7 +394,7 @@ async fn a_master_that_could_not_write_its_log_catches_up_once_it_has_room() {
     let full = (0..3).find(|number| Some(*number) != cluster.leader()).unwrap();
     leave(&cluster.disks[full], 0);
     let tries = cluster.disks[full].count(Call::Write);
-    // Beyond the reserve of its log.
+    // Write more than the log's reserve.
     for number in 0..4 {
         files.put(&Path::from(number.to_string()), vec![1; 30_000].into()).await.unwrap();
     }

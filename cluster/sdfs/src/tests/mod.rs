@@ -38,7 +38,7 @@ async fn chunks_left(fs: &Sdfs) -> usize {
     fs.chunks().usage().await.unwrap().0
 }
 
-/// Returns bytes that fill four chunks, all different, and begin a fifth.
+/// Returns bytes for four full, distinct chunks and the start of a fifth.
 fn five_chunks() -> Bytes {
     let chunks = [1, 2, 3, 4, 5].map(|byte| vec![byte; CHUNK_BYTES]).concat();
     Bytes::from(chunks).slice(..=4 * CHUNK_BYTES)

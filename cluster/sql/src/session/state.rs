@@ -12,13 +12,13 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::settings::Settings;
 
-/// Sessions that are kept. Those that are closed, or only ran statements without state, do not
-/// count.
+/// The maximum number of sessions. Those that are closed, or only ran statements without state, do
+/// not count.
 const SESSIONS_MAX: NonZero<usize> = NonZero::new(10_000).expect("not zero");
-/// Names of evicted sessions that are remembered.
+/// The maximum number of evicted session names that are remembered.
 const EVICTED_MAX: NonZero<usize> = NonZero::new(1_000_000).expect("not zero");
 
-/// What one session keeps between its statements.
+/// The state that a session keeps between its statements.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct SessionState {
     pub(crate) temporary: Catalog,

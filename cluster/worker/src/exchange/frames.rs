@@ -158,8 +158,8 @@ impl Decoder {
     }
 }
 
-/// Encodes a batch as Arrow IPC streams, each with a part of its rows that is small enough for a
-/// message, and with a last column of weights where the changelog has them.
+/// Encodes a batch as Arrow IPC streams, each small enough for one message. If the changelog has
+/// weights, they are the last column.
 ///
 /// # Errors
 /// `Compute` if the batch has other columns; `Invalid` if a row is too large.

@@ -97,7 +97,7 @@ fn rows_for_the_client_are_a_stream_of_their_own() {
     assert_eq!(reader.map(|batch| batch.unwrap().num_rows()).sum::<usize>(), 2);
 }
 
-/// Takes one channel on a free port, with what came of it.
+/// Receives one channel on a free port, and keeps the outcome.
 struct Loopback {
     peer: Peer,
     received: Receiver,
@@ -294,7 +294,7 @@ async fn a_receiver_that_stands_still_stops_the_sender_within_its_window() {
         }
         sender.send(Message::End).await.unwrap();
     });
-    // A batch is about 70 KB on the wire: once nothing moves any more, about 15 of 500 have gone.
+    // A batch is about 70 KB on the wire, so about 15 of 500 are sent before the channel stalls.
     let mut before = usize::MAX;
     let mut quiet = 0;
     while quiet < 20 {

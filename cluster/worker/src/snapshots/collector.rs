@@ -211,7 +211,7 @@ mod tests {
         SnapshotCollector::new(&Arc::new(graph), [task(0), task(1)].into_iter())
     }
 
-    /// Asks for a checkpoint, after the one before it was committed.
+    /// Triggers a checkpoint whose predecessor is committed.
     fn trigger(snapshots: &mut SnapshotCollector, epoch: u64) {
         trigger_after(snapshots, epoch, epoch - 1);
     }

@@ -173,7 +173,7 @@ impl Cluster {
         }
     }
 
-    /// Reads the client's rows on the first worker, on the side.
+    /// Reads the client's rows from the first worker, in the background.
     async fn read_results(
         &mut self,
         attempt: u32,
@@ -195,7 +195,7 @@ impl Cluster {
         })
     }
 
-    /// Returns the next report of an attempt that is more than progress.
+    /// Returns the next report of an attempt, skipping progress reports.
     async fn report(&mut self, attempt: u32) -> (String, Report) {
         loop {
             let request = self.reports.recv().await.expect("a report");
@@ -320,7 +320,7 @@ fn bids(events: u64, condition: Arc<dyn PhysicalExpr>) -> JobGraph {
 
 const KEYS: i64 = 200_000;
 
-/// Counts how often each of the numbers up to [`KEYS`] comes, in one window that fires at the end.
+/// Counts the occurrences of each integer up to [`KEYS`], in one window that fires at the end.
 fn counts(aggregates: usize) -> JobGraph {
     let time = DataType::Timestamp(TimeUnit::Millisecond, None);
     let field = |name: &str, data_type: &DataType| Field::new(name, data_type.clone(), true);
@@ -506,7 +506,7 @@ async fn state_is_restored_exactly_at_another_parallelism() {
     let is_file = |state: &proto::StateReference| {
         matches!(state.location, Some(proto::state_reference::Location::Path(_)))
     };
-    // Let rows pass until there is so much state that it goes into files.
+    // Process rows until the state is large enough for files.
     let mut epoch = 0;
     let snapshots = loop {
         epoch += 1;
@@ -535,7 +535,7 @@ async fn state_is_restored_exactly_at_another_parallelism() {
     cluster.shut_down().await;
 }
 
-/// Takes no write before it is told to.
+/// A store that blocks writes until it is released.
 #[derive(Debug, Default)]
 struct SlowStore {
     store: InMemory,
@@ -612,7 +612,7 @@ async fn other_reports_do_not_wait_until_state_is_written() {
     cluster.deploy(&graph, 0, &splits, &[]).await.unwrap();
     let rows = cluster.read_results(0).await;
     cluster.start_all(0).await;
-    // Until there is so much state that it is written.
+    // Continue until the state is large enough to be written.
     let mut epoch = 0;
     loop {
         epoch += 1;
@@ -678,7 +678,7 @@ async fn a_worker_that_dies_is_named_by_the_one_that_talked_to_it() {
     cluster.start_all(0).await;
     cluster.trigger(0, 1).await;
     cluster.snapshots(0).await;
-    // As seen from w0 this is a death: connections close without a word.
+    // To w0 this looks like a crash: the connections close without notice.
     let worker = cluster.workers[1].clone();
     tokio::spawn(async move { worker.shut_down().await });
     let (worker, report) = cluster.report(0).await;

@@ -39,8 +39,8 @@ fn plan(insert: &str, parallelism: usize) -> JobGraph {
     steps.into_iter().find_map(graph).unwrap()
 }
 
-/// Returns what keeps `after` from starting with a checkpoint that `before` took at another
-/// parallelism.
+/// Returns the changes that prevent `after` from restoring a checkpoint that `before` took at
+/// another parallelism.
 fn changes_from(before: &str, after: &str, start: Start) -> String {
     let outline = serde_json::to_string(&Outline::of(&plan(before, 1))).unwrap();
     let manifest = Manifest {
@@ -60,7 +60,7 @@ fn changes_from(before: &str, after: &str, start: Start) -> String {
     incompatible_changes(&Outline::of(&graph), &manifest, start).join("; ")
 }
 
-/// Puts each of two strings in the place of `?`.
+/// Substitutes each of two strings for `?`.
 fn changes(query: &str, before: &str, after: &str) -> String {
     changes_from(&query.replace('?', before), &query.replace('?', after), Start::OwnCheckpoint)
 }

@@ -61,7 +61,7 @@ pub struct HeldHead {
 }
 
 impl CheckpointStore {
-    /// Makes the store of a job whose objects are under `directory`. `writer` names this process
+    /// Creates the store of a job whose objects are under `directory`. `writer` names this process
     /// in the heads that it writes.
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, directory: Path, writer: &str) -> Self {
@@ -111,8 +111,8 @@ impl CheckpointStore {
         fits: impl FnOnce(&Head, &Manifest) -> Result<()>,
     ) -> Result<(HeldHead, Option<Manifest>)> {
         let current = self.head().await?;
-        // A head without an attempt may come from a release whose leader epochs were not Raft
-        // terms.
+        // A head without an attempt may come from a release that did not number its leaders by Raft
+        // term.
         if current
             .as_ref()
             .is_some_and(|it| it.head.attempt.is_some() && it.head.leader_epoch > leader_epoch)

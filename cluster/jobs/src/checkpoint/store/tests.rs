@@ -217,7 +217,7 @@ async fn the_leader_before_neither_commits_nor_deploys_once_the_job_is_adopted()
 
     checkpoint(&old, &committed, 2).await.unwrap_err();
     old.claim_attempt(&committed, Attempt(2), &"second").await.unwrap_err();
-    // Nor does it get the job back by repeating a commit whose answer was lost.
+    // Repeating a commit whose reply was lost does not regain ownership either.
     checkpoint(&old, &deployed, 1).await.unwrap_err();
 
     let head = checkpoint(&new, &adopted, 3).await.unwrap().head;

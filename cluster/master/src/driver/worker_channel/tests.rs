@@ -46,7 +46,7 @@ impl Test {
         commands.into_iter().for_each(|command| assert!(self.commands.send(command).is_ok()));
     }
 
-    /// Returns what the worker says next, as far as the job hears of it.
+    /// Returns the next message from the worker that reaches the job.
     async fn said(&mut self) -> WorkerMessage {
         match self.heard.recv().await {
             Some(Message::Worker(worker, Generation(1), Attempt(2), said)) => {
@@ -104,7 +104,7 @@ async fn a_deployment_that_is_too_large_is_not_tried_again() {
 
 #[tokio::test]
 async fn a_worker_that_cannot_be_reached_is_named() {
-    // Nobody listens at port 1.
+    // Nothing listens on port 1.
     let mut test = Test::at(FakeWorker::default(), "127.0.0.1:1");
     test.tell([Command::Start, Command::Stop]);
     let WorkerMessage::Failed(failure) = test.said().await else { panic!("it has failed") };

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 
 use super::*;
 
-/// Seeds that are run each time.
+/// The number of seeds per test run.
 const SEEDS: u64 = 1000;
-/// How long after the last fault everybody knows everybody.
+/// The time after the last fault by which all views must have converged.
 const SETTLED: Duration = Duration::from_secs(30);
 
 struct Run {
@@ -62,7 +62,7 @@ impl Run {
         }
     }
 
-    /// Starts a node once more.
+    /// Restarts a node.
     fn restart(&mut self, node: usize) {
         self.boots[node] += 1;
         let side = self.world.processes[node].side;
@@ -89,7 +89,7 @@ impl Run {
         }
     }
 
-    /// Checks that each node was told a story that makes sense.
+    /// Checks that each node has received a consistent sequence of events.
     fn check(&mut self) {
         for Told { at, by, event } in &self.world.told[self.checked..] {
             let members = &mut self.members[*by];

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::measurements::{Figures, network, quantile};
 use super::*;
 
-/// A node in one of its lives: it takes another one when it hears that it is dead.
+/// One incarnation of a node. It gets a new one when it learns that it was declared dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Node {
     place: u16,
@@ -135,8 +135,8 @@ impl Cluster {
     }
 }
 
-/// Returns packets for each node and second, the times until others call a dead node so, and how
-/// many running ones are called dead in an hour of each.
+/// Returns the packets per node and second, the detection times, and the false deaths per node and
+/// hour.
 fn measure(nodes: u16, loss: f64, deaths: u64, hours: f64) -> (f64, Vec<Duration>, f64) {
     let mut calm = Cluster::settled(1, nodes, network(loss));
     let time = Duration::from_secs_f64(hours * 3600.0 / f64::from(nodes));
@@ -144,7 +144,7 @@ fn measure(nodes: u16, loss: f64, deaths: u64, hours: f64) -> (f64, Vec<Duration
     let packets = calm.packets as f64 / time.as_secs_f64() / f64::from(nodes);
     let mut buried: Vec<_> = calm.buried.iter().map(|(at, _, node)| (*node, *at)).collect();
     buried.sort_unstable();
-    // All that call a node dead within some seconds speak of one time.
+    // Declarations of one node's death within a few seconds count as one.
     buried
         .dedup_by(|next, last| next.0 == last.0 && next.1.since(last.1) < Duration::from_secs(10));
     let mut times = Vec::new();

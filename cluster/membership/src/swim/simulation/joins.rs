@@ -3,7 +3,7 @@
 use super::measurements::network;
 use super::*;
 
-/// Returns whether somebody was said to be gone, or to be about to.
+/// Returns whether any node was reported as suspected or dead.
 fn has_doubted(world: &World) -> bool {
     world.told.iter().any(|it| matches!(it.event, Event::Unreachable(_) | Event::Dead(_)))
 }

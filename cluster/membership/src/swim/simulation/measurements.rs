@@ -10,16 +10,16 @@ use super::*;
 /// The measurements for one cluster size and loss rate.
 #[derive(Debug, Default)]
 pub(super) struct Figures {
-    /// Packets that a node sends in a second while nothing happens.
+    /// The packets per second that a node sends in an idle cluster.
     packets: f64,
-    /// From a death until others call the node unreachable, and dead.
+    /// The times from a crash until the node is suspected, and until it is declared dead.
     unreachable: Vec<Duration>,
     dead: Vec<Duration>,
-    /// From the first that hears of it until 99 % have.
+    /// The time from the first detection until 99% of the nodes know.
     spread: Vec<Duration>,
-    /// Until a cluster that was cut in halves is whole.
+    /// The time until a cluster that was split in half has converged again.
     healed: Duration,
-    /// Running nodes that were called dead, and unreachable.
+    /// False positives: live nodes that were declared dead, and that were suspected.
     false_deaths: usize,
     suspicions: usize,
     node_hours: f64,
@@ -29,7 +29,7 @@ pub(super) fn network(loss: f64) -> Network {
     Network { loss, repeats: 0.0, delay_ms: 3 }
 }
 
-/// Returns the value that a share of all does not exceed.
+/// Returns a quantile of the values.
 pub(super) fn quantile(times: &mut [Duration], share: f64) -> Duration {
     times.sort_unstable();
     times[((times.len() - 1) as f64 * share) as usize]
@@ -46,7 +46,7 @@ impl Figures {
         figures
     }
 
-    /// Lets a cluster in which nothing happens run.
+    /// Runs a cluster without crashes.
     fn lives(&mut self, nodes: usize, loss: f64, hours: f64) {
         let mut world = World::settled(1, nodes, network(loss));
         let time = Duration::from_secs_f64(hours * 3600.0 / nodes as f64);
@@ -73,7 +73,7 @@ impl Figures {
         let of_it = |wanted: fn(&Event) -> Option<&NodeId>| -> Vec<Duration> {
             let told = world.told.iter().filter(|told| wanted(&told.event) == Some(&name_of(0)));
             let after = told.filter(|told| told.at >= death);
-            // Of several of one node the first counts.
+            // Only the first report of each node counts.
             let firsts: BTreeMap<usize, Instant> =
                 after.rev().map(|told| (told.by, told.at)).collect();
             firsts.values().map(|at| at.since(death)).collect()
@@ -93,7 +93,7 @@ impl Figures {
         self.dead.extend(dead);
     }
 
-    /// Cuts a cluster in halves until each has given the other up, and makes it whole.
+    /// Splits a cluster until each half has declared the other dead, and then heals it.
     fn is_cut(&mut self, nodes: usize, loss: f64) {
         let mut world = World::settled(7, nodes, network(loss));
         world.run(Duration::from_secs(3));
@@ -110,7 +110,7 @@ impl Figures {
         quantile(&mut self.dead, 0.5)
     }
 
-    /// Checks what is promised.
+    /// Checks the measurements against their limits.
     fn check(&mut self, loss: f64) {
         let second = Duration::from_secs_f64;
         assert!(loss > 0.0 || self.packets <= 5.0, "{self:?}");
@@ -142,8 +142,7 @@ impl Figures {
     }
 }
 
-/// Returns the sizes that are measured, with how many deaths and in how many hours of all nodes
-/// together.
+/// Returns the cluster sizes to measure, the number of crashes, and the total node hours.
 pub(super) fn asked() -> (Vec<usize>, u64, f64) {
     match std::env::var("RAINSTORM_SWIM_NODES") {
         Ok(sizes) => {

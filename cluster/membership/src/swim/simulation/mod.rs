@@ -19,33 +19,33 @@ use uuid::Uuid;
 use super::*;
 use crate::member::{NodeId, Role};
 
-/// Packets that wait for a process that stands still; its system drops the others.
+/// The maximum number of packets queued for a paused process. Further ones are dropped.
 const BACKLOG_MAX: usize = 200;
 
-/// Something that happens to a node.
+/// An event for a node.
 enum What {
     Timer,
     Packet(Arc<str>, Packet),
-    /// The node exchanges all with this one.
+    /// The node does a full state exchange with this peer.
     Exchange(usize),
 }
 
 /// How the network treats packets.
 #[derive(Debug, Clone, Copy)]
 struct Network {
-    /// Share of packets that get lost.
+    /// The fraction of packets that are lost.
     loss: f64,
-    /// Share that comes twice.
+    /// The fraction of packets that are duplicated.
     repeats: f64,
     /// The longest delay. Exchanges take as long, and are never lost.
     delay_ms: i64,
 }
 
-/// One process. A restarted one is another in the same place.
+/// One process. A restart replaces it with a new one at the same index.
 struct Process {
     swim: Swim,
     is_up: bool,
-    /// It stands still until then.
+    /// The process is paused until this time.
     paused_until: Instant,
     backlog: Vec<(Arc<str>, Packet)>,
     timer: Instant,
@@ -64,7 +64,7 @@ struct Told {
 struct World {
     now: Instant,
     number: u64,
-    /// By time and in order.
+    /// The events by time, and then in insertion order.
     queue: BTreeMap<(Instant, u64), (usize, What)>,
     processes: Vec<Process>,
     addresses: BTreeMap<Arc<str>, usize>,
@@ -72,7 +72,7 @@ struct World {
     random: StdRng,
     told: Vec<Told>,
     packets: u64,
-    /// Of the nodes that are started.
+    /// The version of newly started nodes.
     version: Arc<str>,
 }
 
@@ -96,7 +96,7 @@ impl World {
         }
     }
 
-    /// Creates a cluster in which all know each other.
+    /// Creates a cluster whose nodes all know each other.
     fn settled(seed: u64, nodes: usize, network: Network) -> Self {
         let mut world = Self::new(seed, network);
         let mut everybody = Vec::new();
@@ -262,7 +262,7 @@ impl World {
         Ok(())
     }
 
-    /// Returns whether all that run know each other and nobody else.
+    /// Returns whether every running node's view has exactly the running nodes.
     fn is_whole(&self) -> bool {
         let up = |node: &usize| self.processes[*node].is_up;
         let running: Vec<usize> = (0..self.processes.len()).filter(up).collect();

@@ -20,14 +20,13 @@ use crate::simulation::{id, place};
 use crate::wire;
 
 const NODES: usize = 3;
-/// Time stands still: time-outs are steps like any other.
+/// The clock is frozen. Timeouts are ordinary steps.
 const NOW: Instant = Instant::from_millis(0);
 
-/// Stands for a value that is [`Interned`].
+/// The key of an [`Interned`] value.
 type Key = usize;
 
-/// Values by number, each once. They are told apart by all that `Debug` shows, which is every
-/// field.
+/// Distinct values by key. They are compared by their `Debug` output, which covers every field.
 struct Interned<T> {
     values: Vec<T>,
     keys: HashMap<String, Key>,
@@ -61,7 +60,7 @@ type Outcome = (Key, Vec<Key>);
 /// memoized.
 struct Steps {
     nodes: Interned<Raft>,
-    /// With sender and receiver.
+    /// The messages, each with its sender and receiver.
     messages: Interned<(Uuid, Uuid, Message)>,
     outcomes: HashMap<(Key, Input), Vec<Outcome>>,
 }
@@ -81,7 +80,7 @@ struct Cluster {
     terms: Term,
     entries: Index,
     messages: usize,
-    /// Whether a crash makes a node forget its vote, which has to be found out.
+    /// Whether a crash loses a node's vote: an injected bug that the checker must find.
     forgets_votes: bool,
     steps: Mutex<Steps>,
 }
@@ -150,7 +149,7 @@ impl Cluster {
         vec![crashed, steps.outcome(raft, in_flight)]
     }
 
-    /// Returns whether something holds of all nodes, each with every one.
+    /// Returns whether a predicate holds for all pairs of nodes.
     fn all_pairs(&self, state: &State, holds: impl Fn(&Raft, &Raft) -> bool) -> bool {
         let steps = self.steps.lock().unwrap();
         let nodes = state.nodes.map(|node| &steps.nodes.values[node]);
@@ -162,8 +161,8 @@ impl Cluster {
     }
 }
 
-/// Returns all ways to keep so many of some messages. To keep fewer adds nothing, as none has to be
-/// delivered.
+/// Returns all subsets of the messages with the given size. Smaller subsets add no behaviour,
+/// because no message has to be delivered.
 fn choices(mut messages: Vec<Key>, kept: usize) -> impl Iterator<Item = Vec<Key>> {
     messages.sort_unstable();
     messages.dedup();
@@ -218,8 +217,8 @@ impl Model for Cluster {
         let steps = self.steps.lock().unwrap();
         let raft = &steps.nodes.values[node];
         if raft.is_leader() {
-            // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to
-            // lead, elected by 1.
+            // Symmetry: up to renaming of nodes, node 0 is always the first leader, elected by node
+            // 1.
             if let Input::Deliver(vote) = input
                 && state.leaders.iter().all(Option::is_none)
                 && (number, place(steps.messages.values[vote].0)) != (0, 1)

@@ -26,9 +26,9 @@ use crate::error::{FsError, Result};
 use crate::metadata::command::{Command, Request};
 use crate::metadata::table::Table;
 
-/// The most queued inputs that share one disk write.
+/// The maximum number of queued inputs that share one disk write.
 const BATCH_MAX: usize = 256;
-/// The most inline content per entry, unless a single request is larger.
+/// The maximum inline content per entry, unless a single request is larger.
 const COMMAND_BYTES: usize = 1 << 20;
 /// How long a request waits while there is no leader, or after this node has lost leadership.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

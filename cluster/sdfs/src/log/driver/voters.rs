@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::Driver;
 use crate::error::{FsError, FsErrorKind, Result};
 
-/// The most entries that a learner may lag behind to be promoted.
+/// The maximum number of entries that a learner may lag behind to be promoted.
 const LAG_MAX: Index = 1000;
 
 impl Driver {

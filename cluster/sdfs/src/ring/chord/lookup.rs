@@ -8,7 +8,7 @@ use super::message::Host;
 use crate::ring::keys::Key;
 use crate::ring::placement::points_of;
 
-/// The most hosts of one reply that are considered.
+/// The maximum number of hosts of one reply that are considered.
 const HOSTS_PER_REPLY_MAX: usize = 32;
 /// A lookup fails after this many hops.
 const HOPS_MAX: u32 = 64;

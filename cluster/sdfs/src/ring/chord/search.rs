@@ -12,7 +12,7 @@ use super::message::{Host, Message};
 use super::{Chord, Effect};
 use crate::ring::keys::Key;
 
-/// The most concurrent lookups while joining.
+/// The maximum number of concurrent lookups while joining.
 const JOINING_MAX: usize = 8;
 
 /// The lookups in progress.

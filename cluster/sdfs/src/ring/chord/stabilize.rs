@@ -10,9 +10,10 @@ use uuid::Uuid;
 use super::message::{Host, Message};
 use super::{Chord, Effect};
 
-/// The most requests in flight before newly discovered hosts have to wait.
+/// The maximum number of requests in flight before newly discovered hosts have to wait.
 const IN_FLIGHT_MAX: usize = 16;
-/// The most discovered hosts that wait. Further ones are dropped and discovered again later.
+/// The maximum number of discovered hosts that wait. Further ones are dropped and discovered again
+/// later.
 const WAITING_MAX: usize = 4096;
 /// The number of unanswered requests after which a host counts as failed.
 const TRIES: u32 = 3;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::{ChunkHash, Digest, Inventory};
 use crate::ring::keys::KeyRange;
 
-/// The most ranges per request, which limits a reply to about 600 KB.
+/// The maximum number of ranges per request, which limits a reply to about 600 KB.
 const ASKED_MAX: usize = 512;
 /// Up to this many chunks are listed directly, which costs as much as a few rounds of digests.
 const TOLD_MAX: u32 = 32;
@@ -145,7 +145,7 @@ mod tests {
         inventory
     }
 
-    /// Compares two nodes, and returns what differs and how many bytes were sent and how often.
+    /// Compares two inventories. Returns the difference, the bytes sent and the number of rounds.
     fn compare(
         one: &Inventory,
         two: &Inventory,

@@ -81,12 +81,12 @@ impl Inventory {
         behind.next().map(|(hash, _)| *hash)
     }
 
-    /// Returns how many chunks there are.
+    /// Returns the number of chunks.
     pub(crate) fn len(&self) -> usize {
         self.chunks.len()
     }
 
-    /// Returns how many bytes all chunks have.
+    /// Returns the total size of the chunks in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }

@@ -6,7 +6,7 @@ use crate::chunks::replicas::HEDGE_DELAY;
 use crate::fs::staging::{GRACE, RENEW_INTERVAL};
 use crate::{FsError, FsErrorKind};
 
-/// Runs a script with a content, its chunk, and the owners of that, among which the master is not.
+/// Runs a script with some content, its chunk and that chunk's owners, which exclude the master.
 fn check(script: impl AsyncFnOnce(&World, u64, ChunkId, [Uuid; 3])) {
     World::run(
         1,

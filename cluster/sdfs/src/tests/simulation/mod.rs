@@ -28,7 +28,7 @@ use crate::metadata::command::{Condition, RequestId};
 const FAULTS: u128 = 10;
 const FULL: Space = Space { available_bytes: 0, total_bytes: 1 << 30 };
 
-/// A write as clients do it, between its chunks and its record.
+/// A client's write whose chunks are stored, and whose record is not committed yet.
 struct Write {
     request_id: RequestId,
     chunks: Vec<ChunkRef>,
@@ -67,7 +67,7 @@ impl Write {
 struct History {
     /// The acknowledged files that no later request has tried to change.
     files: RefCell<BTreeMap<String, Vec<ChunkRef>>>,
-    /// On how many disks each of their chunks was at the last step.
+    /// The replica count of each of their chunks at the last step.
     copies: RefCell<BTreeMap<ChunkId, usize>>,
     /// When writes were acknowledged.
     trace: RefCell<Vec<i64>>,
@@ -92,7 +92,8 @@ impl History {
         history.trace.into_inner()
     }
 
-    /// Writes and removes files. They have few contents, so that garbage is often wanted again.
+    /// Writes and removes files. Contents repeat, so that garbage chunks are often referenced
+    /// again.
     async fn write(&self, world: &World, writer: usize) {
         while !self.is_over.get() {
             world.wait(world.draw(1..6)).await;

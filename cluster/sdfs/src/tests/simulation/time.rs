@@ -29,7 +29,7 @@ impl Time {
         self.has_work.store(true, Ordering::SeqCst);
     }
 
-    /// Lets time pass in which nothing runs.
+    /// Advances the clock without running any task.
     pub(super) fn skip(&self, time: Duration) {
         *self.passed.lock().unwrap() += time;
     }

@@ -45,7 +45,7 @@ pub(super) struct Node {
     pub(super) stalled: Instant,
     /// Whether the membership notices that.
     pub(super) is_suspected: bool,
-    /// Whether it answers with other bytes than it has.
+    /// Whether it returns corrupted bytes.
     pub(super) lies: bool,
 }
 
@@ -57,8 +57,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Runs a script with so many nodes, of which the first is the master. `check` is called at
-    /// each step.
+    /// Runs a script with the given number of nodes, of which the first is the master. `check` is
+    /// called at each step.
     pub(super) fn run<T>(
         seed: u64,
         nodes: u128,
@@ -108,7 +108,7 @@ impl World {
         client
     }
 
-    /// Returns on whose disks a chunk is.
+    /// Returns the nodes whose disks have a chunk.
     pub(super) fn having(&self, id: ChunkId) -> BTreeSet<Uuid> {
         self.nodes().iter().filter(|(_, it)| it.chunks.holds(&id)).map(|(node, _)| *node).collect()
     }

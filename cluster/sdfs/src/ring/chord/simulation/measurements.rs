@@ -6,7 +6,7 @@ use super::*;
 
 const NOW: Instant = Instant::from_millis(0);
 
-/// A ring on which all is as it should be.
+/// A ring that has converged.
 struct Settled {
     hosts: Vec<Host>,
     /// A host that knows all others.
@@ -21,7 +21,7 @@ impl Settled {
         Self { hosts, knows_all }
     }
 
-    /// Creates a host that knows its successors, predecessors and fingers and nobody else.
+    /// Creates a host that knows only its successors, predecessors and fingers.
     fn with_fingers(&self, host: &Host) -> Chord {
         let all = &self.knows_all.routing_table;
         let needed = all.needed_by(host, Config::default().successors);
@@ -30,7 +30,7 @@ impl Settled {
         chord
     }
 
-    /// Returns how many hosts are asked for each of some keys.
+    /// Returns the number of hops for each of some keys.
     fn hops(&self, by_fingers: bool) -> Vec<u32> {
         let mut random = StdRng::seed_from_u64(1);
         let mut hops = Vec::new();
@@ -59,7 +59,7 @@ fn mean(hops: &[u32]) -> f64 {
     f64::from(hops.iter().sum::<u32>()) / hops.len() as f64
 }
 
-/// Returns how many hosts may be asked by fingers alone, on average.
+/// Returns the bound on the average number of hops with fingers alone.
 fn hops_max(hosts: usize) -> f64 {
     (hosts as f64).log2() / 2.0 + 1.0
 }

@@ -14,12 +14,12 @@ use rand::seq::IndexedRandom as _;
 
 use super::*;
 
-/// How long things go wrong in a run.
+/// The duration of the fault phase of a run.
 const TROUBLE: Duration = Duration::from_mins(1);
-/// How long it may take after that until all is found.
+/// The time after the faults within which all lookups must be correct.
 const PEACE: Duration = Duration::from_mins(2);
 
-/// What happens to a host.
+/// An event for a host.
 #[derive(Debug)]
 enum What {
     Timer,
@@ -49,7 +49,7 @@ struct World {
     nodes: Vec<Node>,
     config: Config,
     random: StdRng,
-    /// How likely things go wrong with a message.
+    /// The probability of a fault per message.
     trouble: f64,
     /// Whether SWIM reports the live hosts.
     has_swim: bool,
@@ -202,7 +202,7 @@ impl World {
         }
     }
 
-    /// Does one of the things that people, machines and cables do.
+    /// Injects a random fault or membership change.
     fn meddle(&mut self) {
         let node = self.random.random_range(0..self.nodes.len());
         match self.random.random_range(0..100) {
@@ -262,14 +262,14 @@ impl World {
         assert!(self.nodes.iter().all(all_ended), "a search has no end, or two");
     }
 
-    /// Returns a key for which some host finds another owner than a sorted map has.
+    /// Returns a key for which some host's lookup disagrees with a sorted map.
     fn mistake(&self) -> Option<String> {
         let mut owners: BTreeMap<Key, Host> = BTreeMap::new();
         for (_, chord) in self.running_chords() {
             owners.extend(chord.points.iter().map(|point| (*point, chord.own.clone())));
         }
         let (_, first) = owners.first_key_value()?;
-        // Of a large ring some.
+        // Check only a sample of a large ring.
         let step = (owners.len() * self.nodes.len() / 8192).max(1);
         self.running().into_iter().find_map(|node| {
             let points = owners.keys().skip(node % step).step_by(step);
@@ -284,14 +284,14 @@ impl World {
         })
     }
 
-    /// Returns whether all hosts that run are on the ring and know nobody who is down.
+    /// Returns whether all running hosts are on the ring and know no host that is down.
     fn is_tidy(&self) -> bool {
         let is_up = |host: &Host| self.nodes[place(host)].chord.is_some();
         self.running_chords()
             .all(|(_, chord)| chord.is_on_ring() && chord.routing_table.iter().all(is_up))
     }
 
-    /// Looks for the owner of a key while the world stands still.
+    /// Looks up the owner of a key without advancing time.
     fn resolve(&self, node: usize, key: Key) -> Lookup {
         let chord = self.nodes[node].chord.as_ref().expect("it runs");
         let mut lookup = chord.lookup(key);
@@ -305,7 +305,7 @@ impl World {
     }
 }
 
-/// Runs hosts through trouble.
+/// Runs hosts under faults.
 fn run(seed: u64, trace: Option<Vec<String>>) -> World {
     let nodes = 3 + seed as usize % 6;
     let points = [1, 2, 5, 16][seed as usize / 2 % 4];

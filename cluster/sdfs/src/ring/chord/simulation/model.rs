@@ -5,7 +5,7 @@ use super::*;
 
 const HOSTS: usize = 4;
 
-/// Hosts, by their bits.
+/// A set of hosts, as a bitmap.
 type Set = usize;
 
 /// The hosts that each host knows, including itself. A host that is down knows none.
@@ -20,7 +20,8 @@ struct Model {
     successors: usize,
     /// Returns the routing table for a set of hosts.
     routing_table: Vec<RoutingTable>,
-    /// Whom it names to another one: by the set, then by itself and the other one.
+    /// The hosts that one host reports to another, indexed by its known set, itself and the other
+    /// host.
     told: Vec<[[Set; HOSTS]; HOSTS]>,
 }
 
@@ -107,7 +108,7 @@ impl Model {
         next
     }
 
-    /// Returns whether every host knows its neighbours, and nobody who is down.
+    /// Returns whether every host knows its neighbours, and no host that is down.
     fn is_right(&self, state: &State) -> bool {
         let running =
             (0..HOSTS).filter(|host| state[*host] != 0).fold(0, |set, host| set | (1 << host));
@@ -121,12 +122,12 @@ impl Model {
     }
 }
 
-/// Returns who is not down.
+/// Returns the running hosts.
 fn running(state: &State) -> Set {
     (0..HOSTS).filter(|host| state[*host] != 0).fold(0, |set, host| set | (1 << host))
 }
 
-/// Returns whether all hosts that run are connected by what they know of each other.
+/// Returns whether the running hosts form a connected graph through their routing tables.
 fn is_whole(state: &State) -> bool {
     let running = running(state);
     let mut reached = running & running.wrapping_neg();
@@ -139,12 +140,12 @@ fn is_whole(state: &State) -> bool {
     reached == running && running != 0
 }
 
-/// Returns all states that are whole.
+/// Returns all connected states.
 fn states() -> Vec<State> {
     let all = (0..1_usize << (HOSTS * HOSTS)).map(|bits| -> State {
         std::array::from_fn(|host| (bits >> (host * HOSTS)) % (1 << HOSTS))
     });
-    // A host that runs knows itself.
+    // A running host knows itself.
     let is_possible =
         |state: &State| (0..HOSTS).all(|host| state[host] == 0 || state[host] & (1 << host) != 0);
     all.filter(|state| is_possible(state) && is_whole(state)).collect()
