@@ -95,7 +95,7 @@ impl Replan for Replanner {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
         });
-        let missing = || Failure::new(ErrorKind::Bug, "a script has fewer jobs than it had");
+        let missing = || Failure::new(ErrorKind::Bug, "replanning produced fewer jobs");
         jobs.nth(self.number - 1).ok_or_else(|| failed(missing().into()))
     }
 }

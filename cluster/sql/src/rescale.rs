@@ -44,7 +44,7 @@ impl Rescaler {
         let invalid = |text: String| Stop::from(Failure::new(ErrorKind::Invalid, text));
         let jobs = self.jobs.running_inserts(name);
         if jobs.is_empty() {
-            return Err(invalid(format!("there is no running job {name} that keeps checkpoints")));
+            return Err(invalid(format!("there is no running INSERT job {name}")));
         }
         let scale = Scale { asked: Some(parallelism), slots: self.workers.total_slots() };
         let mut widest = 0;

@@ -246,7 +246,7 @@ async fn a_worker_that_is_killed_is_named_before_what_follows_from_it() {
     while !listed().await.contains(",running,") {}
     two.kill().await.unwrap();
     let ran = Ran::from(child.wait_with_output().await.unwrap());
-    let told = format!("at {lost} is gone, and with it tasks of the job\n");
+    let told = format!("at {lost} was lost while running the job's tasks\n");
     let first = ran.stderr.split_inclusive('\n').find(|line| line.starts_with("error: "));
     assert!(first.is_some_and(|line| line.ends_with(&told)), "{}", ran.stderr);
     assert!(listed().await.contains(told.trim_end()), "{}", listed().await);
@@ -271,7 +271,7 @@ async fn a_client_does_not_wait_for_a_worker_that_has_stopped_answering() {
     signal(&worker, "-STOP").await;
     let ran = Ran::from(child.wait_with_output().await.unwrap());
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.contains(&format!("at {stopped} is gone")), "{}", ran.stderr);
+    assert!(ran.stderr.contains(&format!("at {stopped} was lost")), "{}", ran.stderr);
 }
 
 #[tokio::test]

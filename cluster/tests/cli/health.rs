@@ -60,7 +60,7 @@ async fn a_master_without_a_quorum_is_healthy_but_not_ready() {
     for name in ["a", "b", "c"].into_iter().filter(|name| *name != leader) {
         quorum.kill(name).await;
     }
-    awaits(quorum.address(&leader), "/readyz", 503, "no master leads").await;
+    awaits(quorum.address(&leader), "/readyz", 503, "there is no leader").await;
     awaits(quorum.address(&leader), "/healthz", 200, "ok").await;
 }
 

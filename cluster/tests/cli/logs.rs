@@ -50,7 +50,7 @@ async fn logs_of_all_nodes_are_searched_and_followed_at_once() {
     let submit = ["submit", "spread.sql", "--parallelism", "2", "--master", &address];
     assert_eq!(run(here, &submit).await.code, Some(0));
     let mut followed = String::new();
-    while !followed.contains("job changed job_id=spread state=running") {
+    while !followed.contains("job state changed job_id=spread state=running") {
         followed += &lines.next_line().await.unwrap().expect("it goes on");
         followed += "\n";
     }

@@ -70,7 +70,7 @@ async fn a_job_goes_on_without_its_workers() -> Result<(), Failed> {
         workers.push_back(serving(&place, &arguments).await?.0);
     }
     let ended = ended(running).await;
-    expect_contains(&ended.stderr, "failed and is started again")?;
+    expect_contains(&ended.stderr, "failed and is restarting")?;
     ended.success()?;
     let jobs = place.run(["jobs", "--format", "json", "--master", &master]).await.success()?;
     expect_contains(&jobs, "\"rows_in\":20000,\"rows_out\":20050")?;

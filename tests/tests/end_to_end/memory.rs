@@ -195,7 +195,7 @@ async fn takes_what_the_books_say(case: &'static Case) -> Result<(), Failed> {
     takes_at_most((case, 8 << 30, 60_000), |ended| {
         let logged = format!("{}{}", ended.stdout, ended.stderr);
         ended.success()?;
-        let counted = logged.lines().filter(|line| line.contains("that was accounted for"));
+        let counted = logged.lines().filter(|line| line.contains("peak accounted memory"));
         let counted = counted.filter_map(|line| line.rsplit_once("bytes=")?.1.trim().parse().ok());
         let most: u64 = counted.max().ok_or_else(|| format!("nothing accounted in\n{logged}"))?;
         Ok(most * 13 / 10 + SLACK)

@@ -36,6 +36,6 @@ async fn a_running_job_gets_other_numbers_of_tasks_and_loses_nothing() {
     assert!(rows.contains("| 2101 | 450015000 |"), "{rows}");
     let answer = testbed.run(script("ALTER JOB sums SET PARALLELISM = 2")).await;
     let message = answer.failed.expect("it has ended").message;
-    assert_eq!(message, "there is no running job sums that keeps checkpoints");
+    assert_eq!(message, "there is no running INSERT job sums");
     testbed.cluster.stop().await;
 }

@@ -315,7 +315,7 @@ async fn a_job_goes_on_by_itself_when_a_worker_is_lost() {
     leaving.await.expect("left");
     assert!(answer.finished, "{answer:?}");
     let told = answer.warnings.concat();
-    assert!(told.contains("job lost failed and is started again"), "{told}");
+    assert!(told.contains("job lost failed and is restarting"), "{told}");
     testbed.holds_each_once(2000).await;
     testbed.cluster.stop().await;
 }

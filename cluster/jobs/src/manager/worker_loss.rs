@@ -11,13 +11,13 @@ use super::message::{Failure, WorkerId};
 #[must_use]
 pub fn tasks_lost(worker: &WorkerId, address: Option<&str>) -> Failure {
     let place = address.map(|address| format!(" at {address}")).unwrap_or_default();
-    unavailable(format!("worker {worker}{place} is gone, and with it tasks of the job"))
+    unavailable(format!("worker {worker}{place} was lost while running the job's tasks"))
 }
 
 /// Returns the failure of a query whose last rows were on a worker that has been lost.
 #[must_use]
 pub fn rows_lost(worker: &WorkerId) -> Failure {
-    unavailable(format!("worker {worker} is gone, and with it rows of the result"))
+    unavailable(format!("worker {worker} was lost before sending all result rows"))
 }
 
 /// Returns the failure of a command that did not reach a worker.

@@ -146,7 +146,7 @@ mod tests {
             "a checkpoint failed error=no route job_id=b subtask=1 late=2"
         );
         assert_eq!((warning.level, warning.time_us), (Level::Warn, 7));
-        assert!(warning.target.ends_with("logs::capture::tests"), "{}", warning.target);
+        assert!(warning.target.ends_with("ingest::capture::tests"), "{}", warning.target);
         assert_eq!(waiting.next().unwrap().text.line(), " rows=[1, 2] job_id=a subtask=1 late=2");
     }
 }

@@ -466,12 +466,12 @@ fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
         }
         // Later states carry the same failure, so it is logged only here.
         (JobState::Restarting | JobState::Cancelling, state, Some(error)) => {
-            tracing::warn!(target: EVENTS, %job_id, state, error, "job changed");
+            tracing::warn!(target: EVENTS, %job_id, state, error, "job state changed");
         }
         (end, state, _) if end.is_end() => {
             tracing::info!(target: EVENTS, %job_id, state, "job ended");
         }
-        (_, state, _) => tracing::info!(target: EVENTS, %job_id, state, "job changed"),
+        (_, state, _) => tracing::info!(target: EVENTS, %job_id, state, "job state changed"),
     }
 }
 

@@ -237,7 +237,7 @@ impl Job {
             biased;
             // The sender lives in `self`.
             _ = saved.changed() => Ok(saved.borrow().clone()),
-            _ = self.ended() => Err(refused("has ended before it could be saved")),
+            _ = self.ended() => Err(refused("ended before the savepoint completed")),
         }
     }
 
@@ -514,7 +514,7 @@ mod tests {
         let previous = job.explain(broken, &addresses);
         assert_eq!(
             previous.message,
-            "worker w1 at 127.0.0.1:7 is gone, and with it tasks of the job"
+            "worker w1 at 127.0.0.1:7 was lost while running the job's tasks"
         );
         assert_eq!(previous.causes, ["receive rows from worker w1"]);
         let data = Failure::new(ErrorKind::Data, "a.csv:3");

@@ -36,7 +36,7 @@ impl Monitor {
         match tokio::time::timeout(READY_TIMEOUT, both).await {
             Ok((true, true)) => Ok(()),
             Ok((true, false)) => Err("the leading master does not serve requests yet".to_owned()),
-            _ => Err("no master leads".to_owned()),
+            _ => Err("there is no leader".to_owned()),
         }
     }
 

@@ -170,7 +170,7 @@ async fn reconcile(files: Sdfs, context: Context, current: Current) {
         without_leader = if lead.leader.is_none() { without_leader + 1 } else { 0 };
         if without_leader == ROUNDS_WITHOUT_LEADER {
             let error = files.explain_lost_quorum(FsError::NotLeading);
-            tracing::warn!(%error, "no master leads: a quorum of the voters must be reachable");
+            tracing::warn!(%error, "there is no leader: a quorum of the voters must be reachable");
         }
         if lead.voters.len() > 1 {
             let files = files.clone();

@@ -41,7 +41,10 @@ impl WorkerRole {
     /// Asks the leader to move this worker's tasks to other workers.
     pub(super) async fn drain(&self) {
         if let Err(status) = self.master.drain(&self.name).await {
-            tracing::warn!(error = %status, "cannot move this node's tasks to other workers");
+            tracing::warn!(
+                error = status.message(),
+                "cannot move this node's tasks to other workers"
+            );
         }
     }
 

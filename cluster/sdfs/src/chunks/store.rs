@@ -246,7 +246,7 @@ impl ChunkStore {
             && let Err(error) = self.disk.sync_directory(path)
         {
             let reason = format!("sync {}: {error}", path.display());
-            tracing::error!(error = reason, "this node stores no more chunks");
+            tracing::error!(error = reason, "this node no longer accepts chunks");
             self.failed.get_or_init(|| FsError::Failed { reason });
         }
         self.failed.get().cloned().map_or(Ok(()), Err)

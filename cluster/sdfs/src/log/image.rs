@@ -172,7 +172,7 @@ impl Replay {
     /// `Corrupt`.
     pub(crate) fn check_complete(&self, file: &str) -> Result<()> {
         if self.total != Some(self.image.state.records.len() as u64) {
-            return Err(FsError::corrupt(file, "it has no end"));
+            return Err(FsError::corrupt(file, "it is truncated"));
         }
         Ok(())
     }

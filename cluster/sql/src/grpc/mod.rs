@@ -43,5 +43,5 @@ pub fn worker_service(current: Current) -> MasterServer<WorkerService> {
 
 /// Returns this node's master, or `UNAVAILABLE` if it is not the leader.
 fn leader(current: &Current) -> Result<Arc<Master>, Status> {
-    current.borrow().clone().ok_or_else(|| Status::unavailable("this master does not lead"))
+    current.borrow().clone().ok_or_else(|| Status::unavailable("this master is not the leader"))
 }

@@ -431,7 +431,7 @@ impl ScriptRun {
                 Ok(None) => {
                     let (restarts, reason) = job.restarts();
                     if std::mem::replace(&mut reported_restarts, restarts) < restarts {
-                        let text = format!("job {} failed and is started again: {reason}", job.id);
+                        let text = format!("job {} failed and is restarting: {reason}", job.id);
                         send(events, Event::Warning(text)).await?;
                     }
                     send(events, Event::Progress(job.progress())).await?;

@@ -251,7 +251,7 @@ pub(crate) struct Worker {
     /// Node name, unique in the cluster (default: HOST-PORT)
     #[arg(long, value_name = "NAME", value_parser = node_name)]
     pub(crate) name: Option<String>,
-    /// Number of tasks that run at the same time (default: the number of cores)
+    /// Capacity of the worker, which sets the default parallelism of jobs (default: the number of cores)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=SLOTS_MAX))]
     pub(crate) slots: Option<u32>,
     /// Address to listen on; port 0 picks a free port. Non-loopback addresses require a cluster key

@@ -318,7 +318,7 @@ impl Attempt {
     /// Stops everything and returns when the tasks have stopped.
     pub(crate) async fn stop(&self) {
         let bytes = self.memory.peak_bytes();
-        tracing::info!(job_id = %self.id.job, bytes, "the most memory that was accounted for");
+        tracing::info!(job_id = %self.id.job, bytes, "peak accounted memory");
         self.stop.cancel();
         self.cancel_tasks();
         // Tasks that never started are dropped with their channels.

@@ -56,7 +56,7 @@ where
             Some(Ok(_)) => return Err(Error::Invalid(format!("{}: expected a frame", context()))),
             Some(Err(status)) => return broken(context(), &status),
             None => {
-                let reason = "the stream ended before its end was sent";
+                let reason = "the stream closed before its end marker";
                 return broken(context(), &Status::unavailable(reason));
             }
         };

@@ -107,7 +107,7 @@ impl DeltaChain {
                 }
                 self.files.splice(of, files);
             }
-            Ok(Err(error)) => tracing::warn!(%error, "deltas are not compacted for now"),
+            Ok(Err(error)) => tracing::warn!(%error, "delta compaction failed"),
             Err(error) => tracing::error!(%error, "the compaction of deltas has stopped"),
         }
     }

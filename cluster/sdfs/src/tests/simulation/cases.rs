@@ -80,7 +80,10 @@ fn one_copy_is_not_acknowledged() {
             .filter(|(node, _)| **node != owners[0])
             .for_each(|(_, it)| it.disk.set_space(FULL));
         let error = put(world, content).await.unwrap_err().to_string();
-        assert!(error.contains("and 2 have to: disk is full"), "{error}");
+        assert!(
+            error.contains("1 of the 2 required replicas") && error.contains("disk is full"),
+            "{error}"
+        );
     });
 }
 
