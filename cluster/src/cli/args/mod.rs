@@ -243,7 +243,7 @@ pub(crate) struct JobOptions {
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct StartOptions {
     /// Resume the job from its latest checkpoint, or from checkpoint number EPOCH
-    #[arg(long, value_name = "EPOCH", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "EPOCH", value_parser = checkpoint_number)]
     #[expect(clippy::option_option, reason = "what clap makes of a flag whose value is optional")]
     pub(crate) restore: Option<Option<u64>>,
     /// Start from the beginning, even if the previous job with this name did not finish
@@ -394,6 +394,12 @@ fn duration(text: &str) -> Result<Duration, String> {
 fn size(text: &str) -> Result<u64, String> {
     parse_size(text)
         .ok_or_else(|| format!("expected a size such as '512 mb' or '4 gb', not '{text}'"))
+}
+
+/// Parses the optional value of `--restore`, which a file name is easily mistaken for.
+fn checkpoint_number(text: &str) -> Result<u64, &'static str> {
+    let number = text.parse().ok().filter(|number| *number > 0);
+    number.ok_or("expected a checkpoint number of 1 or more; put the file before --restore")
 }
 
 /// Parses NAME=VALUE.

@@ -60,7 +60,7 @@ fn restore_takes_an_epoch_or_means_the_latest() {
 #[test]
 fn there_is_no_epoch_0_to_restore() {
     let refused = Arguments::try_parse_from(["rainstorm", "run", "a.sql", "--restore", "0"]);
-    assert!(refused.unwrap_err().to_string().contains("0 is not in 1.."));
+    assert!(refused.unwrap_err().to_string().contains("a checkpoint number of 1 or more"));
 }
 
 #[test]
