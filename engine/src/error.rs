@@ -23,7 +23,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub enum Error {
     /// An expression or kernel failed on its input (division by zero, an overflow, an invalid
     /// cast). The job fails without a restart, because the same rows would fail again.
-    #[error("{context}")]
+    #[error("cannot {context}")]
     Compute {
         /// The failed operation, as a verb phrase.
         context: String,
@@ -46,7 +46,7 @@ pub enum Error {
     Invalid(String),
     /// A file, directory or object store could not be read or written. Published data is
     /// unaffected; the caller may retry.
-    #[error("{context}")]
+    #[error("cannot {context}")]
     Storage {
         /// The failed operation, as a verb phrase with the path.
         context: String,
@@ -55,7 +55,7 @@ pub enum Error {
         source: Arc<object_store::Error>,
     },
     /// A local I/O call failed. The caller may retry.
-    #[error("{context}")]
+    #[error("cannot {context}")]
     Io {
         /// The failed operation, as a verb phrase.
         context: String,
@@ -65,7 +65,7 @@ pub enum Error {
     },
     /// A checkpoint is unreadable or does not match the operator that restores from it. The job
     /// does not start; it needs another checkpoint or a different query.
-    #[error("restore {what}: {reason}")]
+    #[error("cannot restore {what}: {reason}")]
     Restore {
         /// The operator, state table or file.
         what: String,

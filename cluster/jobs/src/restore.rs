@@ -189,7 +189,7 @@ mod tests {
         let error = check(&graph, &manifest(&[(9, "WindowJoin")], &[(2, "old")]));
         assert_eq!(
             error.expect_err("does not fit"),
-            "restore checkpoint 4: it does not fit the query: \
+            "cannot restore checkpoint 4: it does not fit the query: \
              the name, the WHERE condition or the input of table 'numbers' changed; \
              a WindowJoin was removed, and its state would be lost. \
              Undo the change, or start from the beginning with --fresh"
@@ -208,7 +208,7 @@ mod tests {
         let error = check(&graph, &of(&[(7, "other")])).expect_err("other rows");
         assert_eq!(
             error,
-            "restore checkpoint 4: it does not fit the query: \
+            "cannot restore checkpoint 4: it does not fit the query: \
              the INSERT into table 'other' was removed; the INSERT into table 'out' is new. \
              Undo the change, or start from the beginning with --fresh"
         );
@@ -234,7 +234,7 @@ mod tests {
         let error = super::check(&graph, &last, &earlier).expect_err("cannot go back");
         assert_eq!(
             error.to_string(),
-            "restore checkpoint 4: the job has since finished and replaced table 'out'"
+            "cannot restore checkpoint 4: the job has since finished and replaced table 'out'"
         );
     }
 

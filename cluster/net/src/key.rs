@@ -28,7 +28,7 @@ const PKCS8_HEAD: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34,
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The file cannot be read.
-    #[error("read cluster key {}", path.display())]
+    #[error("cannot read cluster key {}", path.display())]
     Io {
         /// The file.
         path: PathBuf,

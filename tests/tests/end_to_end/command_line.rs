@@ -106,16 +106,16 @@ async fn a_failure_at_run_time_is_told_in_sqls_words() -> Result<(), Failed> {
     for tables in [FLIGHTS, streamed.as_str()] {
         let file = place.write("a.sql", &format!("{tables}SELECT 1 / delay FROM flights;"));
         let errors = place.run(["run", file.to_str().expect("plain")]).await.failure()?;
-        expect_contains(&errors, "error: compute 1 / delay\n")?;
+        expect_contains(&errors, "error: cannot compute 1 / delay\n")?;
         expect_contains(&errors, "caused by: division by zero\n")?;
         let file =
             place.write("a.sql", &format!("{tables}SELECT CAST(origin AS INT) FROM flights;"));
         let errors = place.run(["run", file.to_str().expect("plain")]).await.failure()?;
-        expect_contains(&errors, "error: compute CAST(origin AS INT)\n")?;
+        expect_contains(&errors, "error: cannot compute CAST(origin AS INT)\n")?;
         expect_contains(&errors, "caused by: cannot cast 'BOS' to INT\n")?;
     }
     let errors = place.run(["run", "a.sql"]).await.failure()?;
-    expect_contains(&errors, "error: compute CAST(origin AS INT)\n")
+    expect_contains(&errors, "error: cannot compute CAST(origin AS INT)\n")
 }
 
 async fn an_unknown_setting_is_refused() -> Result<(), Failed> {

@@ -184,7 +184,7 @@ async fn a_job_that_goes_back_to_an_older_checkpoint_counts_nothing_twice() {
     let unknown = Some(Restore { epoch: 999 });
     let answer = testbed.run(ExecuteRequest { restore: unknown, ..named }).await;
     let message = answer.failed.expect("refused").message;
-    assert!(message.starts_with("restore checkpoint 999: it is not retained"), "{message}");
+    assert!(message.starts_with("cannot restore checkpoint 999: it is not retained"), "{message}");
     testbed.cluster.stop().await;
 }
 
@@ -379,7 +379,7 @@ async fn another_job_starts_from_a_savepoint() {
     let (job_name, from) = ("third".to_owned(), "/none".to_owned());
     let third = ExecuteRequest { job_name, from, ..script(&text) };
     let message = testbed.run(third).await.failed.expect("refused").message;
-    assert_eq!(message, "restore savepoint /none: it does not exist");
+    assert_eq!(message, "cannot restore savepoint /none: it does not exist");
     let mut client = testbed.cluster.client();
     let remove = RemoveSavepointRequest { path: path.clone() };
     client.remove_savepoint(remove.clone()).await.expect("removed");

@@ -77,7 +77,7 @@ impl SharedCatalog {
     }
 
     async fn read(&self) -> Result<Snapshot> {
-        let failed = |error| Error::storage("storage error", error);
+        let failed = |error| Error::storage("read from SDFS", error);
         let found = match self.store.get(&Path::from(PATH)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(Snapshot::default()),
             found => found.map_err(failed)?,
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn only_a_permanent_error_advises_a_repair() {
         let timeout = object_store::Error::Generic { store: "SDFS", source: "timed out".into() };
-        let transient = unreadable(Error::storage("storage error", timeout)).to_string();
+        let transient = unreadable(Error::storage("read from SDFS", timeout)).to_string();
         assert!(transient.ends_with("timed out; try again later"), "{transient}");
         let damaged = unreadable(Error::Invalid("garbage".into())).to_string();
         assert!(damaged.contains("rainstorm fs put --force"), "{damaged}");

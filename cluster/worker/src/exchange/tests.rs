@@ -325,7 +325,7 @@ async fn a_broken_stream_is_an_error_that_names_the_peer_on_both_sides() {
     assert!(matches!(loopback.received.recv().await, Some(Message::Idle)));
     sending.abort();
     let error = loopback.outcome.recv().await.unwrap().unwrap_err();
-    assert_eq!(error.to_string(), "receive rows from worker w1 (edge 3, subtask 0 to 1)");
+    assert_eq!(error.to_string(), "cannot receive rows from worker w1 (edge 3, subtask 0 to 1)");
 
     let (mut sender, sending) =
         start_sending(&Peer { worker: "w2".into(), address: "127.0.0.1:1".into() });

@@ -79,7 +79,7 @@ async fn the_last_checkpoints_can_be_restored_and_the_others_are_collected() {
     let gone = claim(&store, 1, Some(RestorePoint::Epoch(Epoch(5)))).await.expect_err("gone");
     assert_eq!(
         gone.to_string(),
-        "restore checkpoint 5: it is not retained; the available checkpoints are 3, 4"
+        "cannot restore checkpoint 5: it is not retained; the available checkpoints are 3, 4"
     );
 }
 
@@ -157,7 +157,7 @@ async fn writes_of_unknown_outcome_are_settled_by_reading_back() {
     objects.inject(&before);
     objects.inject(&[WriteOutcome::Lost; WRITE_ATTEMPTS_MAX]);
     let failed = checkpoint(&store, &found, 4).await.expect_err("lost for good");
-    assert_eq!(failed.to_string(), "write jobs/j/head");
+    assert_eq!(failed.to_string(), "cannot write jobs/j/head");
     let unchanged = store.head().await.expect("read").expect("head");
     assert_eq!(unchanged.head, found.head);
 }

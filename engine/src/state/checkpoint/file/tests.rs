@@ -156,7 +156,7 @@ fn every_damaged_byte_is_found() {
         damaged[place] ^= 0x10;
         let error = decode("state file 7", &damaged.into(), &everything());
         let error = error.expect_err("a damaged byte went unnoticed").to_string();
-        assert!(error.starts_with("restore state file 7: "), "{error}");
+        assert!(error.starts_with("cannot restore state file 7: "), "{error}");
     }
     for length in 0..file.len() {
         decode("a file", &file.slice(..length), &everything()).expect_err("it is cut off");

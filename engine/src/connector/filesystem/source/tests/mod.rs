@@ -181,7 +181,7 @@ async fn malformed_rows_name_file_line_and_field() {
     let error = files.error(JSON, "a INT").await;
     assert!(error.starts_with("/t/x.json:1: ") && error.contains("'a'"), "{error}");
     let files = Files::new(&[("t/x.parquet", b"no parquet")]);
-    assert_eq!(files.error(PARQUET, "a INT").await, "read '/t/x.parquet' as parquet");
+    assert_eq!(files.error(PARQUET, "a INT").await, "cannot read '/t/x.parquet' as parquet");
 }
 
 #[tokio::test]
@@ -252,7 +252,7 @@ async fn compressed_files_are_read() {
     let expected = (0..30_000).chain(0..30_000).map(|n| n.to_string()).collect::<Vec<_>>();
     assert!(rows == expected, "{} rows", rows.len());
     let broken = Files::new(&[("t/a.json.gz", &zstd[..])]);
-    assert_eq!(broken.error(JSON, "n BIGINT").await, "decompress '/t/a.json.gz'");
+    assert_eq!(broken.error(JSON, "n BIGINT").await, "cannot decompress '/t/a.json.gz'");
 }
 
 #[tokio::test]

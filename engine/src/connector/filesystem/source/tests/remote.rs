@@ -40,7 +40,7 @@ async fn check(format: &str, file: Vec<u8>, after: usize, other: Vec<u8>) -> (us
 #[tokio::test]
 async fn a_row_group_is_fetched_ahead_and_never_of_a_file_that_replaces_it() {
     let (rows, error) = check("parquet", numbers(400, 100), 100, numbers(400, 100)).await;
-    assert_eq!((rows, &*error), (200, "read 'sdfs:///t' as parquet"));
+    assert_eq!((rows, &*error), (200, "cannot read 'sdfs:///t' as parquet"));
 }
 
 #[tokio::test]
