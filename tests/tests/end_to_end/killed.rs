@@ -190,7 +190,8 @@ fn write(place: &Path, stopped: &Receiver<()>) -> std::io::Result<Written> {
         written.lines += 1;
         out.write_all(b"{\"n\": ")?;
         out.write_all(format!("{}}}\n", written.lines).as_bytes())?;
-        if written.lines.is_multiple_of(300) {
+        // Files that were rotated before the job started are not part of its table.
+        if written.lines.is_multiple_of(300) && has_commit(place) {
             std::fs::rename(&log, log.with_extension(format!("log.{}", written.lines)))?;
             out = std::fs::File::create(&log)?;
         }
