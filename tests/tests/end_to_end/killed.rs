@@ -192,7 +192,8 @@ fn write(place: &Path, stopped: &Receiver<()>) -> std::io::Result<Written> {
         out.write_all(format!("{}}}\n", written.lines).as_bytes())?;
         // Files that were rotated before the job started are not part of its table.
         if written.lines.is_multiple_of(300) && has_commit(place) {
-            std::fs::rename(&log, log.with_extension(format!("log.{}", written.lines)))?;
+            // Eight digits count as a date, so the job finds files rotated while it was down.
+            std::fs::rename(&log, log.with_extension(format!("log.{:08}", written.lines)))?;
             out = std::fs::File::create(&log)?;
         }
         if written.lines.is_multiple_of(10) {
