@@ -330,7 +330,7 @@ async fn a_broken_stream_is_an_error_that_names_the_peer_on_both_sides() {
     let (mut sender, sending) =
         start_sending(&Peer { worker: "w2".into(), address: "127.0.0.1:1".into() });
     let error = sending.await.unwrap().unwrap_err();
-    let expected = "send rows to worker w2 at 127.0.0.1:1 (edge 3, subtask 0 to 1)";
+    let expected = "cannot send rows to worker w2 at 127.0.0.1:1 (edge 3, subtask 0 to 1)";
     assert_eq!(error.to_string(), expected);
     assert!(matches!(sender.send(Message::Idle).await, Err(Error::Closed)));
     loopback.server.abort();
