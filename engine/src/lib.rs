@@ -66,6 +66,7 @@ pub mod memory;
 pub mod migration;
 mod opaque;
 pub mod operator;
+pub mod semantics;
 pub mod state;
 pub mod storage;
 pub mod task;

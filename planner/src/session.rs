@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::Semantics;
 
 use crate::catalog::{
     Catalog, FunctionDefinition, Relation, TableDefinition, ViewDefinition, system_tables,
@@ -89,4 +90,11 @@ pub struct QueryContext<'a> {
     /// The directory that relative paths are resolved against. It is `None` for stored definitions,
     /// which may be used from any directory.
     pub base_directory: Option<&'a str>,
+}
+
+impl QueryContext<'_> {
+    /// Returns the dialect, time zone and version that give the query its meaning.
+    pub(crate) fn semantics(&self) -> Semantics {
+        self.session.settings.semantics()
+    }
 }

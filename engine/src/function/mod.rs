@@ -4,6 +4,7 @@
 //! - `scalar`, `aggregate` and `window`: functions that Rainstorm implements, by kind.
 //! - `internal`: functions that the planner inserts and users do not call.
 //! - `overrides`: corrections of DataFusion's functions.
+//! - `variant`: which function a name means in a dialect or a version of SQL semantics.
 //! - `udf`: building blocks for scalar functions.
 //!
 //! To add a scalar function, define it with `udf::SimpleUdf` in a module of `scalar`, and list that
@@ -18,6 +19,7 @@ mod pattern_cache;
 mod registry;
 mod scalar;
 mod udf;
+mod variant;
 mod window;
 
 use std::sync::Arc;
@@ -70,6 +72,7 @@ pub(crate) use scalar::datetime::current_time::with_current_time;
 pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::interval_times;
+pub use variant::{Applies, Variant, function_for, sql_name, variants};
 pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
 

@@ -32,7 +32,9 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
-use rainstorm_engine::function::{Registry, WITH_ORDINALITY, WRAPPING_SUM, with_new_call_number};
+use rainstorm_engine::function::{
+    Registry, WITH_ORDINALITY, WRAPPING_SUM, function_for, with_new_call_number,
+};
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
@@ -291,7 +293,7 @@ impl ContextProvider for Binder<'_> {
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
         self.context
             .functions
-            .scalar(name)
+            .scalar(function_for(name, self.context.semantics()))
             .map(with_new_call_number)
             .or_else(|| self.staged.get(name))
     }
@@ -303,11 +305,11 @@ impl ContextProvider for Binder<'_> {
     fn get_aggregate_meta(&self, name: &str) -> Option<Arc<AggregateUDF>> {
         let wraps = self.context.session.settings.overflow() == Overflow::Wrap;
         let name = if wraps && name.eq_ignore_ascii_case("sum") { WRAPPING_SUM } else { name };
-        self.context.functions.aggregate(name)
+        self.context.functions.aggregate(function_for(name, self.context.semantics()))
     }
 
     fn get_window_meta(&self, name: &str) -> Option<Arc<WindowUDF>> {
-        self.context.functions.window(name)
+        self.context.functions.window(function_for(name, self.context.semantics()))
     }
 
     fn get_variable_type(&self, _: &[String]) -> Option<DataType> {

@@ -133,12 +133,6 @@ pub(super) static KEYS: &[FlinkKey] = &[
     any("table.optimizer", "the planner has no tuning options"),
     only("table.plan.compile.catalog-objects", &["ALL"], OPERATORS, OPERATORS),
     any("table.planner", "the planner has no tuning options"),
-    only(
-        "table.sql-dialect",
-        &["default"],
-        "there is only one dialect",
-        "the only dialect is default",
-    ),
     any("taskmanager", PROCESSES),
 ];
 

@@ -21,8 +21,8 @@ pub(super) enum Kind {
     Number { min: u64, max: u64 },
     /// One of these keywords, in any case.
     OneOf(&'static [&'static str]),
-    /// A name of UTC.
-    Utc,
+    /// A region of the IANA database, or an offset from UTC.
+    TimeZone,
 }
 
 /// The maximum number of subtasks per stage.
@@ -48,6 +48,7 @@ pub(super) const FIXED_DELAY: &str = "restart-strategy.fixed-delay.delay";
 pub(super) const MEMORY_BUDGET: &str = "state.memory-budget";
 pub(super) const RUNTIME_MODE: &str = "execution.runtime-mode";
 pub(super) const TIME_ZONE: &str = "table.local-time-zone";
+pub(super) const DIALECT: &str = "table.sql-dialect";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
@@ -208,8 +209,14 @@ pub(super) const KEYS: &[Key] = &[
     Key {
         name: TIME_ZONE,
         default: "UTC",
-        kind: Kind::Utc,
-        description: "session time zone; only UTC is supported",
+        kind: Kind::TimeZone,
+        description: "session time zone: how instants are shown, and where their days begin",
+    },
+    Key {
+        name: DIALECT,
+        default: "default",
+        kind: Kind::OneOf(&["default", "flink"]),
+        description: "meaning of SQL where PostgreSQL and Flink differ; default: PostgreSQL's",
     },
 ];
 

@@ -13,15 +13,17 @@ use rainstorm_base::units;
 pub use rainstorm_base::units::parse_size as parse_memory;
 use rainstorm_engine::graph::{JobSettings, RestartStrategy};
 use rainstorm_engine::memory::NO_JOB_LIMIT;
+use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_engine::time::Zone;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::keys::PARALLELISM_MAX;
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
-    CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF, KEYS, Key,
-    Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
+    CHECKPOINT_INTERVAL, DIALECT, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF,
+    KEYS, Key, Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
-    STATEMENT_TIMEOUT, STAYS_OPEN,
+    STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE,
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
@@ -46,15 +48,14 @@ pub(crate) enum RuntimeMode {
     Automatic,
 }
 
-/// Names of UTC that cannot be followed by an offset.
-const UTC: &[&str] = &["UCT", "UNIVERSAL", "ZULU", "GREENWICH"];
-
 /// The validated settings of a session. A setting that was not set has its default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     values: BTreeMap<&'static str, String>,
     /// Overrides `parallelism.default`.
     fixed_parallelism: Option<usize>,
+    /// Older than the current version only for a restored job.
+    semantics_version: SemanticsVersion,
 }
 
 /// The error for an unknown setting or an invalid value.
@@ -103,7 +104,7 @@ impl Settings {
         let key = find(alias.map_or(key, |(_, known, _)| *known))?;
         if let Err(expected) = key.kind.check(value) {
             let message = format!("setting '{}' takes {expected}, not '{value}'", key.name);
-            return Err(InvalidSetting { message, help: key.kind.help() });
+            return Err(InvalidSetting { message, help: key.kind.help(value) });
         }
         self.values.insert(key.name, value.to_owned());
         Ok(SetOutcome::Holds(format!("{} set to {value}", key.name)))
@@ -181,6 +182,22 @@ impl Settings {
     #[must_use]
     pub fn statement_timeout(&self) -> Option<Duration> {
         self.duration(STATEMENT_TIMEOUT)
+    }
+
+    /// Returns `table.sql-dialect`, `table.local-time-zone` and the version of SQL semantics.
+    #[must_use]
+    pub fn semantics(&self) -> Semantics {
+        let is_flink = self.value(DIALECT).eq_ignore_ascii_case(Dialect::Flink.name());
+        Semantics {
+            dialect: if is_flink { Dialect::Flink } else { Dialect::Default },
+            zone: parse_zone(self.value(TIME_ZONE)).unwrap_or_default(),
+            version: self.semantics_version,
+        }
+    }
+
+    /// Plans queries as an earlier release did, to restore a job that it started.
+    pub fn fix_semantics_version(&mut self, version: SemanticsVersion) {
+        self.semantics_version = version;
     }
 
     /// Returns `table.exec.arithmetic-overflow`.
@@ -271,7 +288,7 @@ impl Kind {
                 value.parse().is_ok_and(|number: u64| (min..=max).contains(&number))
             }
             Self::OneOf(values) => values.iter().any(|known| known.eq_ignore_ascii_case(value)),
-            Self::Utc => is_utc(value),
+            Self::TimeZone => parse_zone(value).is_some(),
         };
         if valid { Ok(()) } else { Err(self.expected()) }
     }
@@ -283,14 +300,13 @@ impl Kind {
             Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
             Self::Number { min, max } => format!("an integer from {min} to {max}"),
             Self::OneOf(values) => values.join(" or "),
-            Self::Utc => "UTC".to_owned(),
+            Self::TimeZone => "a time zone such as 'Europe/Berlin' or '+02:00'".to_owned(),
         }
     }
 
-    fn help(self) -> Option<String> {
-        let help =
-            "timestamps are stored and shown in UTC; add an INTERVAL to convert to another zone";
-        matches!(self, Self::Utc).then(|| help.to_owned())
+    fn help(self, value: &str) -> Option<String> {
+        let nearest = matches!(self, Self::TimeZone).then(|| suggest(value, Zone::regions()))?;
+        nearest.map(|zone| format!("did you mean '{zone}'?"))
     }
 }
 
@@ -304,16 +320,9 @@ fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
     })
 }
 
-/// Returns whether a time zone is UTC, as Java names time zones: by an identifier, or by an offset
-/// that may follow a name.
-fn is_utc(zone: &str) -> bool {
-    let zone = zone.to_uppercase();
-    let zone = zone.strip_prefix("ETC/").unwrap_or(&zone);
-    let bare = ["UTC", "GMT", "UT", "Z"].into_iter().find_map(|name| zone.strip_prefix(name));
-    let has_sign = zone.contains(['+', '-']);
-    let offset = bare.unwrap_or(zone).trim_start_matches(['+', '-']);
-    let is_none = ["0", "00", "00:00", "0000", "00:00:00"].contains(&offset);
-    UTC.contains(&zone) || bare == Some("") || (is_none && (has_sign || bare.is_some()))
+/// Parses a time zone. Flink's value `default` means UTC, so that no result depends on the machine.
+fn parse_zone(text: &str) -> Option<Zone> {
+    if text.eq_ignore_ascii_case("default") { Some(Zone::UTC) } else { text.parse().ok() }
 }
 
 /// Parses a duration with [`units::parse_duration`], and rejects more than `u64::MAX` nanoseconds.

@@ -56,10 +56,18 @@ fn utc_has_many_names() {
         let told = format!("table.local-time-zone set to {zone}");
         assert_eq!(set, Ok(SetOutcome::Holds(told)));
     }
-    for zone in ["", "default", "CET", "Europe/Berlin", "+01:00", "Etc/GMT+1", "UTC+2", "0"] {
-        let error = Settings::default().set("table.local-time-zone", zone).unwrap_err();
-        assert!(error.help.is_some_and(|help| help.contains("shown in UTC")), "{zone}");
-    }
+}
+
+#[test]
+fn the_dialect_and_the_time_zone_decide_the_semantics() {
+    let mut settings = Settings::default();
+    assert_eq!(settings.semantics(), Semantics::default());
+    settings.set("table.sql-dialect", "FLINK").unwrap();
+    settings.set("table.local-time-zone", "Europe/Berlin").unwrap();
+    assert!(settings.semantics().is_flink());
+    assert_eq!(settings.semantics().zone.to_string(), "Europe/Berlin");
+    settings.set("table.local-time-zone", "default").unwrap();
+    assert_eq!(settings.semantics().zone, Zone::UTC);
 }
 
 #[test]
@@ -91,6 +99,6 @@ fn a_bad_value_is_refused_with_what_is_expected() {
         error.message,
         "setting 'parallelism.default' takes an integer from 1 to 256, not '0'"
     );
-    let error = Settings::default().set("table.local-time-zone", "CET").unwrap_err();
-    assert_eq!(error.message, "setting 'table.local-time-zone' takes UTC, not 'CET'");
+    let error = Settings::default().set("table.local-time-zone", "Europe/Berln").unwrap_err();
+    assert_eq!(error.help.as_deref(), Some("did you mean 'Europe/Berlin'?"));
 }

@@ -22,7 +22,7 @@ fn settings() -> Vec<String> {
             Kind::Memory => "size".to_owned(),
             Kind::Number { min, max } => format!("integer, {min} to {max}"),
             Kind::OneOf(values) => code(values),
-            Kind::Utc => "a name of UTC".to_owned(),
+            Kind::TimeZone => "time zone".to_owned(),
         };
         let default =
             if key.default.is_empty() { "unset".to_owned() } else { code(&[key.default]) };

@@ -1,9 +1,19 @@
-//! Watermarks, time units, and the clock types of `rainstorm-base`.
+//! Watermarks, time units, time zones, and the clock types of `rainstorm-base`.
+
+mod zone;
 
 use arrow::datatypes::{DataType, TimeUnit};
 pub use rainstorm_base::time::{
     Clock, ClockRef, Instant, QuietClock, SimulatedClock, SystemClock, TimestampMs,
 };
+
+pub use self::zone::{UnknownZone, Zone};
+
+/// Returns the Arrow type of `TIMESTAMP_LTZ`. An instant has this type in every session time zone.
+#[must_use]
+pub fn instant_type(unit: TimeUnit) -> DataType {
+    DataType::Timestamp(unit, Some("UTC".into()))
+}
 
 /// The length of a day in milliseconds.
 pub(crate) const DAY_MS: i64 = 86_400_000;

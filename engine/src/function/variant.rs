@@ -1,0 +1,71 @@
+//! Functions whose meaning depends on the dialect or on the version of SQL semantics.
+//!
+//! A registered function never changes its results: workers find it by name, and operator ids
+//! contain that name. Another meaning is therefore another function, and a [`Variant`] says when a
+//! call in SQL means it.
+
+use crate::semantics::{Semantics, SemanticsVersion};
+
+/// The condition under which a variant replaces a function.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Applies {
+    /// In the Flink dialect. It takes precedence over a correction.
+    InFlink,
+    /// In both dialects, from this version on.
+    Since(SemanticsVersion),
+}
+
+/// Another meaning of a function. It is hidden from users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Variant {
+    /// The names that SQL calls it by, in lower case. Plans and messages show the first.
+    pub sql_names: &'static [&'static str],
+    /// The name of the registered function.
+    pub function: &'static str,
+    /// When the names mean this function.
+    pub applies: Applies,
+    /// What is different, as a clause: "returns NULL if any argument is NULL".
+    pub difference: &'static str,
+}
+
+/// The variants, by family.
+const FAMILIES: &[&[Variant]] = &[
+    // Numbers
+
+    // Strings
+
+    // Collections
+
+    // Dates and times
+
+    // Time zones
+
+    // Aggregates
+];
+
+/// Returns all variants.
+pub fn variants() -> impl Iterator<Item = &'static Variant> {
+    FAMILIES.iter().copied().flatten()
+}
+
+/// Returns the name of the registered function that a name in SQL means.
+#[must_use]
+pub fn function_for(sql_name: &str, semantics: Semantics) -> &str {
+    let is_named = |variant: &&Variant| {
+        variant.sql_names.iter().any(|name| name.eq_ignore_ascii_case(sql_name))
+    };
+    let ranked = variants().filter(is_named).filter_map(|variant| match variant.applies {
+        Applies::InFlink => semantics.is_flink().then_some((u32::MAX, variant.function)),
+        Applies::Since(since) => {
+            (since <= semantics.version).then_some((since.0, variant.function))
+        }
+    });
+    ranked.max().map_or(sql_name, |(_, function)| function)
+}
+
+/// Returns the name in SQL of a registered function.
+#[must_use]
+pub fn sql_name(function: &str) -> &str {
+    let variant = variants().find(|variant| variant.function == function);
+    variant.and_then(|variant| variant.sql_names.first().copied()).unwrap_or(function)
+}

@@ -1,0 +1,67 @@
+//! What decides the meaning of SQL text: a dialect, a time zone and a version.
+
+use crate::time::Zone;
+
+/// The value of `table.sql-dialect`. Both dialects have the same syntax.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum Dialect {
+    /// Functions that both PostgreSQL and Flink have follow PostgreSQL.
+    #[default]
+    Default,
+    /// Everything follows Flink.
+    Flink,
+}
+
+impl Dialect {
+    /// Returns the name, as SET takes it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Default => "default",
+            Self::Flink => "flink",
+        }
+    }
+}
+
+/// The version of SQL semantics. It rises when a release corrects a result or a type.
+///
+/// New queries use [`CURRENT`](Self::CURRENT). A restored job keeps the version that it started
+/// with, so that it retracts exactly the rows that it emitted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SemanticsVersion(pub u32);
+
+impl SemanticsVersion {
+    /// The semantics of release 0.1.0 and earlier.
+    pub const V1: Self = Self(1);
+    /// `TIMESTAMP_LTZ` is a type of its own, and decimal arithmetic and some functions are corrected.
+    pub const V2: Self = Self(2);
+    /// The version of new queries.
+    pub const CURRENT: Self = Self::V2;
+}
+
+impl Default for SemanticsVersion {
+    fn default() -> Self {
+        Self::CURRENT
+    }
+}
+
+/// Everything outside a statement's text that decides its result.
+///
+/// Only the planner reads it. A job graph names the functions and zones that were chosen.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Semantics {
+    /// The dialect.
+    pub dialect: Dialect,
+    /// The session time zone.
+    pub zone: Zone,
+    /// The version.
+    pub version: SemanticsVersion,
+}
+
+impl Semantics {
+    /// Returns whether the dialect is Flink's.
+    #[must_use]
+    pub fn is_flink(self) -> bool {
+        self.dialect == Dialect::Flink
+    }
+}
