@@ -21,6 +21,12 @@ impl Dialect {
             Self::Flink => "flink",
         }
     }
+
+    /// Finds a dialect by its name, in any case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Default, Self::Flink].into_iter().find(|it| it.name().eq_ignore_ascii_case(name))
+    }
 }
 
 /// The version of SQL semantics. It rises when a release corrects a result or a type.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rainstorm_base::units::parse_duration;
 
 use crate::Error;
+use crate::semantics::Dialect;
 
 /// The result of checking a table's options and columns.
 pub(super) type OptionResult<T> = Result<T, OptionError>;
@@ -118,13 +119,24 @@ pub(super) fn parse_millis(text: &str) -> Option<Duration> {
     parse_duration(text).filter(|duration| duration.subsec_nanos().is_multiple_of(1_000_000))
 }
 
+/// The option with a table's dialect, which every connector accepts. The planner sets it for a
+/// table that is created in another dialect than the default.
+pub const DIALECT: &str = "sql-dialect";
+
+/// Returns the dialect of a table, which decides the defaults of its other options.
+#[must_use]
+pub fn dialect_of(options: &BTreeMap<String, String>) -> Dialect {
+    options.get(DIALECT).and_then(|name| Dialect::named(name)).unwrap_or_default()
+}
+
 /// Rejects the first option that is not among `known`.
 pub(super) fn check_keys(
     connector: &str,
     options: &BTreeMap<String, String>,
     known: &[&str],
 ) -> OptionResult<()> {
-    let Some(key) = options.keys().find(|key| !known.contains(&key.as_str())) else {
+    let Some(key) = options.keys().find(|key| *key != DIALECT && !known.contains(&key.as_str()))
+    else {
         return Ok(());
     };
     Err(OptionError::unknown_key(connector, key, format_args!(", only {}", known.join(", "))))

@@ -270,7 +270,10 @@ fn check_options(entry: &Entry, table: &TableOptions) -> OptionResult<()> {
     let known = |key: &str| {
         entry.options.contains(&key) || entry.prefixes.iter().any(|prefix| key.starts_with(prefix))
     };
-    let Some(unknown) = table.options.keys().find(|key| !known(key)) else { return Ok(()) };
+    let Some(unknown) = table.options.keys().find(|key| *key != super::DIALECT && !known(key))
+    else {
+        return Ok(());
+    };
     let suggestion = suggest(unknown, entry.options.iter().copied());
     let detail = match suggestion {
         Some(_) => String::new(),

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
-use rainstorm_engine::connector::TableOptions;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
+use rainstorm_engine::connector::{TableOptions, dialect_of};
+use rainstorm_engine::semantics::Dialect;
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
@@ -83,6 +84,12 @@ fn undeclared(name: &str, data_type: DataType) -> Column {
 }
 
 impl TableDefinition {
+    /// Returns the dialect that decides its computed columns and the defaults of its format.
+    #[must_use]
+    pub fn dialect(&self) -> Dialect {
+        dialect_of(&self.options)
+    }
+
     /// Returns the columns that the connector reads or writes.
     pub fn physical_columns(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.kind == ColumnKind::Physical)

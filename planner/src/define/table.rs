@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Schema, SchemaRef};
+use rainstorm_engine::connector::DIALECT;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
@@ -37,6 +38,9 @@ impl Definer<'_> {
             table.watermark = Some((time, expr.into()));
         }
         self.set_options(&mut table, create)?;
+        if context.semantics().is_flink() {
+            table.options.entry(DIALECT.to_owned()).or_insert_with(|| "flink".to_owned());
+        }
         if table.physical_columns().next().is_none() {
             let message = format!("table '{}' has no physical columns", table.name);
             let code = SqlErrorCode::InvalidStatement;
