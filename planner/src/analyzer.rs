@@ -26,7 +26,7 @@ use crate::check::{sizes, subquery_depth};
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
     arguments, arithmetic, common_type, literals, map_keys, range_frames, row_casts,
-    set_operations, time_precision, type_hints, wide_sums,
+    set_operations, time_precision, time_zones, type_hints, wide_sums,
 };
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
@@ -109,7 +109,9 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// # Errors
 /// If types are incompatible.
 pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
+    let plan = time_zones::localize_calendar(plan, context)?;
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
+    let plan = time_zones::localize_casts(plan, context)?;
     let plan = sizes::limit_sizes(plan)?;
     let string_casts = StringCasts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;

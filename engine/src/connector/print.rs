@@ -16,12 +16,16 @@ use super::{CommitId, Committable, Sink, SinkWriter};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::is_unread;
-use crate::connector::options::{OptionError, OptionResult, check_keys};
-use crate::time::Watermark;
+use crate::connector::options::{OptionError, OptionResult, check_keys, option};
+use crate::function::shown_in_zone;
+use crate::time::{Watermark, Zone};
 use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
 
 /// The options of the connector.
-pub const OPTIONS: &[&str] = &["print-identifier", "standard-error"];
+pub const OPTIONS: &[&str] = &["print-identifier", "standard-error", TIME_ZONE];
+
+/// The option for the zone in which instants are printed. The planner defaults it to the session's.
+pub const TIME_ZONE: &str = "local-time-zone";
 
 const FORMAT: FormatOptions<'static> = FormatOptions::new()
     .with_null("null")
@@ -44,6 +48,7 @@ pub struct PrintSink {
     prefix: String,
     upsert_key: Option<Vec<usize>>,
     lines: Lines,
+    zone: Zone,
     /// A prefix that clears the progress line on a terminal.
     start: &'static str,
 }
@@ -91,7 +96,8 @@ impl PrintSink {
         check_keys("print", options, OPTIONS)?;
         let identifier = options.get("print-identifier").filter(|text| !text.is_empty());
         let prefix = identifier.map_or_else(String::new, |text| format!("{text}> "));
-        Ok(Self { prefix, upsert_key, lines, start: "" })
+        let zone = option(options, TIME_ZONE, "a time zone")?.unwrap_or_default();
+        Ok(Self { prefix, upsert_key, lines, zone, start: "" })
     }
 }
 
@@ -108,6 +114,7 @@ impl Sink for PrintSink {
             prefix: self.prefix.clone(),
             upsert_key: self.upsert_key.clone(),
             lines: Arc::clone(&self.lines),
+            zone: self.zone,
             start: self.start,
         }))
     }
@@ -125,6 +132,7 @@ struct PrintWriter {
     prefix: String,
     upsert_key: Option<Vec<usize>>,
     lines: Lines,
+    zone: Zone,
     start: &'static str,
 }
 
@@ -162,7 +170,8 @@ impl SinkWriter for PrintWriter {
 
 impl PrintWriter {
     fn format(&self, rows: &RecordBatch, kinds: &[RowKind]) -> Result<String, ArrowError> {
-        let row_values = Values::of_batch(rows)?;
+        let rows = shown_in_zone(rows, self.zone)?;
+        let row_values = Values::of_batch(&rows)?;
         let mut text = String::new();
         for (row, kind) in kinds.iter().enumerate() {
             text.push_str(&self.prefix);

@@ -3,6 +3,7 @@
 //!
 //! - `scalar`, `aggregate` and `window`: functions that Rainstorm implements, by kind.
 //! - `internal`: functions that the planner inserts and users do not call.
+//! - `time_zone`: internal functions that convert between instants and local time.
 //! - `overrides`: corrections of DataFusion's functions.
 //! - `variant`: which function a name means in a dialect or a version of SQL semantics.
 //! - `udf`: building blocks for scalar functions.
@@ -18,6 +19,7 @@ mod overrides;
 mod pattern_cache;
 mod registry;
 mod scalar;
+mod time_zone;
 mod udf;
 mod variant;
 mod window;
@@ -71,7 +73,11 @@ pub use scalar::datetime::current_time::is_current_time;
 pub(crate) use scalar::datetime::current_time::with_current_time;
 pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
-pub use scalar::interval_arithmetic::interval_times;
+pub use scalar::interval_arithmetic::{interval_times, is_of_days};
+pub use time_zone::{
+    ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
+    WITH_TIME_ZONE, ZONE_FUNCTIONS, shown_in_zone,
+};
 pub use variant::{Applies, Variant, function_for, sql_name, variants};
 pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
@@ -86,6 +92,7 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 #[must_use]
 pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     let mut functions = current_time::functions(clock);
+    functions.extend(time_zone::functions());
     functions.extend(floor_cast::functions());
     functions.extend(digest::functions());
     functions.extend(epoch::functions());

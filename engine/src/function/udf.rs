@@ -96,6 +96,15 @@ pub(super) fn coerce_strictly(found: &[DataType], wanted: &[DataType]) -> Option
     (found.len() == wanted.len()).then(|| found.iter().zip(wanted).map(fit).collect()).flatten()
 }
 
+/// Replaces instants with TIMESTAMP. The planner's cast then passes their local time.
+fn as_local_times(types: &[DataType]) -> Vec<DataType> {
+    let local = |data_type: &DataType| match data_type {
+        DataType::Timestamp(unit, _) => DataType::Timestamp(*unit, None),
+        other => other.clone(),
+    };
+    types.iter().map(local).collect()
+}
+
 /// Returns the signatures of these lists of types.
 pub(super) fn exact(takes: &[&[DataType]]) -> Vec<TypeSignature> {
     takes.iter().map(|types| TypeSignature::Exact(types.to_vec())).collect()
@@ -125,7 +134,10 @@ impl ScalarUDFImpl for SimpleUdf {
     }
 
     fn coerce_types(&self, found: &[DataType]) -> Result<Vec<DataType>> {
-        let fits = self.strict.iter().flatten().find_map(|wanted| coerce_strictly(found, wanted));
+        let fit = |found: &[DataType]| {
+            self.strict.iter().flatten().find_map(|wanted| coerce_strictly(found, wanted))
+        };
+        let fits = fit(found).or_else(|| fit(&as_local_times(found)));
         fits.map_or_else(|| plan_err!("{} does not take these arguments", self.name), Ok)
     }
 

@@ -39,7 +39,7 @@ const FAMILIES: &[&[Variant]] = &[
     // Dates and times
 
     // Time zones
-
+    super::scalar::datetime::current_time::VARIANTS,
     // Aggregates
 ];
 

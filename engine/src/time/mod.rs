@@ -1,5 +1,6 @@
 //! Watermarks, time units, time zones, and the clock types of `rainstorm-base`.
 
+mod instant;
 mod zone;
 
 use arrow::datatypes::{DataType, TimeUnit};
@@ -7,13 +8,9 @@ pub use rainstorm_base::time::{
     Clock, ClockRef, Instant, QuietClock, SimulatedClock, SystemClock, TimestampMs,
 };
 
+pub(crate) use self::instant::{INSTANT_ZONE, map_leaf_types};
+pub use self::instant::{instant_type, is_instant, without_instants};
 pub use self::zone::{UnknownZone, Zone};
-
-/// Returns the Arrow type of `TIMESTAMP_LTZ`. An instant has this type in every session time zone.
-#[must_use]
-pub fn instant_type(unit: TimeUnit) -> DataType {
-    DataType::Timestamp(unit, Some("UTC".into()))
-}
 
 /// The length of a day in milliseconds.
 pub(crate) const DAY_MS: i64 = 86_400_000;

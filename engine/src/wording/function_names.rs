@@ -37,6 +37,22 @@ pub const STAGED: &str = "staged";
 /// `to_coarser_time(value, typed NULL)` casts to the type of the NULL, rounding timestamps down
 /// where they lose precision.
 pub const TO_COARSER: &str = "to_coarser_time";
+/// `cast_in_zone(value, typed NULL, zone)` casts to the type of the NULL. Instants are converted to
+/// and from local time in the zone.
+pub const CAST_IN_ZONE: &str = "cast_in_zone";
+/// Like [`CAST_IN_ZONE`], for TRY_CAST.
+pub const TRY_CAST_IN_ZONE: &str = "try_cast_in_zone";
+/// `add_in_zone(instant, interval, zone)` adds months and days in the zone's calendar.
+pub const ADD_IN_ZONE: &str = "add_in_zone";
+/// `instant_near(local time, instant, zone)` converts a local time to an instant. A repeated local
+/// time takes the offset of the second argument.
+pub const INSTANT_NEAR: &str = "instant_near";
+/// `at_time_zone(time, zone)` converts an instant to local time, and a local time to an instant.
+pub const AT_TIME_ZONE: &str = "at_time_zone";
+/// Like [`AT_TIME_ZONE`], but a local time becomes a zoned timestamp in nanoseconds.
+pub const WITH_TIME_ZONE: &str = "with_time_zone";
+/// `as_instant(time, zone)` converts a local time to an instant in nanoseconds. It keeps an instant.
+pub const AS_INSTANT: &str = "as_instant";
 /// The SUM whose integer result wraps around on overflow. A setting selects it.
 pub const WRAPPING_SUM: &str = "wrapping_sum";
 /// The SUM that returns its full-width total. It is for partial results, which are not emitted.

@@ -13,6 +13,7 @@ mod relation;
 mod staged;
 mod state_ttl;
 mod temporal;
+mod time_zones;
 mod unnest;
 mod window_table;
 
@@ -140,6 +141,7 @@ impl<'a> Binder<'a> {
         let mut query = query.clone();
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
+        time_zones::rewrite(&mut query, self.context.semantics())?;
         casts::disambiguate_casts(&mut query, self.context.functions);
         state_ttl::mark_tables(&mut query);
         self.staged.stage(self.context, &mut query);
@@ -151,11 +153,13 @@ impl<'a> Binder<'a> {
 
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
+        time_zones::rewrite(&mut expr, self.context.semantics())?;
         self.staged.stage(self.context, &mut expr);
         SqlToRel::new(self).sql_to_expr(expr, schema, &mut context)
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
+        let table = &table.as_of_version(self.context.semantics().version);
         let lines = table.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
@@ -287,7 +291,7 @@ impl ContextProvider for Binder<'_> {
     }
 
     fn get_type_planner(&self) -> Option<Arc<dyn TypePlanner>> {
-        Some(Arc::new(FlinkTypePlanner))
+        Some(Arc::new(FlinkTypePlanner(self.context.semantics().version)))
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {

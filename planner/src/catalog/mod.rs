@@ -11,6 +11,8 @@ use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{TableOptions, dialect_of};
 use rainstorm_engine::semantics::Dialect;
+use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_engine::time::without_instants;
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
@@ -159,6 +161,18 @@ impl TableDefinition {
     /// key.
     pub(crate) fn has_upserts(&self) -> bool {
         has_upserts(&self.options)
+    }
+
+    /// Returns the table as a version of SQL semantics sees it. The first version reads and writes
+    /// `TIMESTAMP_LTZ` as `TIMESTAMP`.
+    pub(crate) fn as_of_version(self: &Arc<Self>, version: SemanticsVersion) -> Arc<Self> {
+        let mut table = Arc::clone(self);
+        if version < SemanticsVersion::V2 {
+            for column in &mut Arc::make_mut(&mut table).columns {
+                column.data_type = without_instants(&column.data_type);
+            }
+        }
+        table
     }
 
     /// Returns a copy of the table in which the options of a hint override its own.

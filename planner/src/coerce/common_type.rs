@@ -6,6 +6,7 @@
 //!   digits, which loses small values and rejects large ones.
 //! - DATE with TIMESTAMP takes the precision of the TIMESTAMP. DataFusion chooses nanoseconds,
 //!   whose range ends in 2262.
+//! - TIMESTAMP with TIMESTAMP_LTZ is TIMESTAMP_LTZ, as in Flink and PostgreSQL.
 //! - The fields of ROWs match by position, as in SQL, and take the names of the first ROW.
 //!   DataFusion matches them by name.
 
@@ -19,12 +20,14 @@ use datafusion::logical_expr::expr::{InSubquery, SetComparison};
 use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
-    Subquery, Values,
+    BinaryExpr, Cast, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator,
+    Projection, Subquery, Values,
 };
-use rainstorm_engine::function::{Registry, renamed};
+use rainstorm_engine::function::{Registry, ZONE_FUNCTIONS, renamed};
+use rainstorm_engine::time::{instant_type, is_instant};
 
 use super::row_casts::cast_by_position;
+use super::time_zones::converts_instants;
 use crate::check::types::same_shape;
 use crate::inspect::comparison::compared;
 use crate::inspect::free_name;
@@ -42,10 +45,18 @@ pub(crate) fn unified_types(types: &[DataType]) -> Option<Vec<DataType>> {
         DataType::Timestamp(unit, _) => Some(*unit),
         _ => None,
     });
+    let instant = match finest {
+        Some(DataType::Timestamp(unit, _)) if has(is_instant) => Some(instant_type(*unit)),
+        _ => None,
+    };
+    let finest = instant.as_ref().or(finest);
     let nested = types.iter().find(|data_type| data_type.is_nested());
     let agreed = types.iter().map(|own| match (own, finest, nested) {
         (own, ..) if own.is_decimal() && has_doubles => DataType::Float64,
         (DataType::Date32, Some(time), _) => time.clone(),
+        (DataType::Timestamp(..), Some(time), _) if is_instant(time) && !is_instant(own) => {
+            time.clone()
+        }
         (own, _, Some(first)) if same_shape(own, first) => renamed(own, first),
         (own, ..) => own.clone(),
     });
@@ -149,6 +160,7 @@ fn each_group(
             let thens = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
             visit(thens.chain(case.else_expr.as_deref_mut()).collect(), case_result_types)
         }
+        Expr::ScalarFunction(call) if ZONE_FUNCTIONS.contains(&call.name()) => Ok(()),
         Expr::ScalarFunction(call) if !TYPES_OF_THEIR_OWN.contains(&call.func.name()) => {
             visit(call.args.iter_mut().collect(), unified_types)
         }
@@ -179,8 +191,15 @@ fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> boo
     };
     let mut changed = false;
     for part in &mut parts {
-        if let Some(time) = as_time(part) {
-            **part = Expr::Literal(time, None);
+        if let Some(value) = as_time(part) {
+            **part = match value.data_type() {
+                // The instant depends on the session's zone, which a later rule adds to the cast.
+                DataType::Timestamp(unit, _) if is_instant(&time) => {
+                    let text = Box::new(std::mem::take(*part));
+                    Expr::Cast(Cast::new(text, instant_type(unit)))
+                }
+                _ => Expr::Literal(value, None),
+            };
             changed = true;
         }
     }
@@ -219,6 +238,7 @@ pub(crate) fn converted(
     }
     if let Expr::Literal(value, metadata) = &expr
         && !to.is_nested()
+        && !converts_instants(from, to)
         && let Ok(value) = value.cast_to(to)
     {
         return Ok(Expr::Literal(value, metadata.clone()));

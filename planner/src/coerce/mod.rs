@@ -12,5 +12,6 @@ pub(crate) mod row_casts;
 pub(crate) mod set_operations;
 pub(crate) mod string_casts;
 pub(crate) mod time_precision;
+pub(crate) mod time_zones;
 pub(crate) mod type_hints;
 pub(crate) mod wide_sums;

@@ -213,7 +213,7 @@ fn watermark(
     check_time(data_type.ok(), &format!("column '{}'", column.value), time)?;
     let expr = resolve_expression(context, expr, schema)?;
     let field = expression_type(context, &expr, schema)?;
-    if !matches!(field.data_type(), DataType::Timestamp(_, None)) {
+    if !matches!(field.data_type(), DataType::Timestamp(..)) {
         let message =
             format!("a watermark must be a TIMESTAMP, not {}", type_sql(field.data_type()));
         return Err(SqlError::at(SqlErrorCode::Type, expr.span(), message).into());
@@ -223,11 +223,7 @@ fn watermark(
 
 fn check_time(data_type: Option<DataType>, what: &str, name: &Ident) -> Result<(), SqlErrors> {
     match data_type {
-        Some(DataType::Timestamp(_, None)) => Ok(()),
-        Some(DataType::Timestamp(_, Some(_))) => {
-            let message = format!("{what}: event time of type TIMESTAMP_LTZ is not supported");
-            Err(SqlError::at(SqlErrorCode::Unsupported, name.span, message).into())
-        }
+        Some(DataType::Timestamp(..)) => Ok(()),
         other => {
             let found = other.map_or_else(|| "unknown".to_owned(), |found| type_sql(&found));
             let message = format!("{what} is {found}, but event time must be a TIMESTAMP");

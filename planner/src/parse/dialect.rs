@@ -37,6 +37,9 @@ impl Dialect for RainstormDialect {
     }
 
     fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        if let Some(literal) = super::instant_literal::parse(parser) {
+            return Some(literal);
+        }
         let [first, second] = parser.peek_tokens();
         let Token::Word(word) = first else { return None };
         match (word.keyword, second) {

@@ -8,6 +8,7 @@ mod depth;
 mod dialect;
 mod failures;
 mod hint;
+mod instant_literal;
 pub(crate) mod interval;
 mod query;
 pub(crate) mod snippet;

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, TimeUnit};
 use datafusion::logical_expr::planner::TypePlanner;
+use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_engine::time::{instant_type, is_instant, without_instants};
 use rainstorm_engine::wording::type_sql;
+use sqlparser::ast::TimezoneInfo;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, Tokenizer};
@@ -46,7 +49,7 @@ const UNSUPPORTED_TYPES: &[&str] = &["INTERVAL", "MULTISET", "RAW", "VARIANT"];
 
 /// Makes DataFusion map Flink's types to the same Arrow types that table columns have.
 #[derive(Debug)]
-pub(crate) struct FlinkTypePlanner;
+pub(crate) struct FlinkTypePlanner(pub(crate) SemanticsVersion);
 
 impl TypePlanner for FlinkTypePlanner {
     fn plan_type_field(
@@ -54,8 +57,21 @@ impl TypePlanner for FlinkTypePlanner {
         sql_type: &sqlparser::ast::DataType,
     ) -> datafusion::error::Result<Option<FieldRef>> {
         let data_type = type_from_text(&sql_type.to_string());
+        let data_type = if self.0 < SemanticsVersion::V2 {
+            data_type.map(|data_type| without_instants(&data_type))
+        } else {
+            data_type.or_else(|| timestamptz(sql_type))
+        };
         Ok(data_type.map(|data_type| Arc::new(Field::new("", nullable(&data_type), true))))
     }
+}
+
+/// Returns the type of PostgreSQL's `TIMESTAMPTZ`, with the precision that DataFusion gives it.
+fn timestamptz(sql_type: &sqlparser::ast::DataType) -> Option<DataType> {
+    let sqlparser::ast::DataType::Timestamp(digits, TimezoneInfo::Tz) = sql_type else {
+        return None;
+    };
+    type_from_text(&format!("TIMESTAMP_LTZ({})", digits.unwrap_or(9)))
 }
 
 /// Makes all nested fields of a type nullable, so that any value can be cast to it.
@@ -89,7 +105,7 @@ fn type_from_text(text: &str) -> Option<DataType> {
 }
 
 /// Parses a type. Also returns its declared form, which keeps what [`type_sql`] loses: the length
-/// of `VARCHAR(n)`, and the precision and time zone of a TIMESTAMP.
+/// of `VARCHAR(n)`, and the precision of a timestamp.
 pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
     let start = parser.get_current_index() + 1;
     let first = parser.peek_token_ref().token.clone();
@@ -110,10 +126,7 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
         ("CHAR" | "CHARACTER", Some(length)) if !has(Keyword::VARYING) => format!("CHAR({length})"),
         ("VARCHAR" | "CHAR" | "CHARACTER", Some(length)) => format!("VARCHAR({length})"),
         (name @ ("BINARY" | "VARBINARY"), Some(length)) => format!("{name}({length})"),
-        ("TIMESTAMP_LTZ", digits) => format!("TIMESTAMP_LTZ({})", digits.as_deref().unwrap_or("6")),
-        ("TIMESTAMP", digits) if has(Keyword::LOCAL) => {
-            format!("TIMESTAMP_LTZ({})", digits.as_deref().unwrap_or("6"))
-        }
+        (_, Some(digits)) if is_instant(&data_type) => format!("TIMESTAMP_LTZ({digits})"),
         ("TIMESTAMP", Some(digits)) => format!("TIMESTAMP({digits})"),
         _ => plain,
     };
@@ -153,8 +166,7 @@ pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
             DataType::Time32(TimeUnit::Millisecond)
         }
         "TIMESTAMP" => parse_timestamp(parser, token.span.start)?,
-        // The session's time zone is UTC, in which both kinds of timestamps are the same.
-        "TIMESTAMP_LTZ" => DataType::Timestamp(parse_unit(parser, token.span.start)?, None),
+        "TIMESTAMP_LTZ" => instant_type(parse_unit(parser, token.span.start)?),
         "ROW" | "STRUCT" => DataType::Struct(parse_fields(parser)?),
         "ARRAY" => {
             parser.expect_token(&Token::Lt)?;
@@ -212,7 +224,9 @@ fn parse_timestamp(parser: &mut Parser, location: Location) -> Result<DataType, 
     if parser.parse_keyword(Keyword::WITH) {
         let _ = parser.parse_keyword(Keyword::LOCAL);
         parser.expect_keywords(&[Keyword::TIME, Keyword::ZONE])?;
-    } else if parser.parse_keyword(Keyword::WITHOUT) {
+        return Ok(instant_type(unit));
+    }
+    if parser.parse_keyword(Keyword::WITHOUT) {
         parser.expect_keywords(&[Keyword::TIME, Keyword::ZONE])?;
     }
     Ok(DataType::Timestamp(unit, None))
@@ -302,7 +316,7 @@ mod tests {
         check("TIMESTAMP", &timestamp(TimeUnit::Microsecond), "TIMESTAMP(6)");
         check("TIMESTAMP(9)", &timestamp(TimeUnit::Nanosecond), "TIMESTAMP(9)");
         for local in ["TIMESTAMP_LTZ(3)", "TIMESTAMP(3) WITH LOCAL TIME ZONE"] {
-            check(local, &timestamp(TimeUnit::Millisecond), "TIMESTAMP(3)");
+            check(local, &instant_type(TimeUnit::Millisecond), "TIMESTAMP_LTZ(3)");
         }
         assert_eq!(type_from_text("TIMESTAMP(10)"), None);
     }

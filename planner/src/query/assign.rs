@@ -12,6 +12,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, lit};
 use rainstorm_engine::connector::filesystem::partition_folder;
 use rainstorm_engine::function::{ASSIGN, renamed};
+use rainstorm_engine::time::Zone;
 use sqlparser::ast::{Expr as SqlExpr, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
@@ -21,6 +22,7 @@ use crate::bind::bind_constant;
 use crate::catalog::{Column, TableDefinition};
 use crate::check::types::{is_ambiguous_cast, same_shape};
 use crate::coerce::row_casts::{cast_by_position, rename_fields};
+use crate::coerce::time_zones::{cast_in_zone, converts_instants};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
@@ -155,6 +157,11 @@ fn assigned(
 ) -> Result<Expr, DataFusionError> {
     let to = &column.data_type;
     if from == to {
+        return with_declared_digits(value, &column.declared, context.functions);
+    }
+    let zone = context.semantics().zone;
+    if zone != Zone::UTC && converts_instants(from, to) {
+        let value = cast_in_zone(value, to, zone, context.functions)?;
         return with_declared_digits(value, &column.declared, context.functions);
     }
     if !assigns(from, to) || always_fits(from, to) {
@@ -325,8 +332,7 @@ fn loses_nothing(from: &DataType, to: &DataType) -> bool {
         (Decimal128(..) | Decimal256(..), Decimal128(..) | Decimal256(..) | Float64) => true,
         (Utf8 | LargeUtf8 | Utf8View, Utf8 | LargeUtf8 | Utf8View) => true,
         (Binary | LargeBinary | BinaryView, Binary | LargeBinary | BinaryView) => true,
-        (Timestamp(_, from), Timestamp(_, to)) => from.is_some() == to.is_some(),
-        (Date32, Timestamp(_, None)) => true,
+        (Timestamp(..) | Date32, Timestamp(..)) => true,
         // All of these are TIME, whatever their unit.
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
         (DataType::Struct(from), DataType::Struct(to)) => {

@@ -6,9 +6,11 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
-use rainstorm_engine::connector::is_read_once;
+use rainstorm_engine::connector::{is_read_once, print};
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
+use rainstorm_engine::semantics::Semantics;
+use rainstorm_engine::time::Zone;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
@@ -60,6 +62,15 @@ struct StreamRows {
     first_rows: Option<LimitSpec>,
 }
 
+/// Returns a target table as a session with these semantics writes it.
+fn in_session(mut table: TableDefinition, semantics: Semantics) -> Arc<TableDefinition> {
+    if table.connector == "print" && semantics.zone != Zone::UTC {
+        let zone = table.options.entry(print::TIME_ZONE.to_owned());
+        zone.or_insert_with(|| semantics.zone.to_string());
+    }
+    Arc::new(table).as_of_version(semantics.version)
+}
+
 impl BoundInsert {
     /// Binds an INSERT.
     ///
@@ -72,7 +83,7 @@ impl BoundInsert {
             let message = format!("there is no table '{}'", insert.table.value);
             SqlError::at(SqlErrorCode::UnknownTable, span, message)
         })?;
-        let table = &Arc::new(table.with_options(&insert.options));
+        let table = &in_session(table.with_options(&insert.options), context.semantics());
         let place =
             |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);
         let settings = &context.session.settings;

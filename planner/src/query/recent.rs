@@ -12,6 +12,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::Operator::{Gt, GtEq, Minus};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{ColumnarValue, Expr, Filter, LogicalPlan, lit};
+use rainstorm_engine::function::sql_name;
 
 use crate::catalog::CatalogTable;
 use crate::lower::physical;
@@ -47,7 +48,7 @@ fn bound(condition: &Expr) -> Option<Expr> {
 
 fn present(call: &Expr) -> Option<ScalarValue> {
     let Expr::ScalarFunction(function) = call else { return None };
-    if !["now", "current_timestamp", "localtimestamp"].contains(&function.name()) {
+    if !["now", "current_timestamp", "localtimestamp"].contains(&sql_name(function.name())) {
         return None;
     }
     let rows = RecordBatch::new_empty(Arc::new(Schema::empty()));

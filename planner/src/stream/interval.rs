@@ -3,11 +3,15 @@
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Column, JoinSide};
 use datafusion::logical_expr::{Between, BinaryExpr, Cast, Expr, Operator};
-use rainstorm_engine::function::TO_COARSER;
+use rainstorm_engine::function::{ADD_IN_ZONE, TO_COARSER};
 use rainstorm_engine::graph::Horizon;
+use rainstorm_engine::time::is_instant;
 
 use super::rules::unaliased;
 use crate::interval::floor_ms;
+
+/// The most by which calendar days differ from days of 24 hours. Some zones have skipped a day.
+const CLOCK_CHANGE_MAX_MS: i64 = 86_400_000;
 
 /// The inclusive bounds that a join's predicates put on `left time - right time`.
 #[derive(Debug, Clone, PartialEq)]
@@ -167,8 +171,15 @@ fn term(expr: &Expr, time_of: &impl Fn(&Column) -> Option<Time>) -> Option<Term>
     match unaliased(expr) {
         Expr::Column(column) => Some(Term { time: time_of(column)?, plus_ms: 0, off_ms: 0 }),
         Expr::Cast(Cast { expr, field }) => {
-            let DataType::Timestamp(_, None) = field.data_type() else { return None };
+            let to = field.data_type();
+            if !matches!(to, DataType::Timestamp(_, None)) && !is_instant(to) {
+                return None;
+            }
             later(term(expr, time_of)?, 0, 1)
+        }
+        Expr::ScalarFunction(call) if call.func.name() == ADD_IN_ZONE => {
+            let [time, Expr::Literal(length, _), _] = call.args.as_slice() else { return None };
+            later(term(time, time_of)?, floor_ms(length)?.0, CLOCK_CHANGE_MAX_MS)
         }
         // A cast to a lower precision.
         Expr::ScalarFunction(call) if call.func.name() == TO_COARSER => {

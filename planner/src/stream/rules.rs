@@ -3,6 +3,7 @@
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union, Unnest};
+use rainstorm_engine::function::sql_name;
 
 use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
 use super::{aggregate, join, nodes, over};
@@ -120,7 +121,7 @@ pub(crate) fn unaliased(expr: &Expr) -> &Expr {
 /// Returns whether an expression is PROCTIME().
 pub(super) fn is_processing_time(expr: &Expr) -> bool {
     matches!(unaliased(expr), Expr::ScalarFunction(call)
-        if call.func.name().eq_ignore_ascii_case("proctime"))
+        if sql_name(call.func.name()) == "proctime")
 }
 
 /// A union's column has only the properties that it has in all inputs.

@@ -65,7 +65,7 @@ fn kinds_of(data_type: &DataType) -> Option<&'static [Kind]> {
     Some(match data_type {
         DataType::Utf8View => &[Kind::Text, Kind::PaddedText, Kind::Number, Kind::Boolean],
         DataType::Boolean => &[Kind::Boolean],
-        DataType::Date32 | DataType::Timestamp(_, None) => &[Kind::Text],
+        DataType::Date32 | DataType::Timestamp(..) => &[Kind::Text],
         number if number.is_numeric() => &[Kind::Number],
         _ => return None,
     })

@@ -175,6 +175,10 @@ pub(crate) fn adapt(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arr
         (DataType::Timestamp(found, _), DataType::Timestamp(unit, _)) if found != unit => {
             adapt(&rescale(array, *found, *unit)?, wanted)
         }
+        // A timestamp that is not adjusted to UTC is read as UTC, so the numbers stay the same.
+        (DataType::Timestamp(..), DataType::Timestamp(..)) => {
+            cast(&cast(array, &DataType::Int64)?, wanted)
+        }
         _ => cast_with_options(array, wanted, &EXACT),
     }
 }

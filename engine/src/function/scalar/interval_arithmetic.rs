@@ -146,7 +146,8 @@ fn moved(date: Expr, operator: Operator, by: Expr, schema: &DFSchema) -> Expr {
 }
 
 /// Returns whether an expression's form guarantees an interval of whole days and months.
-fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
+#[must_use]
+pub fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
     match by {
         Expr::Literal(ScalarValue::IntervalMonthDayNano(value), _) => {
             value.is_none_or(|interval| interval.nanoseconds == 0)

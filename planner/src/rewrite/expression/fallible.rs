@@ -96,6 +96,7 @@ const TOTAL: &[&str] = &[
     "named_struct",
     "nanvl",
     "now",
+    "now_v2",
     "nullif",
     "nvl",
     "nvl2",

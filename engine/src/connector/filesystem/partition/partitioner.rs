@@ -11,6 +11,7 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 use hashbrown::HashMap;
 
 use crate::format::column_as_text;
+use crate::time::without_instants;
 use crate::{Error, Result};
 
 /// Splits batches by their partition columns, and removes those columns.
@@ -60,7 +61,7 @@ impl Partitioner {
         let keys = self.columns.iter().map(|index| Arc::clone(rows.column(*index)));
         let keys = keys.collect::<Vec<_>>();
         let groups = self.group(&keys)?;
-        let texts = keys.iter().map(column_as_text).collect::<Result<Vec<_>, _>>()?;
+        let texts = keys.iter().map(partition_texts).collect::<Result<Vec<_>, _>>()?;
         let kept = rows.project(&self.kept)?;
         let mut split = Vec::with_capacity(groups.len());
         for indices in groups {
@@ -110,7 +111,12 @@ impl Partitioner {
 /// # Errors
 /// `Compute` if the value cannot be formatted as a string.
 pub fn partition_folder(column: &str, values: &ArrayRef) -> Result<String> {
-    column_as_text(values).and_then(|texts| folder_of_text(column, &texts, 0)).map_err(failed)
+    partition_texts(values).and_then(|texts| folder_of_text(column, &texts, 0)).map_err(failed)
+}
+
+/// Formats an instant in UTC without a `Z`, so that it keeps the folder that release 0.1.0 gave it.
+fn partition_texts(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    column_as_text(&arrow::compute::cast(values, &without_instants(values.data_type()))?)
 }
 
 fn folder_of_text(column: &str, texts: &ArrayRef, row: usize) -> Result<String, ArrowError> {

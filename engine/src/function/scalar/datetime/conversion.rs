@@ -16,6 +16,7 @@ use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND, civil_from_days, counts
 use super::java_pattern::JavaPattern;
 use crate::function::internal::floor_cast::floor_cast;
 use crate::function::udf::{Check, Integers, SimpleUdf, Strings};
+use crate::time::instant_type;
 
 pub(crate) const TEXT: DataType = DataType::Utf8View;
 pub(crate) const MILLIS: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
@@ -34,6 +35,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let numbers: &[&[DataType]] = &[&[INTEGER], &[DECIMAL], &[DOUBLE]];
     let scaled: &[&[DataType]] = &[&[INTEGER, INTEGER], &[DECIMAL, INTEGER], &[DOUBLE, INTEGER]];
     let days: &[&[DataType]] = &[&[DataType::Date32], &[MILLIS], &[MICROS], &[NANOS]];
+    let instants = |unit| [TEXT, instant_type(unit), instant_type(unit)];
     vec![
         SimpleUdf::strict("to_timestamp", &[texts, numbers].concat(), timestamp_type, to_timestamp)
             .checking(1, JAVA_PATTERN)
@@ -51,7 +53,13 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
             .udf(),
         SimpleUdf::new(
             "timestampdiff",
-            &[&[TEXT, MILLIS, MILLIS], &[TEXT, MICROS, MICROS], &[TEXT, NANOS, NANOS]],
+            &[
+                &[TEXT, MILLIS, MILLIS],
+                &[TEXT, MICROS, MICROS],
+                &[TEXT, NANOS, NANOS],
+                &instants(TimeUnit::Microsecond),
+                &instants(TimeUnit::Millisecond),
+            ],
             |_| DataType::Int64,
             timestampdiff,
         )

@@ -14,13 +14,17 @@ use datafusion::logical_expr::{
 
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
 use crate::function::udf::coerce_strictly;
-use crate::time::{ClockRef, DAY_MS, TimestampMs};
+use crate::function::variant::{Applies, Variant};
+use crate::semantics::SemanticsVersion;
+use crate::time::{ClockRef, DAY_MS, INSTANT_ZONE, TimestampMs, instant_type, is_instant};
 
 /// The part of the current time that a function returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Part {
     /// TIMESTAMP(3)
     Timestamp,
+    /// TIMESTAMP_LTZ(3)
+    Instant,
     /// DATE
     Date,
     /// TIME
@@ -41,7 +45,24 @@ const FUNCTIONS: &[(&str, Part)] = &[
     ("current_time", Part::Time),
     ("localtime", Part::Time),
     ("unix_timestamp", Part::Seconds),
+    ("current_timestamp_v2", Part::Instant),
+    ("now_v2", Part::Instant),
+    ("current_row_timestamp_v2", Part::Instant),
+    ("proctime_v2", Part::Instant),
 ];
+
+/// The functions that return an instant, where release 0.1.0 returned a TIMESTAMP.
+pub(crate) const VARIANTS: &[Variant] = &[
+    as_instant(&["current_timestamp"], "current_timestamp_v2"),
+    as_instant(&["now"], "now_v2"),
+    as_instant(&["current_row_timestamp"], "current_row_timestamp_v2"),
+    as_instant(&["proctime"], "proctime_v2"),
+];
+
+const fn as_instant(sql_names: &'static [&'static str], function: &'static str) -> Variant {
+    let applies = Applies::Since(SemanticsVersion::V2);
+    Variant { sql_names, function, applies, difference: "returns a TIMESTAMP_LTZ" }
+}
 
 /// The signatures of UNIX_TIMESTAMP with arguments.
 const SECONDS_OF: &[&[DataType]] =
@@ -123,6 +144,9 @@ impl ScalarUDFImpl for CurrentTime {
     }
 
     fn coerce_types(&self, found: &[DataType]) -> Result<Vec<DataType>> {
+        if matches!(found, [time] if is_instant(time)) {
+            return Ok(found.to_vec());
+        }
         let fits = SECONDS_OF.iter().find_map(|wanted| coerce_strictly(found, wanted));
         fits.map_or_else(|| plan_err!("{} does not take these arguments", self.name), Ok)
     }
@@ -130,6 +154,7 @@ impl ScalarUDFImpl for CurrentTime {
     fn return_type(&self, _arg_types: &[DataType]) -> Result<DataType> {
         Ok(match self.part {
             Part::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, None),
+            Part::Instant => instant_type(TimeUnit::Millisecond),
             Part::Date => DataType::Date32,
             Part::Time => DataType::Time32(TimeUnit::Millisecond),
             Part::Seconds => DataType::Int64,
@@ -143,6 +168,9 @@ impl ScalarUDFImpl for CurrentTime {
         let now_ms = BATCH_TIME.get().unwrap_or_else(|| self.clock.now_ms());
         Ok(ColumnarValue::Scalar(match self.part {
             Part::Timestamp => ScalarValue::TimestampMillisecond(Some(now_ms), None),
+            Part::Instant => {
+                ScalarValue::TimestampMillisecond(Some(now_ms), Some(INSTANT_ZONE.into()))
+            }
             Part::Date => ScalarValue::Date32(Some(now_ms.div_euclid(DAY_MS) as i32)),
             Part::Time => ScalarValue::Time32Millisecond(Some(now_ms.rem_euclid(DAY_MS) as i32)),
             Part::Seconds => ScalarValue::Int64(Some(now_ms.div_euclid(1000))),

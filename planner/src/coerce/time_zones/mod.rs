@@ -1,0 +1,53 @@
+//! Makes expressions on instants follow the session's time zone.
+//!
+//! DataFusion and Arrow read an instant in UTC. Two rules name the session's zone wherever that
+//! matters. In a UTC session they leave most expressions unchanged.
+//!
+//! 1. Before coercion, `calendar` rewrites calls and arithmetic that read the calendar.
+//! 2. After coercion, `casts` rewrites the explicit and implicit casts to and from instants.
+//!
+//! Earlier rules therefore convert between an instant and local time with an ordinary cast.
+
+mod calendar;
+mod casts;
+
+use datafusion::error::Result;
+use datafusion::logical_expr::LogicalPlan;
+use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_engine::time::Zone;
+
+pub(crate) use self::casts::{cast_in_zone, converts_instants};
+use crate::session::QueryContext;
+use crate::walk::walk;
+
+/// Applies the rule that precedes DataFusion's coercion.
+///
+/// # Errors
+/// If an expression cannot follow the zone.
+pub(crate) fn localize_calendar(
+    plan: LogicalPlan,
+    context: QueryContext<'_>,
+) -> Result<LogicalPlan> {
+    let semantics = context.semantics();
+    if semantics.version < SemanticsVersion::V2 || semantics.zone == Zone::UTC {
+        return Ok(plan);
+    }
+    let calendar = calendar::Calendar { semantics, functions: context.functions };
+    walk(plan, &[], &[&|expr, schema| calendar.rewrite(expr, schema)])
+}
+
+/// Applies the rule that follows DataFusion's coercion.
+///
+/// # Errors
+/// If the registry lacks a function.
+pub(crate) fn localize_casts(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
+    let semantics = context.semantics();
+    if semantics.version < SemanticsVersion::V2 {
+        return Ok(plan);
+    }
+    walk(
+        plan,
+        &[],
+        &[&|expr, schema| casts::rewrite(expr, schema, semantics.zone, context.functions)],
+    )
+}
