@@ -25,7 +25,7 @@ use crate::check::types::{check_constants, check_types};
 use crate::check::{sizes, subquery_depth};
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
-    arguments, arithmetic, common_type, literals, map_keys, range_frames, row_casts,
+    arguments, arithmetic, common_type, conversions, literals, map_keys, range_frames, row_casts,
     set_operations, time_precision, time_zones, type_hints, wide_sums,
 };
 use crate::execution::Engine;
@@ -112,6 +112,8 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
     let plan = time_zones::localize_calendar(plan, context)?;
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
     let plan = time_zones::localize_casts(plan, context)?;
+    let overflow = context.session.settings.overflow();
+    let plan = conversions::convert_casts(plan, context.semantics(), overflow)?;
     let plan = sizes::limit_sizes(plan)?;
     let string_casts = StringCasts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;
@@ -137,7 +139,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
         }],
         &[],
     )?;
-    arithmetic::check_overflow(plan, context.functions, context.session.settings.overflow())
+    arithmetic::check_overflow(plan, context.functions, overflow)
 }
 
 /// Runs all phases on a bound plan.

@@ -47,6 +47,7 @@ pub use internal::arithmetic::{
 };
 pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
+pub use internal::cast::{BINARY_LENGTH, Conversion, is_own_cast};
 pub use internal::change_weight::CHANGE_WEIGHT;
 pub(crate) use internal::floor_cast::floor_cast;
 pub use internal::floor_cast::{TO_COARSER, loses_time_precision};
@@ -106,6 +107,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(regexp::functions());
     functions.extend(rename_fields::functions());
     functions.extend(assign::functions());
+    functions.extend(internal::cast::functions());
     functions.extend(like_escape::functions());
     functions.extend(interval_order::functions());
     functions.extend(interval_arithmetic::functions());

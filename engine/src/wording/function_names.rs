@@ -14,6 +14,11 @@ pub const AS_WRITTEN: &str = "as_written";
 /// the SQL standard. Fractions are rounded or truncated as by CAST. A value that does not fit is an
 /// error that names the table and the column.
 pub const ASSIGN: &str = "assign";
+/// `cast_v2(value, typed NULL, is_try, wraps, digits)` is a cast that also parses exponents in
+/// decimals. The options are the fields of `Conversion`.
+pub(crate) const CAST_V2: &str = "cast_v2";
+/// Like [`CAST_V2`], by Flink's rules.
+pub(crate) const FLINK_CAST: &str = "flink_cast";
 /// `checked_chain('+-', a, b, c)` computes `a + b - c` from left to right, with overflow checks.
 pub const CHECKED_CHAIN: &str = "checked_chain";
 /// `checked_concat(strings…)` is `||` with a size check.

@@ -163,6 +163,9 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
         let of = expression_sql(call.args().first()?);
         return Some(format!("CAST({of} AS {})", type_sql(call.return_type())));
     }
+    if let Some(cast) = operators::cast_sql(call) {
+        return Some(cast);
+    }
     let is_operator = [CHECKED_CHAIN, INTERVAL_TIMES].contains(&call.name());
     if arithmetic_operator(call.name()).is_some() || is_operator {
         return None;

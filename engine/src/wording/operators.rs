@@ -8,8 +8,10 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Literal, NegativeExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
-use super::expression_sql;
-use super::function_names::{CHECKED_CHAIN, INTERVAL_TIMES, arithmetic_operator, chain_operator};
+use super::function_names::{
+    CAST_V2, CHECKED_CHAIN, FLINK_CAST, INTERVAL_TIMES, arithmetic_operator, chain_operator,
+};
+use super::{expression_sql, type_sql};
 
 /// Converts a checked arithmetic call, or the CASE that short-circuits an AND or OR, back to
 /// operators.
@@ -40,6 +42,16 @@ pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalEx
         return Some(Arc::new(NegativeExpr::new(Arc::clone(operand))));
     }
     call.args().iter().cloned().reduce(|left, right| between(left, op, right))
+}
+
+/// Formats a call that replaced a CAST or TRY_CAST.
+pub(super) fn cast_sql(call: &ScalarFunctionExpr) -> Option<String> {
+    let (CAST_V2 | FLINK_CAST, [value, _, is_try, ..]) = (call.name(), call.args()) else {
+        return None;
+    };
+    let is_try = *is_try.downcast_ref::<Literal>()?.value() == ScalarValue::from(true);
+    let keyword = if is_try { "TRY_CAST" } else { "CAST" };
+    Some(format!("{keyword}({} AS {})", expression_sql(value), type_sql(call.return_type())))
 }
 
 /// Parenthesizes a right operand of equal precedence, as in `a - (b - c)`.

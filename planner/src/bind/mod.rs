@@ -7,6 +7,7 @@ mod casts;
 mod changelog;
 mod element;
 mod explicit;
+mod flink_types;
 mod group_window;
 mod hinted;
 mod relation;
@@ -142,6 +143,9 @@ impl<'a> Binder<'a> {
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
         time_zones::rewrite(&mut query, self.context.semantics())?;
+        if self.context.semantics().is_flink() {
+            flink_types::apply_flink_types(&mut query);
+        }
         casts::disambiguate_casts(&mut query, self.context.functions);
         state_ttl::mark_tables(&mut query);
         self.staged.stage(self.context, &mut query);
@@ -154,6 +158,9 @@ impl<'a> Binder<'a> {
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
         time_zones::rewrite(&mut expr, self.context.semantics())?;
+        if self.context.semantics().is_flink() {
+            flink_types::apply_flink_types(&mut expr);
+        }
         self.staged.stage(self.context, &mut expr);
         SqlToRel::new(self).sql_to_expr(expr, schema, &mut context)
     }

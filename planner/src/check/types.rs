@@ -15,6 +15,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{Optimizer, OptimizerContext};
+use rainstorm_engine::function::is_own_cast;
 use rainstorm_engine::wording::type_sql;
 use sqlparser::tokenizer::Span;
 
@@ -147,7 +148,7 @@ fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         let message = format!("cannot cast {} to {}", type_sql(from), type_sql(to));
         SqlError::at(SqlErrorCode::Type, span_of(expr), message)
     };
-    if !can_cast_types(from, to) || !same_shape(from, to) {
+    if !(can_cast_types(from, to) || is_own_cast(from, to)) || !same_shape(from, to) {
         return Err(fail(refused()));
     }
     if is_ambiguous_cast(from, to) {

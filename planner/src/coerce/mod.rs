@@ -5,6 +5,7 @@
 pub(crate) mod arguments;
 pub(crate) mod arithmetic;
 pub(crate) mod common_type;
+pub(crate) mod conversions;
 pub(crate) mod literals;
 pub(crate) mod map_keys;
 pub(crate) mod range_frames;

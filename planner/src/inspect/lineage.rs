@@ -14,6 +14,12 @@ pub(crate) trait Measure: Copy + Default {
     /// Combines the measures of two alternative definitions of a column, as in a UNION.
     fn either(self, other: Self) -> Self;
 
+    /// Returns the expressions that define a column of a node other than a projection, if the
+    /// measure looks at them.
+    fn other_definitions(_node: &LogicalPlan, _index: usize) -> Vec<&Expr> {
+        Vec::new()
+    }
+
     /// Returns whether the measure propagates through a node.
     fn passes(_node: &LogicalPlan) -> bool {
         true
@@ -49,8 +55,12 @@ impl<'a, M: Measure> Lineage<'a, M> {
             return *known;
         }
         let defined = |expr: &Expr| M::of_definition(expr, &|it| self.of_input(node, it));
+        let others = M::other_definitions(node, index);
         let measure = match node {
             _ if !M::passes(node) => M::default(),
+            _ if !others.is_empty() => {
+                others.into_iter().map(defined).fold(M::default(), M::either)
+            }
             LogicalPlan::Projection(projection) => defined(&projection.expr[index]),
             LogicalPlan::Aggregate(it) => it.group_expr.get(index).map(defined).unwrap_or_default(),
             LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {

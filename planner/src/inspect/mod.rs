@@ -4,6 +4,7 @@ pub(crate) mod comparison;
 mod fields;
 mod lineage;
 mod names;
+mod timestamp_digits;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use sqlparser::tokenizer::Span;
 pub(crate) use self::fields::{leaf, narrowed};
 pub(crate) use self::lineage::{Lineage, Measure};
 pub(crate) use self::names::{free_name, internal_name};
+pub(crate) use self::timestamp_digits::TimestampDigits;
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;

@@ -15,6 +15,7 @@ use datafusion::logical_expr::{AggregateUDF, HigherOrderUDF, ScalarUDF, WindowUD
 
 use super::aggregate::percentile;
 use super::internal::arithmetic::{Links, LongQuotients};
+use super::internal::cast::{BINARY_LENGTH, CAST_V2, FLINK_CAST};
 use super::overrides::date_bin;
 use super::overrides::date_trunc;
 use super::overrides::rounding;
@@ -95,6 +96,9 @@ fn insert<T>(
 const INTERNAL: &[&str] = &[
     AS_WRITTEN,
     ASSIGN,
+    BINARY_LENGTH,
+    CAST_V2,
+    FLINK_CAST,
     CHANGE_WEIGHT,
     WITH_ORDINALITY,
     CHECKED_CHAIN,
