@@ -8,19 +8,24 @@
 //! 2. [`coerce`] runs DataFusion's analyzer, and then corrects its result.
 //! 3. [`check_constants`] evaluates the constants, so that their errors appear before anything
 //!    runs.
+//!
+//! Views, tables and functions with another dialect or time zone are analyzed by themselves.
+//! [`seal_pinned`] hides them from these phases, and [`coerce`] inlines them at its end.
 
 use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
+use datafusion::logical_expr::{
+    EmptyRelation, Expr, LogicalPlan, Projection, UserDefinedLogicalNode,
+};
 use datafusion::optimizer::analyzer::Analyzer;
 use rainstorm_engine::function::{Registry, TO_COARSER};
 
-use crate::bind::StagedExpression;
+use crate::bind::{PinnedExpression, StagedExpression};
 use crate::check::types::{check_constants, check_types};
 use crate::check::{sizes, subquery_depth};
 use crate::coerce::string_casts::StringCasts;
@@ -33,6 +38,7 @@ use crate::normalize::equality::Equality;
 use crate::normalize::{chains, grouping_sets, in_lists, nondeterministic, repeated_ctes};
 use crate::options::options;
 use crate::session::QueryContext;
+use crate::stream::{Pinned, Sealed, node_of, plan_of};
 use crate::subquery::{extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
 use crate::walk::{has_expression, walk, with_outer_types};
@@ -87,6 +93,71 @@ pub(crate) fn prepare(
     }
 }
 
+/// Analyzes the pinned parts of a bound plan with their own semantics. It must precede [`prepare`].
+///
+/// # Errors
+/// If types in these parts are incompatible.
+pub(crate) fn seal_pinned(
+    plan: LogicalPlan,
+    engine: Engine,
+    context: QueryContext<'_>,
+) -> Result<LogicalPlan> {
+    let mut plan = plan;
+    if has_node::<Pinned>(&plan)? {
+        // Copies of a WITH query must get their own call numbers while these are still visible.
+        let sealed = repeated_ctes::renumber_repeated_calls(plan)?.rewrite_down(|node| {
+            let Some(Pinned { input, semantics }) = node_of(&node) else {
+                return Ok(Transformed::no(node));
+            };
+            let session = &context.session.with_semantics(*semantics);
+            let plan = analyze(input.clone(), engine, QueryContext { session, ..context })?;
+            Ok(Transformed::yes(plan_of(Sealed { plan })))
+        })?;
+        plan = sealed.data;
+    }
+    if !has_expression(&plan, |expr| PinnedExpression::of(expr).is_some())? {
+        return Ok(plan);
+    }
+    let typed = |expr: Expr| {
+        Ok(match PinnedExpression::of(&expr) {
+            Some((pinned, arguments)) => {
+                Transformed::yes(pinned.with_typing(analyze_expression).call(arguments.to_vec()))
+            }
+            None => Transformed::no(expr),
+        })
+    };
+    // Schemas are recomputed when the literals get their types.
+    Ok(plan.rewrite_up(|node| node.map_expressions(|expr| expr.rewrite_up(typed)))?.data)
+}
+
+/// Replaces what [`seal_pinned`] has hidden with its analyzed plan or expression.
+fn inline_pinned(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let has_calls = has_expression(&plan, |expr| PinnedExpression::of(expr).is_some())?;
+    let call = |expr: Expr, schema: &DFSchema| match PinnedExpression::of(&expr) {
+        Some((pinned, arguments)) => pinned.inlined(arguments, schema).map(Transformed::yes),
+        None => Ok(Transformed::no(expr)),
+    };
+    let plan = if has_calls { walk(plan, &[], &[&call])? } else { plan };
+    if !has_node::<Sealed>(&plan)? {
+        return Ok(plan);
+    }
+    let inlined = plan.rewrite_up(|node| {
+        Ok(match node_of(&node) {
+            Some(Sealed { plan }) => Transformed::yes(plan.clone()),
+            None => Transformed::no(node),
+        })
+    })?;
+    Ok(inlined.data)
+}
+
+/// Returns whether a plan or one of its subqueries has a node of this type.
+fn has_node<T: UserDefinedLogicalNode + 'static>(plan: &LogicalPlan) -> Result<bool> {
+    let walked = plan.apply_with_subqueries(|node| {
+        Ok(node_of::<T>(node).map_or(TreeNodeRecursion::Continue, |_| TreeNodeRecursion::Stop))
+    })?;
+    Ok(walked == TreeNodeRecursion::Stop)
+}
+
 /// Makes the steps of staged expressions follow the same rules as the query around them.
 fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
     if !has_expression(&plan, |expr| StagedExpression::of(expr).is_some())? {
@@ -139,7 +210,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
         }],
         &[],
     )?;
-    arithmetic::check_overflow(plan, context.functions, overflow)
+    arithmetic::check_overflow(plan, context.functions, overflow).and_then(inline_pinned)
 }
 
 /// Runs all phases on a bound plan.
@@ -151,6 +222,7 @@ pub(crate) fn analyze(
     engine: Engine,
     context: QueryContext<'_>,
 ) -> Result<LogicalPlan> {
+    let plan = seal_pinned(plan, engine, context)?;
     let plan = coerce(prepare(plan, engine, context.functions)?, context)?;
     check_constants(&plan)?;
     Ok(plan)
@@ -169,6 +241,7 @@ pub(crate) fn analyze_expression(
     let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(schema) };
     let rows = Arc::new(LogicalPlan::EmptyRelation(rows));
     let query = LogicalPlan::Projection(Projection::try_new(vec![expr], rows)?);
+    let query = seal_pinned(query, Engine::Streaming, context)?;
     let plan = coerce(prepare(query, Engine::Streaming, context.functions)?, context)?;
     let column = Arc::clone(&plan.schema().fields()[0]);
     Ok((plan.expressions().swap_remove(0), column))

@@ -4,6 +4,7 @@
 //! is kept as text, because it must neither prevent a start nor be lost.
 
 use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::SemanticsVersion;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use crate::catalog::{Catalog, Unreadable};
@@ -11,13 +12,8 @@ use crate::define::Definer;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse::{self, ParseAttempt};
 use crate::session::Session;
+use crate::show::{CATALOG_HEADER, CATALOG_VERSION};
 use crate::statement::{ObjectKind, Statement};
-
-/// The newest version of the catalog's format that this release reads.
-const VERSION: u32 = 1;
-/// The prefix of a catalog's first line, which the version follows. Version 1 is written without
-/// that line.
-const HEADER: &str = "-- rainstorm catalog ";
 
 /// Builds a catalog from its script.
 ///
@@ -34,7 +30,14 @@ pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, Sql
             let message = "a stored catalog can contain only CREATE statements";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message).into());
         };
-        if let Err(errors) = define(&definer, &mut session, &attempt) {
+        let defined = define(&definer, &mut session, &attempt).or_else(|errors| {
+            // A job of an earlier release may need a definition that only its semantics accept.
+            session.settings.fix_semantics_version(SemanticsVersion::V1);
+            let defined = define(&definer, &mut session, &attempt);
+            session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+            defined.map_err(|_| errors)
+        });
+        if let Err(errors) = defined {
             session.catalog.put_unreadable(unreadable(kind, &attempt, &errors));
         }
     }
@@ -42,14 +45,14 @@ pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, Sql
 }
 
 fn check_version(script: &str) -> Result<(), SqlErrors> {
-    let header = script.lines().next().and_then(|line| line.strip_prefix(HEADER));
+    let header = script.lines().next().and_then(|line| line.strip_prefix(CATALOG_HEADER));
     let found = header.and_then(|version| version.parse().ok()).unwrap_or(1);
-    if found <= VERSION {
+    if found <= CATALOG_VERSION {
         return Ok(());
     }
     let message = format!(
         "it has version {found} of the format 'catalog', and this release reads versions up to \
-         {VERSION}; use a newer release"
+         {CATALOG_VERSION}; use a newer release"
     );
     Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).into())
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph};
+use rainstorm_engine::semantics::Semantics;
 
 /// A SQL script with the context that is needed to interpret it.
 #[derive(Debug, Clone, Default)]
@@ -66,13 +67,15 @@ pub enum Step {
     Job(Box<JobPlan>),
 }
 
-/// A step and the `statement-timeout` that was set when it was planned.
+/// A step, with the `statement-timeout` and the semantics that were set when it was planned.
 #[derive(Debug)]
 pub struct TimedStep {
     /// The step.
     pub step: Step,
     /// `None` if there is no timeout.
     pub timeout: Option<Duration>,
+    /// The dialect, the time zone and the version, which a job's checkpoints record.
+    pub semantics: Semantics,
 }
 
 /// A planned streaming job.

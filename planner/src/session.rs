@@ -34,6 +34,13 @@ impl Session {
         exact.or_else(|| layers.iter().find_map(|layer| layer.relation(name)))
     }
 
+    /// Returns a copy in which SQL has another meaning.
+    pub(crate) fn with_semantics(&self, semantics: Semantics) -> Self {
+        let mut session = self.clone();
+        session.settings.set_semantics(semantics);
+        session
+    }
+
     /// Finds a table.
     pub fn table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
         match self.relation(name)? {

@@ -5,15 +5,24 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_engine::connector::DIALECT;
 use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::{Dialect, Semantics};
 
 use crate::catalog::{
     Catalog, Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
 };
+use crate::parse::pin::{Pin, has_pin};
 use crate::query;
 use crate::session::Session;
 use crate::statement::Show;
 use crate::types::{identifier_sql, type_sql};
+
+/// The newest version of the stored catalog's format. Version 2 adds dialects and time zones.
+pub(crate) const CATALOG_VERSION: u32 = 2;
+/// The prefix of a catalog's first line, which the version follows. Version 1 is written without
+/// that line.
+pub(crate) const CATALOG_HEADER: &str = "-- rainstorm catalog ";
 
 /// Builds a batch of string columns.
 pub(crate) fn text_rows<const N: usize>(
@@ -111,7 +120,21 @@ impl Catalog {
         texts.extend(self.ordered_functions().map(|(order, function)| (order, function.to_sql())));
         texts.extend(self.ordered_unreadable().map(|(order, kept)| (order, kept.sql.clone())));
         texts.sort_unstable();
-        texts.into_iter().fold(String::new(), |script, (_, text)| script + &text + ";\n\n")
+        let header = self.has_pins().then(|| format!("{CATALOG_HEADER}{CATALOG_VERSION}\n"));
+        texts
+            .into_iter()
+            .fold(header.unwrap_or_default(), |script, (_, text)| script + &text + ";\n\n")
+    }
+
+    /// Returns whether any definition names a dialect or a time zone.
+    fn has_pins(&self) -> bool {
+        let is_pinned = |relation: &Relation| match relation {
+            Relation::Table(table) => {
+                table.dialect() != Dialect::Default || table.expressions().any(has_pin)
+            }
+            Relation::View(view) => view.pin() != Pin::IMPLICIT,
+        };
+        self.relations().any(is_pinned) || self.functions().any(|function| has_pin(&function.body))
     }
 }
 
@@ -122,6 +145,23 @@ impl Relation {
         match self {
             Self::Table(table) => table.to_sql(),
             Self::View(view) => view.to_sql(),
+        }
+    }
+
+    /// Returns a CREATE statement that has the object's meaning in a session with these semantics.
+    pub(crate) fn to_sql_in(&self, session: Semantics) -> String {
+        match self {
+            Self::Table(table) if table.dialect() != session.dialect => {
+                let mut table = (**table).clone();
+                table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
+                table.to_sql()
+            }
+            Self::View(view) if view.pin() != Pin::of(session) => {
+                let mut query = (*view.query).clone();
+                view.pin().attach(&mut query);
+                ViewDefinition { query: query.into(), ..(**view).clone() }.to_sql()
+            }
+            _ => self.to_sql(),
         }
     }
 }
@@ -184,6 +224,11 @@ impl ViewDefinition {
         }
         if let Some(comment) = &self.comment {
             let _ = write!(sql, " COMMENT {}", text_sql(comment));
+        }
+        if let Some(pin) = Pin::of_query(&self.query) {
+            let option = |(key, value)| format!("'{key}' = '{value}'");
+            let options: Vec<String> = pin.options().map(option).collect();
+            let _ = write!(sql, " WITH ({})", options.join(", "));
         }
         let _ = write!(sql, " AS\n{}", self.query_sql);
         sql

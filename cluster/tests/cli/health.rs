@@ -41,7 +41,7 @@ async fn an_unreadable_catalog_fails_only_sql_until_it_is_repaired() {
     }
     for (stored, cause) in [
         ("garbage", "CREATE statements"),
-        ("-- rainstorm catalog 2\n", "version 2 of the format 'catalog'"),
+        ("-- rainstorm catalog 99\n", "version 99 of the format 'catalog'"),
     ] {
         quorum.store().put(&path, stored.into()).await.unwrap();
         let ran = sql(&quorum, "CREATE VIEW other AS SELECT 1 AS n").await;

@@ -10,6 +10,7 @@ mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
+mod pinned;
 mod relation;
 mod staged;
 mod state_ttl;
@@ -18,6 +19,7 @@ mod time_zones;
 mod unnest;
 mod window_table;
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::Arc;
 
@@ -37,9 +39,12 @@ use datafusion::sql::planner::{PlannerContext, SqlToRel};
 use rainstorm_engine::function::{
     Registry, WITH_ORDINALITY, WRAPPING_SUM, function_for, with_new_call_number,
 };
+use rainstorm_engine::semantics::Semantics;
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
+pub(crate) use self::pinned::PinnedExpression;
+use self::pinned::PinnedFunctions;
 use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
@@ -50,10 +55,11 @@ use crate::catalog::{
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
+use crate::parse::pin::needs_no_pin;
 use crate::resolve::{check_expanded_size, resolve_query};
 use crate::session::QueryContext;
 use crate::settings::Overflow;
-use crate::stream::{Results, Watermark, derive, plan_of};
+use crate::stream::{Pinned, Results, Watermark, derive, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 use crate::visit::check_cancelled;
 
@@ -113,6 +119,7 @@ struct Binder<'a> {
     /// Whether `rainstorm.logs` is read as an unbounded stream.
     follows: bool,
     staged: StagedFunctions,
+    pinned: PinnedFunctions,
 }
 
 impl<'a> Binder<'a> {
@@ -131,6 +138,7 @@ impl<'a> Binder<'a> {
             open_views: RefCell::default(),
             follows: false,
             staged: StagedFunctions::default(),
+            pinned: PinnedFunctions::default(),
         }
     }
 
@@ -140,6 +148,8 @@ impl<'a> Binder<'a> {
             check_expanded_size(self.context.session, query).map_err(fail)?;
         }
         let mut query = query.clone();
+        // First, so that no other step reads them with the query's semantics.
+        self.pinned.extract(self.context, &mut query);
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
         time_zones::rewrite(&mut query, self.context.semantics())?;
@@ -157,12 +167,43 @@ impl<'a> Binder<'a> {
 
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
+        self.pinned.extract(self.context, &mut expr);
         time_zones::rewrite(&mut expr, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut expr);
         }
         self.staged.stage(self.context, &mut expr);
         SqlToRel::new(self).sql_to_expr(expr, schema, &mut context)
+    }
+
+    /// Binds a part of the query with other semantics, and marks it for the analyzer.
+    fn pinned_plan(
+        &self,
+        semantics: Semantics,
+        bind: impl FnOnce(&Binder<'_>) -> Result<LogicalPlan>,
+    ) -> Result<LogicalPlan> {
+        let session = &self.context.session.with_semantics(semantics);
+        let binder = Binder::new(QueryContext { session, ..self.context });
+        let binder =
+            Binder { open_views: self.open_views.clone(), follows: self.follows, ..binder };
+        Ok(plan_of(Pinned { input: bind(&binder)?, semantics }))
+    }
+
+    /// Binds a table in its own dialect and in the query's time zone.
+    fn table_in_dialect(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
+        let semantics = Semantics { dialect: table.dialect(), ..self.context.semantics() };
+        if semantics == self.context.semantics() || table.expressions().all(needs_no_pin) {
+            return self.table(table);
+        }
+        let name = TableReference::bare(table.name.as_str());
+        let plan = self.pinned_plan(semantics, |binder| {
+            let source = binder.table(table)?;
+            match source.get_logical_plan().map(Cow::into_owned) {
+                Some(plan) => Ok(plan),
+                None => LogicalPlanBuilder::scan(name, source, None)?.build(),
+            }
+        })?;
+        Ok(Arc::new(PlannedRelation::new(plan)))
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
@@ -238,9 +279,14 @@ impl<'a> Binder<'a> {
     }
 
     fn view_plan(&self, view: &ViewDefinition) -> Result<LogicalPlan> {
+        let semantics = view.pin().within(self.context.semantics());
+        if semantics != self.context.semantics() {
+            return self.pinned_plan(semantics, |binder| binder.view_plan(view));
+        }
         let in_view = |cause| fail(ViewError { view: view.name.clone(), cause });
         let context = QueryContext { base_directory: None, ..self.context };
-        let resolved = resolve_query(context, &view.query).map_err(fail).map_err(in_view)?;
+        let query = Query { settings: None, ..(*view.query).clone() };
+        let resolved = resolve_query(context, &query).map_err(fail).map_err(in_view)?;
         let plan = self.query(&resolved).map_err(in_view)?;
         if view.columns.is_empty() {
             return Ok(plan);
@@ -277,9 +323,9 @@ fn physical(name: &str) -> Expr {
 impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.context.session.relation(name.table()) {
-            Some(Relation::Table(table)) => {
-                self.table(followed(table).filter(|_| self.follows).as_ref().unwrap_or(table))
-            }
+            Some(Relation::Table(table)) => self.table_in_dialect(
+                followed(table).filter(|_| self.follows).as_ref().unwrap_or(table),
+            ),
             Some(Relation::View(view)) => self.view(view),
             None => plan_err!("there is no table or view '{name}'"),
         }
@@ -307,6 +353,7 @@ impl ContextProvider for Binder<'_> {
             .scalar(function_for(name, self.context.semantics()))
             .map(with_new_call_number)
             .or_else(|| self.staged.get(name))
+            .or_else(|| self.pinned.get(name))
     }
 
     fn get_higher_order_meta(&self, _: &str) -> Option<Arc<HigherOrderUDF>> {

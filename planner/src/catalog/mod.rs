@@ -17,6 +17,7 @@ use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
+use crate::parse::pin::Pin;
 use crate::statement::{ObjectKind, TableOption};
 
 /// The definition of a table: its columns, its connector and the connector's options.
@@ -90,6 +91,15 @@ impl TableDefinition {
     #[must_use]
     pub fn dialect(&self) -> Dialect {
         dialect_of(&self.options)
+    }
+
+    /// Returns the expressions of its computed columns and of its watermark.
+    pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        let computed = self.columns.iter().filter_map(|column| match &column.kind {
+            ColumnKind::Computed(expr) => Some(&**expr),
+            ColumnKind::Physical => None,
+        });
+        computed.chain(self.watermark.iter().map(|(_, expr)| &**expr))
     }
 
     /// Returns the columns that the connector reads or writes.
@@ -206,7 +216,8 @@ pub struct ViewDefinition {
     pub name: String,
     /// The column names. If empty, the query's column names are used.
     pub columns: Vec<String>,
-    /// The query as written. Its names are resolved each time the view is used.
+    /// The query as written. Its names are resolved each time the view is used. Its `settings`
+    /// hold the view's dialect and time zone, unless these are the default and UTC.
     pub query: Opaque<Query>,
     /// The query's text.
     pub query_sql: String,
@@ -214,6 +225,13 @@ pub struct ViewDefinition {
     pub temporary: bool,
     /// COMMENT.
     pub comment: Option<String>,
+}
+
+impl ViewDefinition {
+    /// Returns the dialect and the time zone that it was created with.
+    pub(crate) fn pin(&self) -> Pin {
+        Pin::of_query(&self.query).unwrap_or(Pin::IMPLICIT)
+    }
 }
 
 /// The definition of a SQL function, which is inlined at each call.
@@ -226,10 +244,18 @@ pub struct FunctionDefinition {
     /// The type of the result.
     pub return_type: DataType,
     /// The expression that computes the result. Calls of other SQL functions are already inlined,
-    /// so dropping those does not affect this function.
+    /// so dropping those does not affect this function. A call around it names the function's
+    /// dialect and time zone, unless these are the default and UTC.
     pub body: Opaque<Expr>,
     /// Whether the function is dropped when its session ends.
     pub temporary: bool,
+}
+
+impl FunctionDefinition {
+    /// Returns the dialect and the time zone that it was created with, and its body without them.
+    pub(crate) fn pinned_body(&self) -> (Pin, &Expr) {
+        Pin::of_expr(&self.body).unwrap_or((Pin::IMPLICIT, &self.body))
+    }
 }
 
 /// A table or a view. They share one namespace.

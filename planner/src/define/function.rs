@@ -2,19 +2,27 @@
 
 use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Field, Schema};
-use sqlparser::ast::Spanned;
+use sqlparser::ast::{Expr, Spanned};
 
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::expression::expression_type;
+use crate::parse::pin::Pin;
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
 use crate::statement::CreateFunction;
 use crate::types::type_sql;
 
+/// Returns whether CREATE FUNCTION refuses a name. Only the built-in functions of 0.1.0 are
+/// reserved, so that no later one breaks a script: the script's function takes precedence.
+pub(super) fn is_reserved(name: &str) -> bool {
+    include_str!("reserved_names.txt").split_whitespace().any(|it| it.eq_ignore_ascii_case(name))
+}
+
 pub(super) fn define_function(
     context: QueryContext<'_>,
     create: &CreateFunction,
+    body: &Expr,
 ) -> Result<FunctionDefinition, SqlErrors> {
     let mut fields: Vec<Field> = Vec::new();
     for (name, data_type) in &create.args {
@@ -26,7 +34,7 @@ pub(super) fn define_function(
         fields.push(Field::new(&name.value, data_type.clone(), true));
     }
     let schema = Schema::new(fields);
-    let body = resolve_expression(context, &create.body, &schema)?;
+    let body = resolve_expression(context, body, &schema)?;
     let result = expression_type(context, &body, &schema)?;
     if !fits(result.data_type(), &create.return_type) {
         let message = format!(
@@ -37,6 +45,10 @@ pub(super) fn define_function(
         );
         return Err(SqlError::at(SqlErrorCode::Type, create.body.span(), message).into());
     }
+    let pin = Pin::of(context.semantics());
+    // A pin around the whole body must be the function's own, not that of a function that it calls.
+    let body = if Pin::of_expr(&body).is_some() { Expr::Nested(Box::new(body)) } else { body };
+    let body = if pin == Pin::IMPLICIT { body } else { pin.wrap(body) };
     let args = create.args.iter().map(|(name, data_type)| (name.value.clone(), data_type.clone()));
     Ok(FunctionDefinition {
         name: create.name.value.clone(),

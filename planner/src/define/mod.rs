@@ -5,10 +5,13 @@ mod table;
 
 use std::sync::Arc;
 
-use sqlparser::ast::Ident;
+use rainstorm_engine::connector::DIALECT;
+use sqlparser::ast::{Ident, Query};
 
+use self::function::is_reserved;
 use crate::catalog::{Catalog, Relation, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::parse::pin::Pin;
 use crate::query;
 use crate::resolve::{is_built_in, resolve_query};
 use crate::session::{QueryContext, Session};
@@ -31,6 +34,18 @@ impl Definer<'_> {
         QueryContext { session, functions: self.functions, base_directory: None }
     }
 
+    /// Returns the session in which the SQL of a definition is read.
+    fn session_of(&self, session: &Session, pin: Pin) -> Session {
+        let mut own = session.with_semantics(pin.within(session.settings.semantics()));
+        // Stored expressions have no calls of SQL functions, so such a name means the built-in one.
+        for function in session.functions().filter(|_| !self.checked) {
+            if is_built_in(self.functions, &function.name) {
+                layer(&mut own, function.temporary).remove_exact_function(&function.name);
+            }
+        }
+        own
+    }
+
     pub(crate) fn create_table(
         &self,
         session: &mut Session,
@@ -39,7 +54,10 @@ impl Definer<'_> {
         if let Some(message) = relation_exists(session, &create.name, create.mode, "table")? {
             return Ok(message);
         }
-        let table = self.define_table(self.context(session), create)?;
+        let options: Vec<_> =
+            create.options.iter().filter(|it| it.key == DIALECT).cloned().collect();
+        let own = self.session_of(session, Pin::of_options(&options)?);
+        let table = self.define_table(self.context(&own), create)?;
         layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));
         Ok(format!("table {} created", create.name.value))
     }
@@ -52,13 +70,19 @@ impl Definer<'_> {
         if let Some(message) = relation_exists(session, &create.name, create.mode, "view")? {
             return Ok(message);
         }
+        let own = self.session_of(session, Pin::of_query(&create.query).unwrap_or_default());
+        let mut query = Query { settings: None, ..(*create.query).clone() };
         if self.checked {
-            self.check_view(session, create)?;
+            self.check_view(&own, create, &query)?;
+        }
+        let pin = Pin::of(own.settings.semantics());
+        if pin != Pin::IMPLICIT {
+            pin.attach(&mut query);
         }
         let view = ViewDefinition {
             name: create.name.value.clone(),
             columns: create.columns.iter().map(|name| name.value.clone()).collect(),
-            query: (*create.query).clone().into(),
+            query: query.into(),
             query_sql: create.query_sql.clone(),
             temporary: create.mode.temporary,
             comment: create.comment.clone(),
@@ -68,14 +92,19 @@ impl Definer<'_> {
     }
 
     /// Binds a view's query, so that its errors are reported at their positions in the script.
-    fn check_view(&self, session: &Session, create: &CreateView) -> Result<(), SqlErrors> {
+    fn check_view(
+        &self,
+        session: &Session,
+        create: &CreateView,
+        query: &Query,
+    ) -> Result<(), SqlErrors> {
         let context = self.context(session);
         // OR REPLACE must not build a view on its old self.
         let mut without = session.clone();
         layer(&mut without, create.mode.temporary).remove_exact_relation(&create.name.value);
         let without = self.context(&without);
         let context = if create.mode.or_replace { without } else { context };
-        let resolved = resolve_query(context, &create.query)?;
+        let resolved = resolve_query(context, query)?;
         let schema = query::query_schema(context, &resolved)?;
         if create.columns.is_empty() || create.columns.len() == schema.fields().len() {
             return Ok(());
@@ -102,16 +131,17 @@ impl Definer<'_> {
         if layer_of(session) && !create.mode.or_replace {
             return exists(name, create.mode, "function");
         }
-        if self.checked && is_built_in(self.functions, &name.value) {
+        if self.checked && is_reserved(&name.value) {
             let message = format!("'{}' is the name of a built-in function", name.value);
             return Err(SqlError::at(SqlErrorCode::Exists, name.span, message).into());
         }
+        let (pin, body) = Pin::of_expr(&create.body).unwrap_or((Pin::default(), &create.body));
         // OR REPLACE must not build a function on its old self.
-        let mut without = session.clone();
+        let mut without = self.session_of(session, pin);
         if create.mode.or_replace {
             layer(&mut without, create.mode.temporary).remove_exact_function(&name.value);
         }
-        let function = function::define_function(self.context(&without), create)?;
+        let function = function::define_function(self.context(&without), create, body)?;
         layer(session, create.mode.temporary).put_function(Arc::new(function));
         Ok(format!("function {} created", name.value))
     }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use rainstorm_engine::connector::DIALECT;
+use rainstorm_engine::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
+use crate::parse::pin::{Pin, needs_no_pin};
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, TableOption};
@@ -38,9 +40,10 @@ impl Definer<'_> {
             table.watermark = Some((time, expr.into()));
         }
         self.set_options(&mut table, create)?;
-        if context.semantics().is_flink() {
-            table.options.entry(DIALECT.to_owned()).or_insert_with(|| "flink".to_owned());
-        }
+        match context.semantics().dialect {
+            Dialect::Default => table.options.remove(DIALECT),
+            other => table.options.insert(DIALECT.to_owned(), other.name().to_owned()),
+        };
         if table.physical_columns().next().is_none() {
             let message = format!("table '{}' has no physical columns", table.name);
             let code = SqlErrorCode::InvalidStatement;
@@ -108,7 +111,25 @@ fn template(context: QueryContext<'_>, create: &CreateTable) -> Result<TableDefi
         let suggestion = suggest(&like.value, context.session.relation_names());
         return Err(error.with_suggestion(suggestion).into());
     };
-    Ok(TableDefinition { name, temporary, comment, ..(**table).clone() })
+    let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
+    if table.dialect() != context.semantics().dialect {
+        pin_expressions(&mut copy);
+    }
+    Ok(copy)
+}
+
+/// Makes the expressions of a table keep their meaning in a copy that has another dialect.
+fn pin_expressions(table: &mut TableDefinition) {
+    let pin = Pin { dialect: Some(table.dialect()), zone: None };
+    let computed = table.columns.iter_mut().filter_map(|column| match &mut column.kind {
+        ColumnKind::Computed(expr) => Some(expr),
+        ColumnKind::Physical => None,
+    });
+    for expr in computed.chain(table.watermark.iter_mut().map(|(_, expr)| expr)) {
+        if !needs_no_pin(expr) {
+            *expr = pin.wrap((**expr).clone()).into();
+        }
+    }
 }
 
 fn add_columns(

@@ -5,6 +5,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token};
 
 use super::StatementParser;
+use super::pin::Pin;
 use super::types::parse_type;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{CreateFunction, CreateMode, CreateView, Statement};
@@ -49,9 +50,13 @@ impl StatementParser<'_> {
             Vec::new()
         };
         let comment = self.parse_comment()?;
+        let options = if self.accept("WITH") { Some(self.parse_options()?) } else { None };
         self.expect("AS")?;
         let start = self.parser.peek_token_ref().span.start;
-        let query = self.parser.parse_query()?;
+        let mut query = self.parser.parse_query()?;
+        if let Some(options) = options {
+            Pin::of_options(&options)?.attach(&mut query);
+        }
         let query_sql = self.source.slice(Span::new(start, self.end)).to_owned();
         Ok(Statement::CreateView(CreateView { name, mode, columns, query, query_sql, comment }))
     }

@@ -10,6 +10,7 @@ mod failures;
 mod hint;
 mod instant_literal;
 pub(crate) mod interval;
+pub(crate) mod pin;
 mod query;
 pub(crate) mod snippet;
 mod source;

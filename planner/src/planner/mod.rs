@@ -203,7 +203,7 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
             Statement::ShowCreate(name) => {
-                let sql = self.relation(name)?.to_sql();
+                let sql = self.relation(name)?.to_sql_in(self.context().semantics());
                 self.push(Step::Rows(show::text_rows(["sql"], [[sql]])));
                 Ok(())
             }
@@ -219,7 +219,9 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn push(&mut self, step: Step) {
-        self.steps.push(TimedStep { step, timeout: self.session.settings.statement_timeout() });
+        let settings = &self.session.settings;
+        let (timeout, semantics) = (settings.statement_timeout(), settings.semantics());
+        self.steps.push(TimedStep { step, timeout, semantics });
     }
 
     /// Returns how long the planning of a statement may take. SET and RESET never time out, except

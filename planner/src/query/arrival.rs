@@ -26,7 +26,7 @@ use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, ORDER_COLUMNS};
 use crate::bind::counts_copies;
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::inspect::internal_name;
-use crate::stream::unaliased;
+use crate::stream::{Pinned, node_of, plan_of, unaliased};
 use crate::visit::Rewrite;
 
 /// Aggregates whose result depends on the order of their input.
@@ -152,6 +152,10 @@ fn with_position(plan: &LogicalPlan, names: &Names) -> Result<Option<LogicalPlan
             has_upserts.then(|| lines_with_position(plan.clone(), Vec::new(), names)).transpose()
         }
         LogicalPlan::Unnest(_) => standing_rows(plan, names),
+        _ if let Some(Pinned { input, semantics }) = node_of(plan) => {
+            let pinned = |input| plan_of(Pinned { input, semantics: *semantics });
+            Ok(with_position(input, names)?.map(pinned))
+        }
         LogicalPlan::Projection(projection) => {
             let Some(input) = with_position(&projection.input, names)? else { return Ok(None) };
             let position = names.position_in(&input).into_iter().flatten();

@@ -18,7 +18,7 @@ use super::assign;
 use super::batch::{self, BatchPlan};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
-use crate::analyzer::{coerce, prepare};
+use crate::analyzer::{coerce, prepare, seal_pinned};
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::check::types::check_constants;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
@@ -93,6 +93,7 @@ impl BoundInsert {
         let reads = tables_of(&bound).map_err(place)?;
         let partition = assign::overwritten_partition(context, table, &insert)?;
         let assigned = |bound, engine| {
+            let bound = seal_pinned(bound, engine, context).map_err(place)?;
             let prepared = prepare(bound, engine, context.functions).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;
             let plan = assign::to_table(context, &prepared, typed, table, &insert)?;

@@ -14,7 +14,7 @@ use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::inspect::describe;
 use crate::lower::Coverage;
 use crate::settings::RuntimeMode;
-use crate::stream::{Results, derive, goes_by_arrival, unaliased};
+use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
 
 /// A plan for either engine.
 #[derive(Debug)]
@@ -71,6 +71,7 @@ impl Inputs {
                 },
                 // Only the streaming engine reports retractions that match no row.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
+                _ if node_of::<Pinned>(node).is_some() => {}
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 other => inputs.are_files &= !orders_by_arrival(other)?,
             }

@@ -10,7 +10,7 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan};
 
 use super::assign::fits;
-use crate::stream::unaliased;
+use crate::stream::{Sealed, node_of, unaliased};
 
 /// The expressions that a column's values come from: one, or one per row of VALUES.
 pub(super) struct SourceExprs<'a> {
@@ -36,6 +36,7 @@ impl<'a> SourceExprs<'a> {
                 })
             }
             LogicalPlan::SubqueryAlias(alias) => Self::of(&alias.input, index),
+            _ if let Some(Sealed { plan }) = node_of(plan) => Self::of(plan, index),
             LogicalPlan::Projection(projection) => {
                 let expr = unaliased(&projection.expr[index]);
                 let schema = projection.input.schema();

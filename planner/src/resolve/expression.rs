@@ -15,8 +15,8 @@ use sqlparser::tokenizer::Span;
 
 use super::Resolver;
 use super::desugar::expansion::{
-    check_nodes, definition_of, expanded_body, expanded_nodes, has_large_operands, is_unexpanded,
-    nodes,
+    can_stay_unexpanded, check_nodes, definition_of, expanded_body, expanded_nodes,
+    has_large_operands, leave_unexpanded, nodes,
 };
 use super::desugar::functions::{
     RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS, quote_unit, rename, rewrite_call, rewrite_quantified,
@@ -29,6 +29,7 @@ use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
 use crate::parse::interval;
+use crate::parse::pin::{Pin, is_marker};
 use crate::statement::ObjectKind;
 use crate::visit::visit_expressions;
 
@@ -139,13 +140,16 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         if let Expr::Function(call) = expr {
             tuples::count_as_one(call);
         }
+        if self.resolver.leaves_unexpanded(expr) {
+            leave_unexpanded(expr);
+            return ControlFlow::Continue(());
+        }
         let rewritten = match &*expr {
             Expr::InSubquery { expr, subquery, negated } if let Expr::Tuple(values) = &**expr => {
                 let test =
                     tuples::is_in(values, subquery, *negated, self.resolver.context.functions);
                 test.map_err(|error| self.resolver.errors.push(error)).ok()
             }
-            other if self.resolver.leaves_unexpanded(other) => None,
             Expr::Function(function) => self.resolver.rewrite(function),
             other => rewrite_rounding(other)
                 .or_else(|| rewrite_quantified(other))
@@ -186,7 +190,8 @@ impl Resolver<'_> {
         let [ObjectNamePart::Identifier(name)] = function.name.0.as_slice() else { return };
         let functions = self.context.functions;
         let known = self.context.session.function(&name.value).is_some()
-            || is_built_in(functions, &name.value);
+            || is_built_in(functions, &name.value)
+            || is_marker(&name.value);
         if has_wildcard(&function.args) && !name.value.eq_ignore_ascii_case("count") {
             let message = format!("{} does not take *", name.value.to_uppercase());
             let error = SqlError::at(SqlErrorCode::Type, name.span, message);
@@ -259,7 +264,7 @@ impl Resolver<'_> {
             _ => true,
         };
         !self.is_stored
-            && is_unexpanded(self.context, expr)
+            && can_stay_unexpanded(self.context, expr)
             && has_large_operands(expr)
             && has_its_arguments()
     }
@@ -320,7 +325,11 @@ impl Resolver<'_> {
             self.errors.push(error);
             return Some(Expr::value(Value::Null));
         }
-        Some(expanded_body(definition, &arguments))
+        let (pin, _) = definition.pinned_body();
+        // A computed column is read in any time zone.
+        let is_pinned = pin != Pin::of(self.context.semantics())
+            || self.is_stored && pin.zone != Pin::IMPLICIT.zone;
+        Some(expanded_body(definition, &arguments, is_pinned))
     }
 }
 

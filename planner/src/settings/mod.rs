@@ -195,6 +195,13 @@ impl Settings {
         }
     }
 
+    /// Sets everything that [`semantics`](Self::semantics) returns.
+    pub(crate) fn set_semantics(&mut self, semantics: Semantics) {
+        self.values.insert(DIALECT, semantics.dialect.name().to_owned());
+        self.values.insert(TIME_ZONE, semantics.zone.to_string());
+        self.semantics_version = semantics.version;
+    }
+
     /// Plans queries as an earlier release did, to restore a job that it started.
     pub fn fix_semantics_version(&mut self, version: SemanticsVersion) {
         self.semantics_version = version;

@@ -13,6 +13,7 @@ mod interval;
 mod join;
 mod nodes;
 mod over;
+mod pinned;
 mod property;
 mod rules;
 mod session;
@@ -30,6 +31,7 @@ pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
 pub(crate) use nodes::{TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of};
 pub(crate) use over::{RunningCalls, goes_by_arrival, is_arrival};
+pub(crate) use pinned::{Pinned, Sealed};
 pub(crate) use property::{
     OutputWatermark, Properties, Results, State, TimeColumn, TimeDomain, WindowPart,
 };

@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
 use rainstorm_engine::graph::Window;
 use rainstorm_engine::wording::describe_ms;
 
+use super::pinned::{Pinned, Sealed};
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
     WindowPart, WindowShape,
@@ -96,7 +97,7 @@ macro_rules! known_nodes {
     };
 }
 
-known_nodes!(Watermark, WindowTable, SessionTable, TemporalTable, TopN, StateTtl);
+known_nodes!(Watermark, WindowTable, SessionTable, TemporalTable, TopN, StateTtl, Pinned, Sealed);
 
 /// Wraps a node as a plan.
 pub(crate) fn plan_of(node: impl Node) -> LogicalPlan {

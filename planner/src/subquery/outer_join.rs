@@ -16,6 +16,7 @@ use sqlparser::tokenizer::Span;
 use super::extract::{self, columns_of};
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
+use crate::stream::{Sealed, node_of};
 use crate::walk::is_subquery;
 
 const IS_PAIRED: &str = "is paired";
@@ -89,6 +90,9 @@ fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     plan.apply_with_subqueries(|node| {
         varies |= matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Window(_));
         varies |= node.expressions().iter().any(Expr::is_volatile);
+        if let Some(Sealed { plan }) = node_of(node) {
+            varies |= !is_repeatable(plan)?;
+        }
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(!varies)

@@ -18,6 +18,7 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder,
 use rainstorm_engine::function::Registry;
 
 use crate::inspect::internal_name;
+use crate::stream::{Sealed, node_of};
 use crate::walk::with_parts_joined;
 
 const ROWS: &str = "rows of a subquery";
@@ -75,6 +76,6 @@ fn is_global_aggregate(query: &LogicalPlan) -> bool {
         LogicalPlan::Projection(node) => is_global_aggregate(&node.input),
         LogicalPlan::SubqueryAlias(node) => is_global_aggregate(&node.input),
         LogicalPlan::Aggregate(node) => node.group_expr.is_empty(),
-        _ => false,
+        other => node_of(other).is_some_and(|Sealed { plan }| is_global_aggregate(plan)),
     }
 }

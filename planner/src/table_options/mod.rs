@@ -3,7 +3,7 @@
 mod path;
 
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
-use rainstorm_engine::connector::{OptionSubject, validate};
+use rainstorm_engine::connector::{DIALECT, OptionSubject, validate};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::path::absolute_url;
@@ -27,11 +27,11 @@ pub(crate) fn check_hint(
         Err(error.with_help(help).into())
     };
     for option in options.iter_mut() {
-        if option.key == "connector" {
-            let message = "a hint cannot change a table's connector";
+        if ["connector", DIALECT].contains(&&*option.key) {
+            let message = format!("a hint cannot change a table's {}", option.key);
             return refused(
                 option.key_span,
-                message,
+                &message,
                 "use CREATE TABLE … LIKE to define a table with other options",
             );
         }

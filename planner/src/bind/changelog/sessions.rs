@@ -12,7 +12,7 @@ use super::columns;
 use super::windows::{last_column, timed_lines};
 use crate::inspect::internal_name;
 use crate::stream::{
-    FIRED_AT, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
+    FIRED_AT, Pinned, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
 };
 use crate::walk::walk;
 
@@ -70,11 +70,13 @@ fn with_firing(plan: &LogicalPlan) -> Result<Option<(LogicalPlan, Vec<usize>)>> 
         let session = session.collect::<Option<Vec<_>>>().filter(|_| table.is_of_lines);
         return Ok(session.map(|session| (plan.clone(), session)));
     }
-    let (LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_)) =
-        plan
-    else {
+    let passes = matches!(
+        plan,
+        LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_)
+    );
+    if !passes && node_of::<Pinned>(plan).is_none() {
         return Ok(None);
-    };
+    }
     let (below, exprs) = (plan.inputs()[0], plan.expressions());
     let Some((input, session)) = with_firing(below)? else { return Ok(None) };
     if !matches!(plan, LogicalPlan::Projection(_)) {

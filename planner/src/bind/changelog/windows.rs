@@ -12,7 +12,7 @@ use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 use super::{columns, counts_copies, sessions, standing};
 use crate::inspect::internal_name;
 use crate::stream::{
-    TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
+    Pinned, TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
 };
 use crate::walk::{is_subquery, walk};
 
@@ -89,7 +89,8 @@ fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
             .map(Some);
     }
     let passes = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_))
-        || node_of::<Watermark>(plan).is_some();
+        || node_of::<Watermark>(plan).is_some()
+        || node_of::<Pinned>(plan).is_some();
     passes.then(|| plan.with_new_exprs(exprs, vec![lines])).transpose()
 }
 

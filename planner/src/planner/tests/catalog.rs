@@ -68,3 +68,27 @@ fn what_is_wrong_in_a_view_names_the_view() {
     check("DROP TABLE t", "view 'v': there is no table or view 't'");
     planner().catalog(&session.catalog.to_script()).expect("a broken view is still read back");
 }
+
+#[test]
+fn a_stored_catalog_keeps_dialects_and_time_zones() {
+    let mut session = Session::default();
+    plan(&mut session, "CREATE FUNCTION f(s STRING) RETURNS STRING RETURN CONCAT('a', s)")
+        .expect("plans");
+    assert!(session.catalog.to_script().starts_with("CREATE"), "this is still version 1");
+    plan(
+        &mut session,
+        "SET 'table.sql-dialect' = 'flink'; SET 'table.local-time-zone' = 'Asia/Tokyo';
+         CREATE FUNCTION g(s STRING) RETURNS STRING RETURN f(CONCAT('b', s));
+         CREATE TABLE t (s STRING, c AS g(s)) WITH ('connector' = 'datagen');
+         CREATE VIEW v AS SELECT c FROM t;
+         RESET;
+         CREATE FUNCTION h(s STRING) RETURNS STRING RETURN g(s);",
+    )
+    .expect("plans");
+    let script = session.catalog.to_script();
+    assert!(script.starts_with("-- rainstorm catalog 2\n"), "{script}");
+    assert!(script.contains("WITH ('sql-dialect' = 'flink', 'local-time-zone' = 'Asia/Tokyo') AS"));
+    let restored = planner().catalog(&script).expect("restores");
+    assert_eq!(restored.unreadable().count(), 0, "{script}");
+    assert_eq!(restored.to_script(), script);
+}

@@ -15,6 +15,7 @@ use super::functions::rewrite_rounding;
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, unsupported};
 use crate::parse::named_type;
+use crate::parse::pin::{Pin, has_pin, of_caller};
 use crate::resolve::expression::{plain_arguments, with_fields};
 use crate::session::QueryContext;
 use crate::visit::{visit_expressions, visit_mut};
@@ -25,10 +26,36 @@ const COPIED_NODES_MAX: usize = 1000;
 /// The maximum number of nodes that an expression may expand to.
 const EXPANDED_NODES_MAX: usize = 200_000;
 
-/// Returns whether an expression is of a kind that [`expansion`] expands.
+/// The quote, which no script can write, around the name of a call that is left to the binder. An
+/// inlined body may call a built-in function whose name a SQL function has taken since.
+const UNEXPANDED: char = '[';
+
+/// Marks an expression as left for the binder to expand.
+pub(in crate::resolve) fn leave_unexpanded(expr: &mut Expr) {
+    if let Expr::Function(call) = expr
+        && let [ObjectNamePart::Identifier(name)] = call.name.0.as_mut_slice()
+    {
+        name.quote_style = Some(UNEXPANDED);
+    }
+}
+
+/// Returns whether an expression was left for [`expansion`] to expand.
 pub(crate) fn is_unexpanded(context: QueryContext<'_>, expr: &Expr) -> bool {
+    let is_marked = |call: &Function| {
+        let name = call.name.0.first().and_then(ObjectNamePart::as_ident);
+        name.is_some_and(|name| name.quote_style == Some(UNEXPANDED))
+    };
+    !matches!(expr, Expr::Function(call) if !is_marked(call)) && can_stay_unexpanded(context, expr)
+}
+
+/// Returns whether an expression is of a kind that [`expansion`] expands. That does not include
+/// pins, which the binder has handled by then.
+pub(in crate::resolve) fn can_stay_unexpanded(context: QueryContext<'_>, expr: &Expr) -> bool {
     match expr {
-        Expr::Function(call) => definition_of(context, call).is_some(),
+        Expr::Function(call) => definition_of(context, call).is_some_and(|definition| {
+            let (pin, body) = definition.pinned_body();
+            pin == Pin::of(context.semantics()) && !has_pin(body)
+        }),
         Expr::Ceil { field: CeilFloorKind::DateTimeField(field), .. } => {
             *field != DateTimeField::NoDateTime
         }
@@ -39,7 +66,7 @@ pub(crate) fn is_unexpanded(context: QueryContext<'_>, expr: &Expr) -> bool {
 /// Returns the expansion of an expression that was left unexpanded.
 pub(crate) fn expansion(context: QueryContext<'_>, expr: &Expr) -> Option<Expr> {
     let Expr::Function(call) = expr else { return rewrite_rounding(expr) };
-    Some(expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?))
+    Some(expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?, false))
 }
 
 pub(in crate::resolve) fn definition_of<'a>(
@@ -96,14 +123,18 @@ pub(in crate::resolve) fn nodes(tree: &impl Visit) -> usize {
     count
 }
 
-/// Returns the body of a function with arguments in place of its parameters.
+/// Returns the body of a function with arguments in place of its parameters. If it `is_pinned`, the
+/// body keeps the function's dialect and time zone, and the arguments keep the caller's.
 pub(in crate::resolve) fn expanded_body(
     definition: &FunctionDefinition,
     arguments: &[Expr],
+    is_pinned: bool,
 ) -> Expr {
-    let mut body = (*definition.body).clone();
-    let _ = visit_mut(&mut body, &mut Substitution { definition, arguments });
-    cast(body, &definition.return_type)
+    let (pin, body) = definition.pinned_body();
+    let mut body = body.clone();
+    let _ = visit_mut(&mut body, &mut Substitution { definition, arguments, is_pinned });
+    let body = cast(body, &definition.return_type);
+    if is_pinned { pin.wrap(body) } else { body }
 }
 
 /// Returns the index of the parameter that an expression names, and the fields that it selects.
@@ -130,6 +161,7 @@ fn cast(expr: Expr, data_type: &DataType) -> Expr {
 struct Substitution<'a> {
     definition: &'a FunctionDefinition,
     arguments: &'a [Expr],
+    is_pinned: bool,
 }
 
 impl VisitorMut for Substitution<'_> {
@@ -138,6 +170,7 @@ impl VisitorMut for Substitution<'_> {
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if let Some((index, fields)) = parameter(self.definition, expr) {
             let argument = cast(self.arguments[index].clone(), &self.definition.args[index].1);
+            let argument = if self.is_pinned { of_caller(argument) } else { argument };
             *expr = with_fields(argument, fields);
         }
         ControlFlow::Continue(())

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::array::AsArray;
 use libtest_mimic::Failed;
 use rainstorm_planner::Planner;
-use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_planner::error::{SqlError, SqlErrorCode};
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
 
@@ -53,7 +53,7 @@ fn generate(planner: &Planner, source: &str) -> (String, Vec<String>) {
         };
         let name = signature.split('(').next().unwrap_or(signature);
         let primary = primary_name(planner, name);
-        if !names.contains_key(&primary) && !is_reserved(planner, name) {
+        if !names.contains_key(&primary) && !is_known(planner, name) {
             problems.push(format!("{SOURCE}: there is no function {name}; remove its entry"));
         }
         if !std::mem::replace(&mut in_table, true) {
@@ -102,7 +102,14 @@ fn primary_name(planner: &Planner, name: &str) -> String {
         .unwrap_or_else(|| name.to_owned())
 }
 
-/// Tells whether the planner reserves a name, as it does for special forms such as `TUMBLE_START`.
+/// Tells whether the planner knows a name that no registry lists, such as `TUMBLE_START`.
+fn is_known(planner: &Planner, name: &str) -> bool {
+    let called = planner.plan(&mut Session::default(), &script(format!("SELECT {name}(1)")));
+    let is_unknown = |error: &SqlError| error.code == SqlErrorCode::UnknownFunction;
+    is_reserved(planner, name) || !called.is_err_and(|errors| errors.0.iter().any(is_unknown))
+}
+
+/// Tells whether CREATE FUNCTION refuses a name, as it does for the built-in functions of 0.1.0.
 fn is_reserved(planner: &Planner, name: &str) -> bool {
     let create = script(format!("CREATE FUNCTION `{name}`() RETURNS INT RETURN 1"));
     let planned = planner.plan(&mut Session::default(), &create);
