@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::{JobGraph, Node, hash_of, structural_ids};
 use rainstorm_engine::migration::{release_0_1_0, single_node};
+use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_engine::time::{ClockRef, SystemClock};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
@@ -16,8 +17,10 @@ const MODE: &str = "execution.runtime-mode";
 /// Planning recurses.
 const STACK_BYTES: usize = 256 << 20;
 
-/// Plans statements in a session, as streams unless they are marked otherwise.
+/// Plans statements in a session, as streams unless they are marked otherwise. The ids were recorded
+/// under version 1 of SQL semantics, with which a job that has them is restored.
 fn plan(planner: &Planner, session: &mut Session, text: &str, mode: &str) -> Vec<JobGraph> {
+    session.settings.fix_semantics_version(SemanticsVersion::V1);
     session.settings.set(MODE, mode).expect("a mode");
     session.settings.set("parallelism.default", "2").expect("a parallelism");
     let script = Script { text: text.into(), base_directory: "/".into(), variables: [].into() };

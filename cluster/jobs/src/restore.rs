@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::{Error, OperatorId, Result};
 
 use crate::checkpoint::manifest::{Head, Manifest};
@@ -36,6 +37,41 @@ pub fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Result<()> {
         return failed(format!("the job has since finished and replaced table '{table}'"));
     }
     check_query(graph, manifest, Start::OwnCheckpoint).or_else(failed)
+}
+
+/// Checks that a graph [with stored ids](with_stored_ids), which was planned with `semantics`, gives
+/// the state of a checkpoint the meaning that it had. If the dialect or the time zone has changed,
+/// not even an expression that only feeds the state may differ.
+///
+/// # Errors
+/// `Restore`, naming the settings and the operators.
+pub fn check_semantics(graph: &JobGraph, semantics: Semantics, manifest: &Manifest) -> Result<()> {
+    let before = manifest.semantics;
+    let settings = [
+        (
+            "table.sql-dialect",
+            before.dialect.name().to_owned(),
+            semantics.dialect.name().to_owned(),
+        ),
+        ("table.local-time-zone", before.zone.to_string(), semantics.zone.to_string()),
+    ];
+    let changed: Vec<_> = (settings.into_iter().filter(|(_, was, now)| was != now))
+        .map(|(key, was, now)| format!("{key} was '{was}' and is now '{now}'"))
+        .collect();
+    if changed.is_empty() || manifest.checkpoint.last {
+        return Ok(());
+    }
+    let affected = outline::reinterpreted(&Outline::of(graph), manifest);
+    if affected.is_empty() {
+        return Ok(());
+    }
+    let reason = format!(
+        "{}, which changes the meaning of the state of {}. Undo the change, or start from the \
+         beginning with --fresh",
+        changed.join(", and "),
+        affected.join(" and of ")
+    );
+    Err(Error::Restore { what: format!("checkpoint {}", manifest.checkpoint.epoch), reason })
 }
 
 /// Checks that the job has not been rolled back past one of its own savepoints.
@@ -179,6 +215,7 @@ mod tests {
             sinks: BTreeMap::new(),
             tables: BTreeMap::new(),
             query: None,
+            semantics: Semantics::default(),
         }
     }
 

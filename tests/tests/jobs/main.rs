@@ -5,6 +5,7 @@ mod limit;
 mod monitor;
 mod rescale;
 mod restart;
+mod semantics;
 mod side_by_side;
 mod statements;
 mod suspended;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::connector::{CommitId, Committable, Split, SplitState};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::{Epoch, Generation, JobId, OperatorId};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ pub(crate) const HEAD_FORMAT: u16 = 1;
 /// The format version of the attempt record that [`Head::attempt`] names.
 pub const ATTEMPT_FORMAT: u16 = 1;
 /// The format version of [`Manifest`]. Earlier versions are described in [`super::migration`].
-pub(crate) const FORMAT: u16 = 3;
+pub(crate) const FORMAT: u16 = 4;
 
 /// The only mutable object in a job's checkpoint store. It records who may commit and which
 /// checkpoints exist. Anything that it does not reference is garbage.
@@ -123,6 +124,10 @@ pub struct Manifest {
     /// The query that wrote it; `None` before format 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<Arc<Outline>>,
+    /// The semantics that its job was planned with. Before format 4, they were version 1 in the
+    /// default dialect and UTC.
+    #[serde(default = "super::semantics::unrecorded", with = "super::semantics")]
+    pub semantics: Semantics,
 }
 
 impl Manifest {
@@ -297,6 +302,10 @@ mod tests {
             sinks: [(key(9), vec!["{}".to_owned()])].into(),
             tables: [(key(9), "out".to_owned())].into(),
             query: Some(Arc::default()),
+            semantics: Semantics {
+                zone: "Asia/Tokyo".parse().expect("a zone"),
+                ..Semantics::default()
+            },
         };
         let text = serde_json::to_string(&manifest).expect("encode");
         assert_eq!(serde_json::from_str::<Manifest>(&text).expect("decode"), manifest);

@@ -3,8 +3,9 @@
 //!
 //! | format | release | lacks |
 //! | --- | --- | --- |
-//! | 1 | single-node | ancestors, the tables written, the outline of the query |
-//! | 2 | 0.1.0 | the outline of the query |
+//! | 1 | single-node | ancestors, the tables written, the outline of the query, the semantics |
+//! | 2 | 0.1.0 | the outline of the query, the semantics |
+//! | 3 | builds before 0.2.0 | the semantics |
 
 use std::collections::{BTreeMap, BTreeSet};
 

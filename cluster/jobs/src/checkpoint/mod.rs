@@ -8,6 +8,7 @@
 pub(crate) mod manifest;
 pub(crate) mod migration;
 pub(crate) mod outline;
+mod semantics;
 pub(crate) mod store;
 
 use rainstorm_engine::Epoch;

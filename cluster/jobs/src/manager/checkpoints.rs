@@ -113,7 +113,7 @@ impl JobManager {
             let manifest = pending.complete(
                 self.committed,
                 &self.graph,
-                &self.outline,
+                (&self.outline, self.semantics),
                 generation,
                 attempt,
                 &self.ancestors,

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use rainstorm_base::time::Instant;
 use rainstorm_engine::connector::SplitState;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
@@ -52,6 +53,7 @@ pub struct JobManager {
     graph: Arc<JobGraph>,
     /// The description of the graph that checkpoints record. It is the same at every parallelism.
     outline: Arc<Outline>,
+    semantics: Semantics,
     state: JobState,
     generation: Generation,
     attempt: Attempt,
@@ -174,12 +176,19 @@ impl JobManager {
             next_graph: None,
             failure: None,
             outline: Arc::new(Outline::of(&graph)),
+            semantics: Semantics::default(),
             graph,
         };
         let restores = job.config.restore.is_some();
         job.enter(if restores { JobState::Restoring } else { JobState::Scheduling }, effects);
         effects.push(Effect::Prepare);
         job
+    }
+
+    /// Sets the semantics that the graph was planned with, for the job's checkpoints to record.
+    #[must_use]
+    pub fn with_semantics(self, semantics: Semantics) -> Self {
+        Self { semantics, ..self }
     }
 
     /// Returns the job's state.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_base::time::Instant;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Epoch, Generation};
 
@@ -70,7 +71,7 @@ impl PendingCheckpoint {
         &mut self,
         committed: Epoch,
         graph: &JobGraph,
-        query: &Arc<Outline>,
+        (query, semantics): (&Arc<Outline>, Semantics),
         generation: Generation,
         attempt: Attempt,
         ancestors: &[Ancestor],
@@ -121,6 +122,7 @@ impl PendingCheckpoint {
                 .map(|sink| (OperatorKey(sink.id), sink.table.clone()))
                 .collect(),
             query: Some(Arc::clone(query)),
+            semantics,
         });
         self.manifest = Some(Arc::clone(&manifest));
         manifest

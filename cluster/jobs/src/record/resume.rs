@@ -1,9 +1,11 @@
-//! Builds the request with which a new leader resumes a submitted script.
+//! Finds out how to resume a script: the request for a new leader, and the semantics to plan it with.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::{Error, ErrorKind, Result};
+use object_store::path::Path;
+use rainstorm_engine::semantics::Semantics;
+use rainstorm_engine::{Epoch, Error, ErrorKind, Result};
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 
@@ -26,11 +28,8 @@ impl JobRecords {
         let record = self.read(name).await?;
         let Some(submission) = record.active_submission().cloned() else { return Ok(None) };
         let finished = record.last_run.unwrap_or_default().finished;
-        let steps = directory(name).join("steps");
-        let listed = self.files.list_with_delimiter(Some(&steps)).await;
-        let listed = listed.map_err(|error| Error::storage(format!("list {steps}"), error))?;
         let mut has_checkpoint = false;
-        for step in listed.common_prefixes {
+        for step in self.steps(name).await? {
             let number = step.filename().and_then(|number| number.parse::<usize>().ok());
             let store = CheckpointStore::new(Arc::clone(&self.files), step, writer);
             let Some(held) = store.head().await? else { continue };
@@ -47,6 +46,44 @@ impl JobRecords {
         let request = ExecuteRequest { restore, fresh: !has_checkpoint, from, ..request };
         Ok(Some((submission.id, request)))
     }
+
+    /// Returns the semantics of the checkpoints that `restore` selects, one for each job of the
+    /// script that has such a checkpoint.
+    ///
+    /// # Errors
+    /// `Storage`. A damaged checkpoint is skipped, because the restore itself reports it.
+    pub async fn semantics(
+        &self,
+        name: &str,
+        restore: Restore,
+        writer: &str,
+    ) -> Result<Vec<Semantics>> {
+        let mut found = Vec::new();
+        for step in self.steps(name).await? {
+            let store = CheckpointStore::new(Arc::clone(&self.files), step, writer);
+            match semantics_in(&store, restore).await {
+                Err(Error::Restore { .. }) => {}
+                read => found.extend(read?),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the directories of a script's checkpoint stores.
+    async fn steps(&self, name: &str) -> Result<Vec<Path>> {
+        let steps = directory(name).join("steps");
+        let listed = self.files.list_with_delimiter(Some(&steps)).await;
+        Ok(listed.map_err(|error| Error::storage(format!("list {steps}"), error))?.common_prefixes)
+    }
+}
+
+async fn semantics_in(store: &CheckpointStore, restore: Restore) -> Result<Option<Semantics>> {
+    let checkpoint = match restore.epoch {
+        0 => store.head().await?.and_then(|held| held.head.checkpoints.last().copied()),
+        epoch => Some(store.find(Epoch(epoch)).await?),
+    };
+    let Some(checkpoint) = checkpoint else { return Ok(None) };
+    Ok(Some(store.manifest(&checkpoint).await?.semantics))
 }
 
 /// Fails if the files that a job resumes from are temporarily unavailable. The job itself reports

@@ -24,6 +24,7 @@ use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Clock, Instant};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::{SinkTarget, Stage};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
 use rainstorm_jobs::{
@@ -53,6 +54,8 @@ const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub struct JobRun {
     /// The job graph.
     pub graph: SharedGraph,
+    /// The semantics that the graph was planned with.
+    pub semantics: Semantics,
     /// The configuration of its job manager.
     pub config: JobConfig,
     /// Its checkpoint store.
@@ -143,7 +146,8 @@ async fn drive_to_end(
     let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
-    let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects);
+    let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects)
+        .with_semantics(run.semantics);
     let mut driver = Driver {
         tables: Arc::new(Committer::new(runner.connectors.clone())),
         runner,

@@ -80,6 +80,7 @@ impl Test {
         let run = JobRun {
             resumes: false,
             graph: graph(connector),
+            semantics: Semantics::default(),
             config: JobConfig { restore, ..JobConfig::new(id) },
             store: store.clone(),
             supersedes: vec![],

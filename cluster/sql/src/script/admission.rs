@@ -145,7 +145,9 @@ impl ScriptRun {
         let store = self.checkpoints(number);
         let Some(held) = store.head().await? else { return Ok(()) };
         let manifest = store.manifest(checkpoint).await?;
-        restore::check(&restore::with_stored_ids(&plan.graph, &manifest), &held.head, &manifest)
+        let graph = restore::with_stored_ids(&plan.graph, &manifest);
+        restore::check_semantics(&graph, self.semantics[number - 1], &manifest)?;
+        restore::check(&graph, &held.head, &manifest)
     }
 
     /// Refuses a savepoint that does not fit. Returns its number if the job restores it like one of
@@ -158,6 +160,7 @@ impl ScriptRun {
     ) -> Result<Option<Epoch>, Error> {
         let manifest = restore::read_savepoint(&*self.scripts.node.files, path).await?;
         let graph = restore::with_stored_ids(&plan.graph, &manifest);
+        restore::check_semantics(&graph, self.semantics[number - 1], &manifest)?;
         let saved = restore::savepoint(&graph, path, manifest.clone())?.checkpoint;
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);

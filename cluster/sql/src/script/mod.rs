@@ -20,6 +20,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_jobs::record::{DesiredState, Submission};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
@@ -43,6 +44,9 @@ use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 use crate::statements::Statements;
 
+/// The warning about a restored job that is planned with an earlier version of SQL semantics.
+const OLD_SEMANTICS: &str = "was started by an earlier release and keeps that release's types and \
+    results, some of which have been corrected since; start it with --fresh to adopt the corrections";
 /// The interval between progress events.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a job waits for workers before its client is warned.
@@ -95,6 +99,10 @@ impl Scripts {
         let steps = planned.steps;
         script.is_resumed = resumed_submission.is_some();
         script.admit(&steps).await?;
+        if script.semantics.iter().any(|it| it.version < SemanticsVersion::CURRENT) {
+            tracing::warn!(job_id = script.name, "the job {OLD_SEMANTICS}");
+            send(events, Event::Warning(format!("job {} {OLD_SEMANTICS}", script.name))).await?;
+        }
         if request.detached {
             let submission = resumed_submission.unwrap_or_else(|| unique_id().to_string());
             script.submission = script.named.then_some(submission);
@@ -128,6 +136,8 @@ pub(crate) struct ScriptRun {
     pub(crate) session: String,
     /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
+    /// The semantics that each job was planned with.
+    semantics: Vec<Semantics>,
     /// The `statement-timeout` of each step; empty if the script runs without its client.
     timeouts: Vec<Option<Duration>>,
     /// The inputs for planning its jobs at another parallelism.
@@ -178,6 +188,7 @@ impl ScriptRun {
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
             session: request.session.clone(),
             settings: planned.settings.clone(),
+            semantics: planned.semantics.clone(),
             timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
             replan_inputs: Arc::clone(&planned.replan_inputs),
             durable_steps: Vec::new(),

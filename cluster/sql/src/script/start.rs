@@ -47,6 +47,7 @@ impl ScriptRun {
         let run = JobRun {
             is_named: self.named && config.durable,
             graph,
+            semantics: self.semantics[number - 1],
             config,
             store,
             supersedes: self.superseded(number),

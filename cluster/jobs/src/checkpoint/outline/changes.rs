@@ -47,6 +47,25 @@ pub(crate) fn incompatible_changes(
     changes
 }
 
+/// Returns the titles of the parts whose state or retractions are not computed exactly as in the
+/// checkpoint. Without an outline, that cannot be ruled out for any operator.
+pub(crate) fn reinterpreted(now: &Outline, manifest: &Manifest) -> Vec<String> {
+    let is_same = |old: &Part, new: &Part| {
+        let lineages = |part: &Part| part.stored.iter().map(|it| it.lineage).collect::<Vec<_>>();
+        old.structure == new.structure
+            && lineages(old) == lineages(new)
+            && changed_updates(old, new).is_none()
+    };
+    let differs = |part: &&Part| match &manifest.query {
+        Some(before) if part.is_sink() => {
+            before.0.iter().any(|old| old.id == part.id && changed_updates(old, part).is_some())
+        }
+        Some(before) => !before.0.iter().any(|old| old.id == part.id && is_same(old, part)),
+        None => matches!(part.role, Role::Operator(_)),
+    };
+    now.0.iter().filter(differs).map(|part| part.title.clone()).collect()
+}
+
 /// Returns the title of a table that both the query and the checkpoint's query write.
 pub(crate) fn shared_table(now: &Outline, manifest: &Manifest) -> Option<String> {
     let before = manifest.query.as_deref().cloned().unwrap_or_else(|| migration::outline(manifest));

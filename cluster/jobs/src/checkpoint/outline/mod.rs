@@ -18,7 +18,7 @@ use rainstorm_engine::migration::release_0_1_0;
 use rainstorm_engine::wording::expression_sql;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::changes::{Start, incompatible_changes, shared_table};
+pub(crate) use self::changes::{Start, incompatible_changes, reinterpreted, shared_table};
 pub(crate) use self::matching::stored_ids;
 use crate::checkpoint::manifest::OperatorKey;
 

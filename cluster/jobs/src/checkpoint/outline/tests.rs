@@ -55,6 +55,7 @@ fn changes_from(before: &str, after: &str, start: Start) -> String {
         sinks: BTreeMap::new(),
         tables: BTreeMap::new(),
         query: Some(serde_json::from_str(&outline).unwrap()),
+        semantics: rainstorm_engine::semantics::Semantics::default(),
     };
     let graph = with_stored_ids(&plan(after, 3), &manifest);
     incompatible_changes(&Outline::of(&graph), &manifest, start).join("; ")

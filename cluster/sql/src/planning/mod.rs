@@ -1,4 +1,6 @@
-//! Plans a script in its session. A restored script gets the settings that it was started with.
+//! Plans a script in its session. [`restored`] finds the settings and semantics of a restored one.
+
+mod restored;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +11,8 @@ use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_jobs::Failure;
-use rainstorm_jobs::record::JobRecords;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
@@ -21,9 +23,9 @@ use rainstorm_planner::session::Session;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 
 use crate::events::Stop;
+use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
-use crate::{job_names, planning_threads};
 
 /// The setting for the number of tasks per operator.
 const PARALLELISM: &str = "parallelism.default";
@@ -40,6 +42,8 @@ pub(crate) struct Planned {
     pub(crate) steps: Vec<Step>,
     /// The `statement-timeout` of each step.
     pub(crate) timeouts: Vec<Option<Duration>>,
+    /// The semantics of each of its jobs.
+    pub(crate) semantics: Vec<Semantics>,
     /// The name that `pipeline.name` gives it.
     pub(crate) job_name: Option<String>,
     /// The settings in effect before the script.
@@ -67,6 +71,17 @@ impl ReplanInputs {
     /// Returns the scale of one of its jobs, as first planned.
     pub(crate) fn scale_of(&self, graph: &JobGraph) -> Scale {
         Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
+    }
+}
+
+impl Planned {
+    /// Returns the jobs that take checkpoints, with their semantics.
+    fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+        let jobs = self.steps.iter().filter_map(|step| match step {
+            Step::Job(plan) => Some(plan.as_ref()),
+            _ => None,
+        });
+        jobs.zip(self.semantics.iter().copied()).filter(|(plan, _)| is_durable(plan))
     }
 }
 
@@ -108,6 +123,8 @@ pub(crate) struct ScriptPlanner {
     pub(crate) sessions: Sessions,
     workers: Workers,
     files: Arc<dyn ObjectStore>,
+    /// The name under which this master opens checkpoint stores.
+    writer: String,
 }
 
 impl ScriptPlanner {
@@ -118,6 +135,7 @@ impl ScriptPlanner {
             sessions: Sessions::default(),
             clock: Arc::clone(&node.clock),
             workers: workers.clone(),
+            writer: node.writer.clone(),
             planner,
             files,
         }
@@ -153,30 +171,6 @@ impl ScriptPlanner {
             self.sessions.put(session, state);
         }
         Ok(true)
-    }
-
-    /// Plans a script. A restored script gets the settings that it was started with, unless they
-    /// are overridden now.
-    async fn plan_or_restore(
-        &self,
-        session: Session,
-        request: &ExecuteRequest,
-    ) -> Result<Planned, Stop> {
-        let times_out = !request.detached;
-        let planned = self.plan_in(session.clone(), request, &BTreeMap::new(), times_out).await?;
-        if request.restore.is_none() {
-            return Ok(planned);
-        }
-        // The script itself may give the name.
-        let given = Some(&request.job_name).filter(|name| !name.is_empty());
-        let Some(name) = given.or(planned.job_name.as_ref()) else { return Ok(planned) };
-        job_names::check(name)?;
-        match JobRecords::new(&self.files).read(name).await?.last_run {
-            Some(record) if !record.settings.is_empty() => {
-                self.plan_in(session, request, &record.settings, times_out).await
-            }
-            _ => Ok(planned),
-        }
     }
 
     async fn plan_in(
@@ -217,6 +211,10 @@ impl ScriptPlanner {
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let planned = planning_threads::plan(self.planner.clone(), session, script, clock);
         let (mut session, steps) = planned.await?;
+        // An earlier version belongs to the restored job, not to the session.
+        session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+        let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
+        let semantics = jobs.map(|timed| timed.semantics).collect();
         let (steps, timeouts): (Vec<_>, _) =
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
@@ -241,7 +239,16 @@ impl ScriptPlanner {
             adapts,
         };
         let replan_inputs = Arc::new(replan_inputs);
-        Ok(Planned { session, base: None, steps, timeouts, job_name, settings, replan_inputs })
+        Ok(Planned {
+            session,
+            base: None,
+            steps,
+            timeouts,
+            semantics,
+            job_name,
+            settings,
+            replan_inputs,
+        })
     }
 }
 

@@ -1,0 +1,151 @@
+//! Plans a restored script as it was planned when it started.
+//!
+//! Its settings come from the job's record, and its version of SQL semantics from the checkpoints.
+//! A script has one version for all its jobs. It adopts the current one if no job graph changes.
+
+use std::collections::BTreeMap;
+
+use rainstorm_base::format::Format;
+use rainstorm_engine::Error;
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_jobs::codec::encode_graph;
+use rainstorm_jobs::record::JobRecords;
+use rainstorm_jobs::restore::read_savepoint;
+use rainstorm_planner::session::Session;
+use rainstorm_proto::client::ExecuteRequest;
+
+use super::{Planned, ScriptPlanner};
+use crate::events::Stop;
+use crate::job_names;
+
+const SEMANTICS: Format = Format::new("SQL semantics", SemanticsVersion::CURRENT.0);
+
+/// What is stored about the run that a script continues.
+#[derive(Default)]
+struct Started {
+    /// The settings that apply unless the request or the script overrides them.
+    settings: BTreeMap<String, String>,
+    version: SemanticsVersion,
+}
+
+impl ScriptPlanner {
+    /// Plans a script. A restored script gets the settings that it was started with, unless they
+    /// are overridden now, and the version of SQL semantics that it was started with.
+    pub(super) async fn plan_or_restore(
+        &self,
+        session: Session,
+        request: &ExecuteRequest,
+    ) -> Result<Planned, Stop> {
+        let first = self.plan_as(&session, request, &Started::default()).await;
+        let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
+        if is_stopped || request.restore.is_none() && request.from.is_empty() {
+            return first;
+        }
+        let started = self.started(&session, request, first.as_ref().ok()).await?;
+        let current = if started.settings.is_empty() {
+            first
+        } else {
+            let current = Started { settings: started.settings.clone(), ..Started::default() };
+            self.plan_as(&session, request, &current).await
+        };
+        let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
+        if started.version == SemanticsVersion::CURRENT || has_no_job {
+            return current;
+        }
+        let old = self.plan_as(&session, request, &started).await?;
+        Ok(match current {
+            Ok(current) if have_equal_graphs(&old, &current) => current,
+            // What the script defines outlives its jobs.
+            Ok(current) => Planned { session: current.session, ..old },
+            Err(_) => old,
+        })
+    }
+
+    async fn plan_as(
+        &self,
+        session: &Session,
+        request: &ExecuteRequest,
+        started: &Started,
+    ) -> Result<Planned, Stop> {
+        let mut session = session.clone();
+        session.settings.fix_semantics_version(started.version);
+        Box::pin(self.plan_in(session, request, &started.settings, !request.detached)).await
+    }
+
+    /// Reads what is stored about the run that a request continues. `first` is its plan without
+    /// that knowledge, if it has one.
+    async fn started(
+        &self,
+        session: &Session,
+        request: &ExecuteRequest,
+        first: Option<&Planned>,
+    ) -> Result<Started, Stop> {
+        let Some(restore) = request.restore else {
+            return match read_savepoint(&*self.files, &request.from).await {
+                Ok(saved) => Ok(Started {
+                    settings: inherited(saved.semantics, first),
+                    version: known(saved.semantics.version, &request.from)?,
+                }),
+                // Admission reports it.
+                Err(Error::Restore { .. }) => Ok(Started::default()),
+                Err(other) => Err(other.into()),
+            };
+        };
+        let Some(name) = self.name(session, request, first).await else {
+            return Ok(Started::default());
+        };
+        job_names::check(&name)?;
+        let records = JobRecords::new(&self.files);
+        let settings = records.read(&name).await?.last_run.unwrap_or_default().settings;
+        // A checkpoint with an older version than another is left from an abandoned run.
+        let recorded = records.semantics(&name, restore, &self.writer).await?;
+        let version = recorded.iter().map(|it| it.version).max().unwrap_or_default();
+        Ok(Started { settings, version: known(version, &name)? })
+    }
+
+    /// Returns the name of a request's job. The script itself may give it, and may be valid only
+    /// under earlier semantics.
+    async fn name(
+        &self,
+        session: &Session,
+        request: &ExecuteRequest,
+        first: Option<&Planned>,
+    ) -> Option<String> {
+        if !request.job_name.is_empty() {
+            return Some(request.job_name.clone());
+        }
+        if let Some(first) = first {
+            return first.job_name.clone();
+        }
+        let oldest = Started { version: SemanticsVersion::V1, ..Started::default() };
+        self.plan_as(session, request, &oldest).await.ok()?.job_name
+    }
+}
+
+/// Returns the dialect and the time zone of a savepoint as settings, unless the script has them.
+fn inherited(saved: Semantics, first: Option<&Planned>) -> BTreeMap<String, String> {
+    let own = first.and_then(|it| it.durable_jobs().next()).map(|(_, own)| own).unwrap_or_default();
+    let default = Semantics::default();
+    let mut settings = BTreeMap::new();
+    if own.dialect == default.dialect && saved.dialect != default.dialect {
+        settings.insert("table.sql-dialect".to_owned(), saved.dialect.name().to_owned());
+    }
+    if own.zone == default.zone && saved.zone != default.zone {
+        settings.insert("table.local-time-zone".to_owned(), saved.zone.to_string());
+    }
+    settings
+}
+
+/// Refuses a version of SQL semantics that only a later release has.
+fn known(version: SemanticsVersion, what: &str) -> Result<SemanticsVersion, Error> {
+    let refused = |newer| Error::Restore { what: what.to_owned(), reason: format!("{newer}") };
+    SEMANTICS.check(version.0).map(|()| version).map_err(refused)
+}
+
+/// Returns whether two plans of a script certainly run the same jobs.
+fn have_equal_graphs(one: &Planned, other: &Planned) -> bool {
+    let graphs = |planned: &Planned| -> Option<Vec<_>> {
+        planned.durable_jobs().map(|(plan, _)| encode_graph(&plan.graph).ok()).collect()
+    };
+    graphs(one).is_some_and(|one| graphs(other) == Some(one))
+}
