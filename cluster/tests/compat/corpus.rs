@@ -144,6 +144,7 @@ items! {
     bounded_jobs_of_0_1_0_finish: "1dead9b/bounded",
     jobs_of_0_1_0_resume_inside_files: "1dead9b/inside_files",
     checkpoints_and_savepoints_of_0_1_0_restore: "1dead9b/restores",
+    jobs_of_0_1_0_keep_results_that_were_corrected: "1dead9b/corrections",
     three_masters_of_0_1_0_restart: "1dead9b/three_masters",
     backup_of_0_1_0_restores: "1dead9b/backup",
     catalog_and_tables_of_adb8e90_open: "adb8e90/catalog",

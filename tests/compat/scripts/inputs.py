@@ -40,6 +40,7 @@ STREAMS = {
         + WATERMARK,
     ),
     "payments": monitored("payments", "id INT, k STRING, paid INT, note STRING, " + WATERMARK),
+    "instants": monitored("instants", "id INT, " + WATERMARK.replace("TIMESTAMP", "TIMESTAMP_LTZ")),
     "changes": monitored(
         "changes",
         # No retraction is late.
@@ -96,6 +97,10 @@ def payments(part: int) -> list[str]:
     return ["id,k,paid,note,ts", *with_end(part, lines, "998,end,0,n")]
 
 
+def instants(part: int) -> list[str]:
+    return ["id,ts", *with_end(part, [f"{n},{timestamp(n)}" for n in PARTS[part]], "999")]
+
+
 def changes(part: int) -> list[str]:
     def line(op: str, n: int, v: int) -> str:
         return f"{op},{n},{key(n)},{v},{n % 9 / 4},{note(n)},{timestamp(n)}"
@@ -123,6 +128,7 @@ def upserts(part: int) -> list[str]:
 LINES: dict[str, Callable[[int], list[str]]] = {
     "events": events,
     "payments": payments,
+    "instants": instants,
     "changes": changes,
     "upserts": upserts,
 }

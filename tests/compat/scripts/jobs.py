@@ -21,6 +21,8 @@ class Insert:
     partitioned_by: str = ""
     options: str = ""
     verb: str = "INTO"
+    # The columns that the check declares, if it reads them with other types.
+    read_as: str = ""
 
     def create(self, name: str, columns: str, options: str) -> str:
         partitions = f" PARTITIONED BY ({self.partitioned_by})" if self.partitioned_by else ""
@@ -43,6 +45,8 @@ class Insert:
         A changelog is read as plain lines and summed, so a retraction of a row that was never
         written shows as a negative number of copies.
         """
+        if self.read_as:
+            return f"{self.create('lines', self.read_as, '')} SELECT {self.compared} FROM lines"
         if self.mode != "changelog":
             return f"{self.definition()} SELECT {self.compared} FROM out_{self.table}"
         names = ", ".join(column.split()[0] for column in self.columns.split(", "))
@@ -63,6 +67,7 @@ class Job:
     inserts: list[Insert]
     settings: dict[str, str] = field(default_factory=dict)
     statement_set: bool = False
+    definitions: list[str] = field(default_factory=list)
 
     def sources(self) -> list[str]:
         words = {word for insert in self.inserts for word in re.findall(r"\w+", insert.query)}
@@ -72,6 +77,7 @@ class Job:
         settings = {"execution.checkpointing.interval": "1 s", "parallelism.default": "2"}
         lines = [f"SET '{key}' = '{value}';" for key, value in (settings | self.settings).items()]
         lines += [f"{DEFINITIONS[table]};" for table in self.sources()]
+        lines += [f"{definition};" for definition in self.definitions]
         lines += [insert.definition() for insert in self.inserts]
         statements = [insert.statement() for insert in self.inserts]
         if self.statement_set:

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import inputs
 import jobs
+import semantics
 from checkpoints import describe_state, latest_manifests
 from cluster import Cluster, checkpoint_of, wait_until
 from jobs import Job
@@ -162,6 +163,47 @@ class Restores(Streams):
 
     def final_checks(self) -> dict[str, Command]:
         return super().final_checks() | {"forked": query(jobs.FORKED.inserts[0].check())}
+
+
+class Corrections(Streams):
+    """Jobs whose results a later release corrects. One is cancelled, and one has a savepoint."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, semantics.CORRECTED)
+        self.savepoint = ""
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if part == inputs.LAST_PART - 1:
+            cluster.write("scripts/forked.sql", semantics.FORKED.script())
+            self.savepoint = cluster.run("savepoint", cluster.job("instants")["job"]).strip()
+            if will_stop:
+                cancel(cluster, semantics.FUNCTIONS)
+
+    def restores(self) -> list[Command]:
+        return [submit(semantics.FUNCTIONS, "--restore")]
+
+    def commands(self) -> list[Command]:
+        return [submit(semantics.FORKED, "--from", self.savepoint), *super().commands()]
+
+    def final_checks(self) -> dict[str, Command]:
+        return super().final_checks() | {"forked": query(semantics.FORKED.inserts[0].check())}
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
+
+
+class Dialects(Streams):
+    """Jobs and definitions in the Flink dialect and in another time zone than UTC."""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(semantics.CATALOG)
+        super().begin(cluster, will_stop)
+
+    def stored_checks(self) -> dict[str, Command]:
+        return super().stored_checks() | {"catalog": query(semantics.CATALOG_QUERY)}
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
 
 
 LOG_LINES = "".join(f"compat line {n} of the imported log\n" for n in range(20))
@@ -387,6 +429,8 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("ranks", jobs.RANKS),
         Streams("tables", jobs.TABLES),
         Restores("restores"),
+        Corrections("corrections"),
+        Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),
         Backup("backup", [jobs.SMALL]),

@@ -1,0 +1,116 @@
+"""The jobs whose rows depend on the version of SQL semantics, the dialect or the time zone."""
+
+from dataclasses import replace
+
+from jobs import Insert, Job, tumble
+
+HALF_MINUTE = "INTERVAL '30' SECOND"
+WIDE = "CAST(SUM(price) / 1000 AS DECIMAL(38, 18))"
+
+
+def changelog(name: str, columns: str, query: str) -> Insert:
+    return Insert(name, columns, query, "changelog")
+
+
+DECIMALS = Job(
+    "decimals",
+    "GroupAggregate",
+    [
+        changelog(
+            "quotients",
+            "k STRING, share STRING, tiny STRING, square STRING",
+            "SELECT k, CAST(SUM(price) / COUNT(*) / 7 AS STRING),\n"
+            "  CAST(COUNT(*) * 1.0 / 1000000 AS STRING),\n"
+            f"  CAST({WIDE} * {WIDE} AS STRING)\nFROM events GROUP BY k",
+        ),
+        changelog(
+            "retracted_quotients",
+            "k STRING, total STRING, highest STRING",
+            "SELECT k, CAST(SUM(v * 1.0 / 7) AS STRING), CAST(MAX(v * 1.5 / 11) AS STRING)\n"
+            "FROM changes GROUP BY k",
+        ),
+    ],
+)
+FUNCTIONS = Job(
+    "functions",
+    "GroupAggregate",
+    [
+        changelog(
+            "removed",
+            "size INT, own STRING, n BIGINT",
+            "SELECT CAST(CARDINALITY(ARRAY_REMOVE(ARRAY[id % 2, id % 3, 1], 1)) AS INT),\n"
+            "  split(k), COUNT(*)\nFROM changes GROUP BY 1, 2",
+        ),
+        changelog(
+            "parsed",
+            "offset_time STRING, half_day STRING, n BIGINT",
+            "SELECT CAST(TO_TIMESTAMP("
+            "CONCAT('2020-01-01 10:00:00+0', CAST(id % 3 AS STRING), '00'),\n"
+            "    'yyyy-MM-dd HH:mm:ssZ') AS STRING),\n"
+            "  CAST(TO_TIMESTAMP(CONCAT('2020-01-01 1', CAST(id % 5 AS STRING), ':30'),\n"
+            "    'yyyy-MM-dd hh:mm') AS STRING), COUNT(*)\nFROM changes GROUP BY 1, 2",
+        ),
+    ],
+    # A later release has a built-in function of this name.
+    definitions=["CREATE FUNCTION split(s STRING) RETURNS STRING RETURN LEFT(s, 1)"],
+)
+
+
+def instant_windows(name: str, file_format: str, size: str = HALF_MINUTE) -> Insert:
+    return Insert(
+        name,
+        "window_start TIMESTAMP(3), latest TIMESTAMP_LTZ(3), shifted STRING, n BIGINT",
+        "SELECT window_start, MAX(ts),\n"
+        "  CAST(MAX(ts) AT TIME ZONE 'Asia/Tokyo' AS STRING), COUNT(*)\n"
+        f"FROM {tumble('instants', size)} GROUP BY window_start, window_end",
+        format=file_format,
+        # Text files are compared as they were written.
+        read_as="window_start STRING, latest STRING, shifted STRING, n BIGINT"
+        if file_format != "parquet"
+        else "window_start TIMESTAMP(3), latest TIMESTAMP(3), shifted STRING, n BIGINT",
+    )
+
+
+INSTANTS = Job(
+    "instants",
+    "WindowAggregate",
+    [instant_windows(f"instants_{kind}", kind) for kind in ("csv", "json", "parquet")],
+)
+FORKED = replace(INSTANTS, name="forked", inserts=[instant_windows("forked", "json")])
+CORRECTED = [DECIMALS, FUNCTIONS, INSTANTS]
+
+FLINK = Job(
+    "flink",
+    "GroupAggregate",
+    [
+        Insert(
+            "flink",
+            "label STRING, mean STRING, share STRING",
+            "SELECT CONCAT(k, CAST(v % 2 AS STRING)), CAST(AVG(id) AS STRING),\n"
+            "  CAST(SUM(price) / 7 AS STRING)\nFROM events GROUP BY 1",
+            "changelog",
+            format="json",
+        )
+    ],
+    {"table.sql-dialect": "flink"},
+)
+# A day of this zone ends between the last two rows of the input.
+ZONED = Job(
+    "zoned",
+    "WindowAggregate",
+    [instant_windows("zoned", "json", "INTERVAL '1' DAY")],
+    {"table.local-time-zone": "-00:30"},
+)
+PINNED = [FLINK, ZONED]
+
+CATALOG = """
+SET 'table.sql-dialect' = 'flink';
+SET 'table.local-time-zone' = 'Asia/Tokyo';
+CREATE TABLE one (n INT, joined AS CONCAT('a', CAST(NULLIF(n, n) AS STRING)))
+  WITH ('connector' = 'datagen', 'number-of-rows' = '1');
+CREATE FUNCTION strict(s STRING) RETURNS STRING RETURN CONCAT('<', s);
+CREATE VIEW in_tokyo AS SELECT HOUR(TO_TIMESTAMP_LTZ(0, 3)) AS h, strict(NULL) AS s;
+RESET;
+CREATE FUNCTION lenient(s STRING) RETURNS STRING RETURN CONCAT(strict(s), '>');
+"""
+CATALOG_QUERY = "SELECT joined, h, s, lenient(NULL) AS l FROM one, in_tokyo"
