@@ -9,6 +9,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Error, batch_query};
 use rainstorm_jobs::JobState;
 use rainstorm_proto::client::execute_event::Event;
@@ -32,6 +33,8 @@ pub(crate) struct BatchStep<'a> {
     pub(crate) timeout: Option<Duration>,
     /// The name of its script, if that has one.
     pub(crate) name: Option<&'a str>,
+    /// The zone in which the client shows instants.
+    pub(crate) zone: Zone,
 }
 
 /// Runs batch queries. The engine gives each one its own threads.
@@ -47,13 +50,13 @@ impl BatchQueries {
 
     /// Runs a query and sends its result, unless it is stopped first.
     pub(crate) async fn run(&self, step: BatchStep<'_>, events: &Events) -> Result<(), Stop> {
-        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name } = step;
+        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone } = step;
         let _permit = self.statements.queries.admit()?;
         let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
         let rows_out = AtomicU64::new(0);
         let answer = async {
             if !analyzed {
-                return self.send_result(query, &memory, &rows_out, events).await;
+                return self.send_result(query, zone, &memory, &rows_out, events).await;
             }
             let text = batch_query::analyze(query, &self.connectors, &memory).await;
             show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
@@ -68,6 +71,7 @@ impl BatchQueries {
     async fn send_result(
         &self,
         query: &BatchQuery,
+        zone: Zone,
         memory: &Arc<MemoryBudget>,
         rows_out: &AtomicU64,
         events: &Events,
@@ -75,7 +79,7 @@ impl BatchQueries {
         let skipped_rows = Arc::new(AtomicU64::new(0));
         let rows = batch_query::run(query, &self.connectors, &skipped_rows, memory).await;
         let mut rows = rows.map_err(Error::of_query)?;
-        let schema = rows.schema();
+        let schema = with_shown_zone(&rows.schema(), zone);
         send(events, rows_started(&schema, None, true)?).await?;
         while let Some(batch) = rows.try_next().await.map_err(Error::of_query)? {
             send_rows(events, &batch).await?;

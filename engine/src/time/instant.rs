@@ -2,10 +2,15 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef, TimeUnit};
+use arrow::datatypes::{DataType, FieldRef, Schema, TimeUnit};
+
+use super::{UnknownZone, Zone};
 
 /// The zone in the Arrow type of an instant.
 pub(crate) const INSTANT_ZONE: &str = "UTC";
+
+/// The key in the metadata of a result's schema for the zone in which its instants are shown.
+const SHOWN_ZONE: &str = "table.local-time-zone";
 
 /// Returns the Arrow type of `TIMESTAMP_LTZ`. An instant has this type in every session time zone.
 #[must_use]
@@ -29,6 +34,24 @@ pub fn without_instants(data_type: &DataType) -> DataType {
         DataType::Timestamp(unit, _) if is_instant(leaf) => DataType::Timestamp(*unit, None),
         other => other.clone(),
     })
+}
+
+/// Records in the schema of a result the zone in which its instants are shown, unless that is UTC.
+#[must_use]
+pub fn with_shown_zone(schema: &Schema, zone: Zone) -> Schema {
+    let mut schema = schema.clone();
+    if zone != Zone::UTC {
+        schema.metadata.insert(SHOWN_ZONE.to_owned(), zone.to_string());
+    }
+    schema
+}
+
+/// Removes and returns the zone that [`with_shown_zone`] recorded.
+///
+/// # Errors
+/// If this build does not know the zone.
+pub fn take_shown_zone(schema: &mut Schema) -> Result<Zone, UnknownZone> {
+    schema.metadata.remove(SHOWN_ZONE).map_or(Ok(Zone::UTC), |name| name.parse())
 }
 
 /// Changes the types that are not nested, also within rows, arrays and maps.

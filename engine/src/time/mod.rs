@@ -9,7 +9,9 @@ pub use rainstorm_base::time::{
 };
 
 pub(crate) use self::instant::{INSTANT_ZONE, map_leaf_types};
-pub use self::instant::{instant_type, is_instant, without_instants};
+pub use self::instant::{
+    instant_type, is_instant, take_shown_zone, with_shown_zone, without_instants,
+};
 pub use self::zone::{UnknownZone, Zone};
 
 /// The length of a day in milliseconds.

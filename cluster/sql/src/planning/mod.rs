@@ -12,6 +12,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::time::Zone;
 use rainstorm_jobs::Failure;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
@@ -44,6 +45,8 @@ pub(crate) struct Planned {
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The semantics of each of its jobs.
     pub(crate) semantics: Vec<Semantics>,
+    /// The session time zone of each step.
+    pub(crate) zones: Vec<Zone>,
     /// The name that `pipeline.name` gives it.
     pub(crate) job_name: Option<String>,
     /// The settings in effect before the script.
@@ -215,6 +218,7 @@ impl ScriptPlanner {
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
+        let zones = steps.iter().map(|timed| timed.semantics.zone).collect();
         let (steps, timeouts): (Vec<_>, _) =
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
@@ -245,6 +249,7 @@ impl ScriptPlanner {
             steps,
             timeouts,
             semantics,
+            zones,
             job_name,
             settings,
             replan_inputs,

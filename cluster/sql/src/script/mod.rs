@@ -21,6 +21,7 @@ use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_jobs::record::{DesiredState, Submission};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
@@ -140,6 +141,8 @@ pub(crate) struct ScriptRun {
     semantics: Vec<Semantics>,
     /// The `statement-timeout` of each step; empty if the script runs without its client.
     timeouts: Vec<Option<Duration>>,
+    /// The session time zone of each step.
+    zones: Vec<Zone>,
     /// The inputs for planning its jobs at another parallelism.
     replan_inputs: Arc<ReplanInputs>,
     /// The steps that take checkpoints, if the script is named.
@@ -190,6 +193,7 @@ impl ScriptRun {
             settings: planned.settings.clone(),
             semantics: planned.semantics.clone(),
             timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
+            zones: planned.zones.clone(),
             replan_inputs: Arc::clone(&planned.replan_inputs),
             durable_steps: Vec::new(),
             first_bounded: None,
@@ -253,10 +257,11 @@ impl ScriptRun {
             if self.is_skipped(&step) {
                 continue;
             }
+            let zone = self.zones.get(index).copied().unwrap_or_default();
             let step = match step {
                 Step::Job(plan) if plan.bounded && self.has_already_finished(number) => continue,
                 Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
-                    let running = self.begin(number, *plan, events);
+                    let running = self.begin(number, *plan, zone, events);
                     let running = with_background(&mut background, running).await?;
                     background.push(self.finish(running, events));
                     continue;
@@ -264,7 +269,8 @@ impl ScriptRun {
                 step => step,
             };
             let timeout = self.timeouts.get(index).copied().flatten();
-            with_background(&mut background, self.step(number, step, timeout, events)).await?;
+            with_background(&mut background, self.step(number, step, timeout, zone, events))
+                .await?;
         }
         while background.try_next().await?.is_some() {}
         self.record_finished().await
@@ -310,6 +316,7 @@ impl ScriptRun {
         number: usize,
         step: Step,
         timeout: Option<Duration>,
+        zone: Zone,
         events: &Events,
     ) -> Result<(), Stop> {
         match step {
@@ -336,21 +343,29 @@ impl ScriptRun {
             }
             Step::Batch { query, memory_budget_bytes, analyzed } => {
                 let name = self.named.then_some(self.name.as_str());
-                let step =
-                    BatchStep { query: &query, memory_budget_bytes, analyzed, timeout, name };
+                let query = &*query;
+                let step = BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone };
                 self.scripts.batch.run(step, events).await
             }
             Step::Job(plan) => {
                 let statements = &self.scripts.statements;
                 let _permit =
                     (!is_durable(&plan)).then(|| statements.queries.admit()).transpose()?;
-                statements.with_timeout(timeout, Box::pin(self.job(number, *plan, events))).await
+                statements
+                    .with_timeout(timeout, Box::pin(self.job(number, *plan, zone, events)))
+                    .await
             }
         }
     }
 
-    async fn job(&self, number: usize, plan: JobPlan, events: &Events) -> Result<(), Stop> {
-        let running = self.begin(number, plan, events).await?;
+    async fn job(
+        &self,
+        number: usize,
+        plan: JobPlan,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let running = self.begin(number, plan, zone, events).await?;
         self.finish(running, events).await
     }
 
@@ -359,6 +374,7 @@ impl ScriptRun {
         &self,
         number: usize,
         plan: JobPlan,
+        zone: Zone,
         events: &Events,
     ) -> Result<StartedJob, Stop> {
         for warning in &plan.warnings {
@@ -372,7 +388,8 @@ impl ScriptRun {
         let started = JobStarted { job_id, bounded: plan.bounded, ..self.job_started(restored) };
         send(events, Event::JobStarted(started)).await?;
         if let Some(query) = plan.query.as_ref().filter(|_| !plan.analyzed) {
-            send(events, rows_started(&query.schema, Some(query), plan.bounded)?).await?;
+            let schema = with_shown_zone(&query.schema, zone);
+            send(events, rows_started(&schema, Some(query), plan.bounded)?).await?;
         }
         Ok(StartedJob { number, plan, job, results })
     }

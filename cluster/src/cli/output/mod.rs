@@ -20,6 +20,8 @@ use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use rainstorm_engine::format::json_text;
+use rainstorm_engine::function::shown_in_zone;
+use rainstorm_engine::time::{Zone, take_shown_zone};
 use rainstorm_engine::{RowKind, row_kinds};
 use rainstorm_proto::client::RowsStarted;
 use tokio::io::Interest;
@@ -69,11 +71,14 @@ struct Style {
     /// The terminal's width.
     width: Option<usize>,
     records: Expanded,
+    /// The zone in which instants are shown. Rows are sorted and folded as instants.
+    zone: Zone,
 }
 
 impl Style {
     /// Returns a whole result as text. In a changelog all its rows are insertions.
     fn inserted(self, rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+        let rows = &shown_in_zone(rows, self.zone)?;
         let rows = match self.format {
             Format::Changelog => &text::with_op(rows, &vec![RowKind::Insert; rows.num_rows()])?,
             _ => rows,
@@ -132,7 +137,10 @@ impl RowWriter {
         width: Option<usize>,
         records: Expanded,
     ) -> Result<Self, ArrowError> {
-        let schema = with_intervals(RecordBatch::new_empty(schema))?.schema();
+        let mut schema = Arc::unwrap_or_clone(schema);
+        let zone = take_shown_zone(&mut schema)
+            .map_err(|error| ArrowError::ExternalError(error.into()))?;
+        let schema = with_intervals(RecordBatch::new_empty(Arc::new(schema)))?.schema();
         let is_limited = is_limited(&started);
         let waits = started.retracts || is_limited || !started.order_by.is_empty();
         // Changes are written as they arrive, but the rows of a LIMIT are known only at the end.
@@ -144,7 +152,7 @@ impl RowWriter {
         } else {
             Mode::direct(format == Format::Changelog || (started.retracts && !started.bounded))
         };
-        Ok(Self::in_mode(mode, Style { format, width, records }, started, schema))
+        Ok(Self::in_mode(mode, Style { format, width, records, zone }, started, schema))
     }
 
     fn in_mode(mode: Mode, style: Style, started: RowsStarted, schema: SchemaRef) -> Self {
@@ -282,6 +290,7 @@ impl RowWriter {
     }
 
     fn visible_text(&mut self, rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+        let rows = &shown_in_zone(rows, self.style.zone)?;
         let Mode::Direct { layout, header_written, .. } = &mut self.mode else {
             return Ok(Vec::new());
         };
