@@ -23,19 +23,21 @@ use datafusion::logical_expr::{
     EmptyRelation, Expr, LogicalPlan, Projection, UserDefinedLogicalNode,
 };
 use datafusion::optimizer::analyzer::Analyzer;
-use rainstorm_engine::function::{Registry, TO_COARSER};
+use rainstorm_engine::function::TO_COARSER;
 
 use crate::bind::{PinnedExpression, StagedExpression};
 use crate::check::types::{check_constants, check_types};
 use crate::check::{sizes, subquery_depth};
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
-    arguments, arithmetic, common_type, conversions, literals, map_keys, range_frames, row_casts,
-    set_operations, time_precision, time_zones, type_hints, wide_sums,
+    arguments, arithmetic, common_type, conversions, decimals, flink_arguments, literals, map_keys,
+    range_frames, row_casts, set_operations, time_precision, time_zones, type_hints, wide_sums,
 };
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
-use crate::normalize::{chains, grouping_sets, in_lists, nondeterministic, repeated_ctes};
+use crate::normalize::{
+    chains, composite_calls, grouping_sets, in_lists, nondeterministic, repeated_ctes,
+};
 use crate::options::options;
 use crate::session::QueryContext;
 use crate::stream::{Pinned, Sealed, node_of, plan_of};
@@ -50,8 +52,9 @@ use crate::walk::{has_expression, walk, with_outer_types};
 pub(crate) fn prepare(
     plan: LogicalPlan,
     engine: Engine,
-    functions: &Registry,
+    context: QueryContext<'_>,
 ) -> Result<LogicalPlan> {
+    let (functions, semantics) = (context.functions, context.semantics());
     let plan = repeated_ctes::renumber_repeated_calls(literals::narrow_integer_literals(
         with_typed_steps(plan)?,
     )?)?;
@@ -77,6 +80,8 @@ pub(crate) fn prepare(
         ],
         &[
             &|expr, schema| Ok(chains::merge_added_intervals(expr, schema)),
+            &|expr, schema| Ok(decimals::type_decimal_operations(expr, schema, semantics)),
+            &|expr, schema| Ok(flink_arguments::widen_flink_arguments(expr, schema, semantics)),
             &|expr, schema| common_type::unify_operand_types(expr, schema, functions),
             &|expr, schema| row_casts::cast_rows_by_position(expr, schema, functions),
             &|expr, schema| arguments::widen_rounded_decimals(expr, schema),
@@ -180,6 +185,8 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// # Errors
 /// If types are incompatible.
 pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
+    let expand = |plan| composite_calls::expand_composite_calls(plan, context.functions);
+    let plan = plan.rewrite_up(expand)?.data;
     let plan = time_zones::localize_calendar(plan, context)?;
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
     let plan = time_zones::localize_casts(plan, context)?;
@@ -223,7 +230,7 @@ pub(crate) fn analyze(
     context: QueryContext<'_>,
 ) -> Result<LogicalPlan> {
     let plan = seal_pinned(plan, engine, context)?;
-    let plan = coerce(prepare(plan, engine, context.functions)?, context)?;
+    let plan = coerce(prepare(plan, engine, context)?, context)?;
     check_constants(&plan)?;
     Ok(plan)
 }
@@ -242,7 +249,7 @@ pub(crate) fn analyze_expression(
     let rows = Arc::new(LogicalPlan::EmptyRelation(rows));
     let query = LogicalPlan::Projection(Projection::try_new(vec![expr], rows)?);
     let query = seal_pinned(query, Engine::Streaming, context)?;
-    let plan = coerce(prepare(query, Engine::Streaming, context.functions)?, context)?;
+    let plan = coerce(prepare(query, Engine::Streaming, context)?, context)?;
     let column = Arc::clone(&plan.schema().fields()[0]);
     Ok((plan.expressions().swap_remove(0), column))
 }

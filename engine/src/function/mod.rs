@@ -39,11 +39,13 @@ use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::{called_again, function_of_call, gets_coarser, is_drawn};
 use crate::time::ClockRef;
+pub use aggregate::composite::Composite;
+pub use aggregate::counted::is_counted;
 pub(crate) use aggregate::sum::{SumResult, Total, total_type};
 pub use aggregate::sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
 pub(crate) use internal::arithmetic::rounded_quotient;
 pub use internal::arithmetic::{
-    Arithmetic, CHECKED_CHAIN, LINK, chain_operators, operators_of_chain,
+    Arithmetic, CHECKED_CHAIN, DecimalRules, LINK, chain_operators, operators_of_chain,
 };
 pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
@@ -75,6 +77,7 @@ pub(crate) use scalar::datetime::current_time::with_current_time;
 pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::{interval_times, is_of_days};
+pub(crate) use scalar::math::seeded::with_own_sequence;
 pub use time_zone::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
     WITH_TIME_ZONE, ZONE_FUNCTIONS, shown_in_zone,
@@ -86,7 +89,14 @@ pub use window::session::session_parts;
 /// Returns the aggregate functions that replace DataFusion's of the same name.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    [sum::functions(), average::functions(), patched_aggregates::functions()].concat()
+    [
+        sum::functions(),
+        average::functions(),
+        patched_aggregates::functions(),
+        aggregate::composite::functions(),
+        aggregate::counted::functions(),
+    ]
+    .concat()
 }
 
 /// Returns the scalar functions that are added to DataFusion's or replace them.
@@ -116,6 +126,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(as_written::functions());
     functions.extend(square_root::functions());
     functions.extend(rounding::functions());
+    functions.extend(scalar::math::functions());
     functions.extend(arithmetic::functions());
     functions.extend([checked_concat(), staged::function()]);
     functions

@@ -31,7 +31,7 @@ pub struct Variant {
 /// The variants, by family.
 const FAMILIES: &[&[Variant]] = &[
     // Numbers
-
+    super::scalar::math::VARIANTS,
     // Strings
 
     // Collections
@@ -41,6 +41,7 @@ const FAMILIES: &[&[Variant]] = &[
     // Time zones
     super::scalar::datetime::current_time::VARIANTS,
     // Aggregates
+    super::aggregate::composite::VARIANTS,
 ];
 
 /// Returns all variants.

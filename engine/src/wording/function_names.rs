@@ -23,6 +23,12 @@ pub(crate) const FLINK_CAST: &str = "flink_cast";
 pub const CHECKED_CHAIN: &str = "checked_chain";
 /// `checked_concat(strings…)` is `||` with a size check.
 pub const CHECKED_CONCAT: &str = "checked_concat";
+/// `decimal_chain_v2('*/', a, b, c)` computes `a * b / c` with the decimal types of version 2.
+pub(crate) const DECIMAL_CHAIN_V2: &str = "decimal_chain_v2";
+/// Like [`DECIMAL_CHAIN_V2`], with Flink's types.
+pub(crate) const FLINK_DECIMAL_CHAIN: &str = "flink_decimal_chain";
+/// The functions whose first argument lists the operators between the others.
+pub(super) const CHAINS: [&str; 3] = [CHECKED_CHAIN, DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN];
 /// `equal_floats(value)` replaces -0.0 with 0.0 and every NaN with the canonical NaN.
 pub const EQUAL_FLOATS: &str = "equal_floats";
 /// `equal_nans(value)` normalizes NaN only, for comparisons and for functions that return one of
@@ -109,6 +115,7 @@ pub(crate) const fn chain_operator(symbol: char) -> Option<Operator> {
         '-' => Some(Operator::Minus),
         '*' => Some(Operator::Multiply),
         '/' => Some(Operator::Divide),
+        '%' => Some(Operator::Modulo),
         _ => None,
     }
 }

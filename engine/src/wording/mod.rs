@@ -23,7 +23,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
 use self::function_names::{
-    AS_WRITTEN, ASSIGN, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
+    AS_WRITTEN, ASSIGN, CHAINS, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
     RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
@@ -166,7 +166,7 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
     if let Some(cast) = operators::cast_sql(call) {
         return Some(cast);
     }
-    let is_operator = [CHECKED_CHAIN, INTERVAL_TIMES].contains(&call.name());
+    let is_operator = CHAINS.contains(&call.name()) || call.name() == INTERVAL_TIMES;
     if arithmetic_operator(call.name()).is_some() || is_operator {
         return None;
     }

@@ -9,7 +9,7 @@ use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Liter
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use super::function_names::{
-    CAST_V2, CHECKED_CHAIN, FLINK_CAST, INTERVAL_TIMES, arithmetic_operator, chain_operator,
+    CAST_V2, CHAINS, FLINK_CAST, INTERVAL_TIMES, arithmetic_operator, chain_operator,
 };
 use super::{expression_sql, type_sql};
 
@@ -23,7 +23,7 @@ pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalEx
     let between = |left, op: Operator, right| -> Arc<dyn PhysicalExpr> {
         Arc::new(BinaryExpr::new(left, op, right))
     };
-    if call.name() == CHECKED_CHAIN {
+    if CHAINS.contains(&call.name()) {
         let (operators, operands) = call.args().split_first()?;
         let symbols = operators.downcast_ref::<Literal>()?.value().try_as_str()??;
         let operators: Vec<Operator> =

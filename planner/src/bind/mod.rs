@@ -3,6 +3,7 @@
 //! The submodules plan what DataFusion lacks, such as windowing table functions, temporal tables,
 //! changelog tables and hints.
 
+mod aggregates;
 mod casts;
 mod changelog;
 mod element;
@@ -52,6 +53,7 @@ use crate::catalog::{
     CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,
     followed,
 };
+use crate::coerce::decimals::DecimalOperations;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
@@ -127,7 +129,7 @@ impl<'a> Binder<'a> {
         Self {
             context,
             options: options(),
-            expr_planners: expr_planners(context.functions),
+            expr_planners: expr_planners(context.functions, context.semantics()),
             relation_planners: vec![
                 Arc::new(hinted::HintedTablePlanner),
                 Arc::new(state_ttl::StateTtlPlanner),
@@ -309,10 +311,13 @@ impl<'a> Binder<'a> {
 }
 
 /// Returns the planners for syntax that maps to functions, with ours first.
-fn expr_planners(functions: &Registry) -> Vec<Arc<dyn ExprPlanner>> {
+fn expr_planners(functions: &Registry, semantics: Semantics) -> Vec<Arc<dyn ExprPlanner>> {
     let own = element::ElementPlanner::new(functions);
     let own = own.map(|planner| Arc::new(planner) as Arc<dyn ExprPlanner>);
-    own.into_iter().chain(functions.expr_planners()).collect()
+    let decimals = DecimalOperations::new(semantics).map(|it| Arc::new(it) as Arc<dyn ExprPlanner>);
+    let aggregates =
+        Arc::new(aggregates::AggregatePlanner(semantics.dialect)) as Arc<dyn ExprPlanner>;
+    own.into_iter().chain(decimals).chain([aggregates]).chain(functions.expr_planners()).collect()
 }
 
 /// Returns an unqualified column, without interpreting dots or case in its name.

@@ -3,6 +3,7 @@
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
+use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::{Expr, ExprSchemable};
 use rainstorm_engine::wording::type_sql;
 use sqlparser::tokenizer::Span;
@@ -25,11 +26,12 @@ pub(crate) fn check_default(name: &str, args: &[Expr], schema: &DFSchema) -> Res
         Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message).with_help(help)))
     };
     let (to, from) = (value.get_type(schema)?, default.get_type(schema)?);
-    let Some(constant) = constant_value(default) else {
-        let message = format!("{name} requires a constant default");
-        return refused(message, format!("write COALESCE({name}(…), …)"));
+    let fits = match constant_value(default) {
+        Some(constant) => constant.is_null() || keeps(&constant, &to),
+        None if from.is_string() || to.is_string() => from.is_string() && to.is_string(),
+        None => comparison_coercion(&from, &to).as_ref() == Some(&to),
     };
-    if from == to || constant.is_null() || keeps(&constant, &to) {
+    if from == to || fits {
         return Ok(());
     }
     let (from, to) = (type_sql(&from), type_sql(&to));

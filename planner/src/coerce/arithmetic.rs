@@ -16,10 +16,11 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{
-    BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, when,
+    BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, when,
 };
 use rainstorm_engine::function::{
-    Arithmetic, CHECKED_CHAIN, EQUAL_NANS, LINK, Registry, chain_operators, operators_of_chain,
+    Arithmetic, CHECKED_CHAIN, DecimalRules, EQUAL_NANS, LINK, Registry, chain_operators,
+    operators_of_chain,
 };
 
 use super::type_hints::is_link;
@@ -50,6 +51,11 @@ pub(crate) fn check_overflow(
 pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
     let written = plan.map_expressions(|expr| {
         expr.rewrite_up(|expr| {
+            if let Some((operators, [first, others @ ..])) = DecimalRules::parts(&expr) {
+                let steps = operators.into_iter().zip(others.iter().cloned());
+                let step = |left, (op, right)| binary_expr(left, op, right);
+                return Ok(Transformed::yes(steps.fold(first.clone(), step)));
+            }
             let Expr::ScalarFunction(call) = &expr else { return Ok(Transformed::no(expr)) };
             Ok(match (Arithmetic::of(call.func.name()), operators_of(call)) {
                 _ if call.func.name() == EQUAL_NANS => {

@@ -6,6 +6,8 @@ pub(crate) mod arguments;
 pub(crate) mod arithmetic;
 pub(crate) mod common_type;
 pub(crate) mod conversions;
+pub(crate) mod decimals;
+pub(crate) mod flink_arguments;
 pub(crate) mod literals;
 pub(crate) mod map_keys;
 pub(crate) mod range_frames;

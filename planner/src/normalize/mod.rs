@@ -3,6 +3,7 @@
 //! [`crate::analyzer`] runs them.
 
 pub(crate) mod chains;
+pub(crate) mod composite_calls;
 pub(crate) mod equality;
 pub(crate) mod grouping_sets;
 pub(crate) mod in_lists;

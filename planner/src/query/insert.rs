@@ -94,7 +94,7 @@ impl BoundInsert {
         let partition = assign::overwritten_partition(context, table, &insert)?;
         let assigned = |bound, engine| {
             let bound = seal_pinned(bound, engine, context).map_err(place)?;
-            let prepared = prepare(bound, engine, context.functions).map_err(place)?;
+            let prepared = prepare(bound, engine, context).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;
             let plan = assign::to_table(context, &prepared, typed, table, &insert)?;
             check_constants(&plan).map_err(place)?;

@@ -288,8 +288,7 @@ impl Resolver<'_> {
             _ => None,
         };
         let own = definition.map_or(0, |definition| self.draws(&definition.body));
-        let made = usize::from(matches!(written, Expr::Function(call) if is_rand_integer(call)));
-        if self.draws(rewritten) > given + own + made {
+        if self.draws(rewritten) > given + own {
             self.errors.push(nondeterministic_twice(written.span()));
         }
     }
@@ -353,10 +352,6 @@ pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
         || functions.aggregate(name).is_some()
         || functions.window(name).is_some()
         || special_functions().any(|known| known.eq_ignore_ascii_case(name))
-}
-
-fn is_rand_integer(call: &Function) -> bool {
-    call.name.to_string().eq_ignore_ascii_case("rand_integer")
 }
 
 fn has_wildcard(arguments: &FunctionArguments) -> bool {

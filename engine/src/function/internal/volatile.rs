@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use crate::function::is_current_time;
+use crate::function::{is_current_time, with_own_sequence};
 
 /// The next call number. Numbers are unique in the process, so calls in different queries of one
 /// job differ too.
@@ -47,6 +47,7 @@ pub fn renumbered(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
 
 /// Gives a function a known call number, as when a shipped plan is decoded.
 pub fn numbered(function: Arc<ScalarUDF>, number: u64) -> Arc<ScalarUDF> {
+    let function = with_own_sequence(function);
     Arc::new(ScalarUDF::from(NumberedCall { function, number, written: number }))
 }
 

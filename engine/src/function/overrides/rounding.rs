@@ -68,7 +68,7 @@ fn cut(number: i128, digits: i64) -> i128 {
 
 /// Truncates to `digits` decimal places. A number whose decimal representation has no more places
 /// is unchanged, even if its binary value is slightly less.
-fn cut_float(number: f64, digits: i64) -> f64 {
+pub(crate) fn cut_float(number: f64, digits: i64) -> f64 {
     let Some(scale) = Scale::new(digits) else { return number };
     match scale.shifted(number) {
         None => number,
@@ -78,7 +78,7 @@ fn cut_float(number: f64, digits: i64) -> f64 {
 }
 
 /// Rounds to `digits` decimal places, half away from zero.
-fn round_float(number: f64, digits: i64) -> f64 {
+pub(crate) fn round_float(number: f64, digits: i64) -> f64 {
     /// The maximum relative error of a product.
     const ERROR: f64 = 4.0 * f64::EPSILON;
     let Some(scale) = Scale::new(digits) else { return number };
@@ -158,7 +158,7 @@ fn doubles(numbers: &ArrayRef) -> Result<Float64Array> {
 }
 
 /// Returns the number of decimal places to keep for each row; 0 if the argument is omitted.
-fn digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+pub(crate) fn digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     match args.args.get(1) {
         Some(digits) => Ok(cast(&digits.to_array(args.number_rows)?, &DataType::Int64)?),
         None => Ok(Arc::new(Int64Array::from_value(0, args.number_rows))),

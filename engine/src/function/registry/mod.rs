@@ -30,6 +30,7 @@ use super::{
     WITH_ORDINALITY, WRAPPING_SUM,
 };
 use crate::time::ClockRef;
+use crate::wording::function_names::{DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN};
 
 /// All functions, by name and alias. Lookup is case-insensitive.
 ///
@@ -103,6 +104,8 @@ const INTERNAL: &[&str] = &[
     WITH_ORDINALITY,
     CHECKED_CHAIN,
     CHECKED_CONCAT,
+    DECIMAL_CHAIN_V2,
+    FLINK_DECIMAL_CHAIN,
     EQUAL_FLOATS,
     EQUAL_NANS,
     FIRST_IN_ORDER,

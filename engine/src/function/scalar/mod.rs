@@ -5,5 +5,6 @@ pub(crate) mod datetime;
 pub(crate) mod digest;
 pub(crate) mod element;
 pub(crate) mod interval_arithmetic;
+pub(crate) mod math;
 pub(crate) mod regexp;
 pub(crate) mod string;

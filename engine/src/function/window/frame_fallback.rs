@@ -27,7 +27,7 @@ use datafusion::physical_plan::windows::create_udwf_window_expr;
 use crate::cancellation::check_cancelled;
 use crate::function::aggregate::sliding;
 use crate::function::scalar::datetime::calendar::months_later;
-use crate::function::{aggregate_name, interval_length};
+use crate::function::{aggregate_name, interval_length, is_counted};
 use crate::time::{DAY_MS, nanos_of_unit};
 
 /// A window function call with its frame. The fallback function takes the call's arguments, then
@@ -46,8 +46,10 @@ impl FramedCall {
     pub(crate) fn stand_in(self) -> Option<WindowFunctionDefinition> {
         let name = aggregate_name(self.function.name());
         let is_needed = match self.function {
-            WindowFunctionDefinition::AggregateUDF(_) => {
-                let retracts = matches!(name, "count" | "min" | "max") || sliding::has(name);
+            WindowFunctionDefinition::AggregateUDF(ref function) => {
+                let retracts = matches!(name, "count" | "min" | "max")
+                    || is_counted(function)
+                    || sliding::has(name);
                 self.has_months() || !self.frame.is_ever_expanding() && (self.distinct || !retracts)
             }
             WindowFunctionDefinition::WindowUDF(_) => {

@@ -10,6 +10,7 @@ use datafusion::physical_expr::expressions::{Literal, lit};
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
 
 use crate::batch::TARGET_BATCH_ROWS;
+use crate::function::is_counted;
 use crate::graph::AggregateCall;
 use crate::operator::window::slicing::RowSelection;
 use crate::wording::aggregate_sql;
@@ -116,6 +117,7 @@ impl Aggregate {
     /// their state is read, and retract exactly.
     pub(crate) fn is_incremental(&self) -> bool {
         matches!(self.function.fun().name(), "median" | "percentile_cont")
+            || is_counted(self.function.fun())
     }
 
     /// Returns the number of columns of its state.

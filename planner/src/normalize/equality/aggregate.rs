@@ -17,7 +17,9 @@ use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 
 /// Aggregates that sort their first argument.
-const SORTING: [&str; 2] = ["median", "percentile_cont"];
+const SORTING: [&str; 4] = ["median", "percentile", "percentile_cont", "percentile_disc"];
+/// Aggregates that group the values of their arguments.
+const GROUPING: [&str; 3] = ["approx_distinct", "collect", "mode"];
 
 /// The effect of the rewrite on a call.
 #[derive(Clone, Copy, PartialEq)]
@@ -171,7 +173,7 @@ impl Equality {
         {
             kind = Call::Changed;
         }
-        if !picks && !distinct && function != "approx_distinct" {
+        if !picks && !distinct && !GROUPING.contains(&function) {
             return Ok(kind);
         }
         for arg in args {

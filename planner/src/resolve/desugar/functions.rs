@@ -36,15 +36,23 @@ pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
 ];
 
 /// Flink's names for functions, each with DataFusion's name.
-pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] =
-    &[("LISTAGG", "string_agg"), ("SIGN", "signum"), ("TRUNCATE", "trunc")];
+pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] = &[
+    ("GROUPING_ID", "grouping"),
+    ("LISTAGG", "string_agg"),
+    ("SIGN", "signum"),
+    ("TRUNCATE", "trunc"),
+    ("VARIANCE", "var_samp"),
+];
 
 /// Renames a function from Flink's name to DataFusion's. The separator of LISTAGG defaults to a
 /// comma.
 pub(in crate::resolve) fn rename(function: &mut Function) {
     let Some((name, span)) = upper_name(function) else { return };
     let renamed = RENAMED_FUNCTIONS.iter().find(|(known, _)| *known == name);
-    let Some((_, renamed)) = renamed else { return };
+    // RAND with a seed is a function of its own.
+    let is_unseeded =
+        name == "RAND" && plain_arguments(&function.args).is_some_and(|it| it.is_empty());
+    let Some((_, renamed)) = renamed.or(is_unseeded.then_some(&("RAND", "random"))) else { return };
     function.name = ObjectName::from(vec![Ident::with_span(span, *renamed)]);
     if let FunctionArguments::List(list) = &mut function.args
         && name == "LISTAGG"
@@ -81,6 +89,10 @@ pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Exp
     let (name, span) = upper_name(function)?;
     let (_, count) = REWRITTEN_FUNCTIONS.iter().find(|(known, _)| *known == name)?;
     let arguments = plain_arguments(&function.args)?;
+    if name == "RAND_INTEGER" && arguments.len() != 1 {
+        // With a seed it is a function of its own.
+        return None;
+    }
     if arguments.len() != *count {
         let takes = counted(*count, "argument");
         let message = format!("{name} takes {takes}, not {}", arguments.len());

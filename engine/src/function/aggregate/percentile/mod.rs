@@ -143,15 +143,21 @@ fn state_of_numbers(args: &StateFieldsArgs) -> Vec<FieldRef> {
     vec![Arc::new(Field::new(format!("{}[values]", args.name), list, true))]
 }
 
+/// Returns the value of an argument, if it is a constant.
+pub(super) fn constant_of(expr: &Arc<dyn PhysicalExpr>) -> Result<Option<ScalarValue>> {
+    if !collect_columns(expr).is_empty() {
+        return Ok(None);
+    }
+    Ok(match expr.evaluate(&RecordBatch::new_empty(Arc::new(Schema::empty())))? {
+        ColumnarValue::Scalar(value) => Some(value),
+        ColumnarValue::Array(_) => None,
+    })
+}
+
 /// Reads the fraction, which is the same for all rows.
 fn fraction_of(expr: &Arc<dyn PhysicalExpr>) -> Result<Fraction> {
-    if !collect_columns(expr).is_empty() {
+    let Some(value) = constant_of(expr)? else {
         return plan_err!("PERCENTILE_CONT takes a constant fraction");
-    }
-    let nothing = RecordBatch::new_empty(Arc::new(Schema::empty()));
-    let value = match expr.evaluate(&nothing)? {
-        ColumnarValue::Scalar(value) => value,
-        ColumnarValue::Array(_) => return plan_err!("PERCENTILE_CONT takes a constant fraction"),
     };
     match value {
         ScalarValue::Float64(Some(fraction)) if (0.0..=1.0).contains(&fraction) => {
@@ -164,7 +170,7 @@ fn fraction_of(expr: &Arc<dyn PhysicalExpr>) -> Result<Fraction> {
 /// A fraction as the exact decimal that the user wrote: 0.9 is nine tenths, which no DOUBLE
 /// represents.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Fraction {
+pub(super) struct Fraction {
     numerator: i128,
     denominator: i128,
 }
@@ -175,13 +181,18 @@ const MAX_DIGITS: usize = 18;
 impl Fraction {
     const HALF: Self = Self { numerator: 1, denominator: 2 };
 
-    fn new(value: f64) -> Self {
+    pub(super) fn new(value: f64) -> Self {
         let text = format!("{value}");
         let (whole, digits) = text.split_once('.').unwrap_or((&text, ""));
         let digits = digits.get(..MAX_DIGITS).unwrap_or(digits);
         let denominator = 10_i128.pow(digits.len() as u32);
         let number = |text: &str| text.parse::<i128>().unwrap_or_default();
         Self { numerator: number(whole) * denominator + number(digits), denominator }
+    }
+
+    /// Returns this fraction of a count, rounded up.
+    pub(super) fn rounded_up(self, count: i128) -> i128 {
+        (count * self.numerator + self.denominator - 1) / self.denominator
     }
 
     fn turned(self) -> Self {

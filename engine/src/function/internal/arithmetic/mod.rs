@@ -6,6 +6,9 @@
 //! nesting depth of a shipped expression is limited.
 
 mod chain;
+mod decimal_chain;
+mod decimal_kernel;
+mod decimal_types;
 mod decimals;
 mod integers;
 mod links;
@@ -27,6 +30,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr_common::datum::apply;
 
 pub use self::chain::{CHECKED_CHAIN, chain_operators, operators_of_chain};
+pub use self::decimal_chain::DecimalRules;
 pub(crate) use self::decimals::rounded_quotient;
 pub use self::links::LINK;
 pub(crate) use self::links::Links;
@@ -129,7 +133,7 @@ fn is_decimal(data_type: &DataType) -> bool {
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let each = Arithmetic::ALL.map(|it| Arc::new(ScalarUDF::from(Checked::new(it))));
-    each.into_iter().chain([chain::function()]).collect()
+    each.into_iter().chain([chain::function()]).chain(decimal_chain::functions()).collect()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -1,0 +1,48 @@
+//! Mathematical functions that DataFusion lacks, and Flink's variants of those that it has.
+
+mod digits;
+mod doubles;
+mod keeping_type;
+pub(crate) mod seeded;
+
+use std::sync::Arc;
+
+use datafusion::logical_expr::ScalarUDF;
+
+use crate::function::variant::{Applies, Variant};
+
+pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    [digits::functions(), doubles::functions(), keeping_type::functions(), seeded::functions()]
+        .concat()
+}
+
+pub(crate) const VARIANTS: &[Variant] = &[
+    in_flink(
+        &["log"],
+        "flink_log",
+        "has the base e by default, and is computed as LN(x) / LN(base)",
+    ),
+    in_flink(
+        &["log2"],
+        "flink_log2",
+        "is computed as LN(x) / LN(2), which may change the last digit",
+    ),
+    in_flink(&["power", "pow"], "flink_power", "always returns a DOUBLE, and never fails"),
+    in_flink(&["ceil"], "flink_ceil", "keeps an integer type, and gives a DECIMAL the scale 0"),
+    in_flink(&["floor"], "flink_floor", "keeps an integer type, and gives a DECIMAL the scale 0"),
+    in_flink(
+        &["round"],
+        "flink_round",
+        "rounds a FLOAT by its exact value, and never returns -0.0",
+    ),
+    in_flink(&["truncate", "trunc"], "flink_truncate", "drops the truncated places from a DECIMAL"),
+    in_flink(&["sign", "signum"], "flink_sign", "returns the type of its argument"),
+];
+
+const fn in_flink(
+    sql_names: &'static [&'static str],
+    function: &'static str,
+    difference: &'static str,
+) -> Variant {
+    Variant { sql_names, function, applies: Applies::InFlink, difference }
+}
