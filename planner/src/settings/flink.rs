@@ -37,7 +37,7 @@ const OPERATORS: &str = "operators have no such option";
 const PROCESSES: &str = "nodes are configured by their own options";
 const SHOWN: &str = "--format controls how rows are shown";
 const RESTORED: &str = "pass --restore when you start the job";
-const RESTART_DELAYS: &str = "restart delays have no jitter and no attempt limit";
+const RESTART_DELAYS: &str = "restart delays have no jitter";
 const EARLY: &str = "a window emits its result once, when it closes";
 
 /// All such settings. If one key is a prefix of another, the longer one must come first.
@@ -77,7 +77,6 @@ pub(super) static KEYS: &[FlinkKey] = &[
     any("pipeline.object-reuse", "rows are never copied one by one"),
     any("pipeline.operator-chaining", OPERATORS),
     any("rest", PROCESSES),
-    any("restart-strategy.exponential-delay.attempts-before-reset-backoff", RESTART_DELAYS),
     any("restart-strategy.exponential-delay.jitter-factor", RESTART_DELAYS),
     any("sql-client.display", SHOWN),
     any("sql-client.execution.max-table-result.rows", SHOWN),

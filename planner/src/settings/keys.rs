@@ -19,6 +19,8 @@ pub(super) enum Kind {
     Memory,
     /// An integer within these inclusive bounds.
     Number { min: u64, max: u64 },
+    /// A number from 1 to 100, which may have a fraction.
+    Factor,
     /// One of these keywords, in any case.
     OneOf(&'static [&'static str]),
     /// A region of the IANA database, or an offset from UTC.
@@ -40,6 +42,8 @@ pub(super) const RATE_INTERVAL: &str = "restart-strategy.failure-rate.failure-ra
 pub(super) const RATE_DELAY: &str = "restart-strategy.failure-rate.delay";
 pub(super) const INITIAL_BACKOFF: &str = "restart-strategy.exponential-delay.initial-backoff";
 pub(super) const BACKOFF_MULTIPLIER: &str = "restart-strategy.exponential-delay.backoff-multiplier";
+pub(super) const BACKOFF_ATTEMPTS: &str =
+    "restart-strategy.exponential-delay.attempts-before-reset-backoff";
 pub(super) const MAX_BACKOFF: &str = "restart-strategy.exponential-delay.max-backoff";
 pub(super) const RESET_BACKOFF: &str = "restart-strategy.exponential-delay.reset-backoff-threshold";
 pub(super) const FAILED_CHECKPOINTS: &str = "execution.checkpointing.tolerable-failed-checkpoints";
@@ -92,14 +96,23 @@ pub(super) const KEYS: &[Key] = &[
         name: MAX_PARALLELISM,
         default: "256",
         kind: Kind::Number { min: 1, max: 32768 },
-        description: "number of key groups; limits parallelism and cannot change on restore",
+        description: "number of key groups; limits parallelism and cannot change on restore; \
+            -1: the default",
     },
     Key { name: NAME, default: "", kind: Kind::String, description: "name of the job" },
     Key {
+        name: BACKOFF_ATTEMPTS,
+        default: "",
+        kind: Kind::Number { min: 0, max: i32::MAX as u64 },
+        description: "exponential-delay: maximum number of restarts until the delay is reset; \
+            unset: any number",
+    },
+    Key {
         name: BACKOFF_MULTIPLIER,
         default: "2",
-        kind: Kind::Number { min: 1, max: 100 },
-        description: "exponential-delay: factor by which the delay grows with each restart",
+        kind: Kind::Factor,
+        description: "exponential-delay: factor by which the delay grows with each restart, \
+            rounded up to an integer",
     },
     Key {
         name: INITIAL_BACKOFF,
@@ -219,6 +232,10 @@ pub(super) const KEYS: &[Key] = &[
         description: "meaning of SQL where PostgreSQL and Flink differ; default: PostgreSQL's",
     },
 ];
+
+/// The values that stand for "unset" in Flink, each with its key. They restore the default.
+pub(super) const UNSET: &[(&str, &str)] =
+    &[(BACKOFF_ATTEMPTS, "infinite"), (MAX_PARALLELISM, "-1")];
 
 /// Other keys for settings: the alias, the key, and a value that leaves the setting unchanged.
 pub(super) const ALIASES: &[(&str, &str, Option<&str>)] = &[

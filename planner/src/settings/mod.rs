@@ -19,11 +19,11 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::keys::PARALLELISM_MAX;
 use self::keys::{
-    ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
+    ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
     CHECKPOINT_INTERVAL, DIALECT, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF,
     KEYS, Key, Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
-    STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE,
+    STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
@@ -102,6 +102,11 @@ impl Settings {
             return Ok(SetOutcome::MakesNoDifference(message));
         }
         let key = find(alias.map_or(key, |(_, known, _)| *known))?;
+        if UNSET.iter().any(|(name, unset)| *name == key.name && unset.eq_ignore_ascii_case(value))
+        {
+            self.values.remove(key.name);
+            return Ok(SetOutcome::Holds(format!("{} set to its default", key.name)));
+        }
         if let Err(expected) = key.kind.check(value) {
             let message = format!("setting '{}' takes {expected}, not '{value}'", key.name);
             return Err(InvalidSetting { message, help: key.kind.help(value) });
@@ -249,7 +254,8 @@ impl Settings {
         match self.value(RESTARTS).to_ascii_lowercase().as_str() {
             "exponential-delay" => RestartStrategy {
                 pause: pause(INITIAL_BACKOFF),
-                factor: self.number(BACKOFF_MULTIPLIER) as u32,
+                attempts: self.value(BACKOFF_ATTEMPTS).parse().ok(),
+                factor: parse_factor(self.value(BACKOFF_MULTIPLIER)).unwrap_or(1),
                 pause_max: pause(MAX_BACKOFF),
                 calm: self.duration(RESET_BACKOFF).unwrap_or(Duration::MAX),
                 ..RestartStrategy::default()
@@ -294,6 +300,7 @@ impl Kind {
             Self::Number { min, max } => {
                 value.parse().is_ok_and(|number: u64| (min..=max).contains(&number))
             }
+            Self::Factor => parse_factor(value).is_some(),
             Self::OneOf(values) => values.iter().any(|known| known.eq_ignore_ascii_case(value)),
             Self::TimeZone => parse_zone(value).is_some(),
         };
@@ -306,6 +313,7 @@ impl Kind {
             Self::Duration => "a duration such as '10 s', '500 ms' or '1 min'".to_owned(),
             Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
             Self::Number { min, max } => format!("an integer from {min} to {max}"),
+            Self::Factor => "a number from 1 to 100".to_owned(),
             Self::OneOf(values) => values.join(" or "),
             Self::TimeZone => "a time zone such as 'Europe/Berlin' or '+02:00'".to_owned(),
         }
@@ -325,6 +333,12 @@ fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
         );
         InvalidSetting { message: format!("there is no setting '{key}'"), help: Some(help) }
     })
+}
+
+/// Parses a factor and rounds it up, because a job graph stores an integer.
+fn parse_factor(text: &str) -> Option<u32> {
+    let factor: f64 = text.parse().ok()?;
+    (1..=100).find(|whole| factor >= 1.0 && factor <= f64::from(*whole))
 }
 
 /// Parses a time zone. Flink's value `default` means UTC, so that no result depends on the machine.

@@ -50,6 +50,27 @@ fn values_reach_the_job() {
 }
 
 #[test]
+fn flinks_default_values_are_accepted() {
+    let mut settings = Settings::default();
+    settings.set("pipeline.max-parallelism", "64").unwrap();
+    settings.set("pipeline.max-parallelism", "-1").unwrap();
+    settings.set(BACKOFF_MULTIPLIER, "1.5").unwrap();
+    settings.set(BACKOFF_ATTEMPTS, "infinite").unwrap();
+    assert_eq!(settings.job_settings(), JobSettings::default());
+    for factor in ["0.5", "NaN", "100.5"] {
+        assert!(settings.set(BACKOFF_MULTIPLIER, factor).is_err(), "{factor}");
+    }
+}
+
+#[test]
+fn exponential_delay_can_limit_the_restarts() {
+    let mut settings = Settings::default();
+    settings.set(BACKOFF_ATTEMPTS, "3").unwrap();
+    let limited = RestartStrategy { attempts: Some(3), ..RestartStrategy::default() };
+    assert_eq!(settings.job_settings().restarts, limited);
+}
+
+#[test]
 fn utc_has_many_names() {
     for zone in ["UTC", "utc", "Etc/UTC", "Z", "+00:00", "GMT", "GMT+00:00", "Etc/GMT-0"] {
         let set = Settings::default().set("table.local-time-zone", zone);
