@@ -1,21 +1,26 @@
 //! The results of SHOW and DESCRIBE, and the conversion of definitions back to SQL.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use arrow::compute::filter_record_batch;
+use arrow::compute::kernels::comparison;
 use arrow::datatypes::{DataType, Field, Schema};
+use arrow::error::ArrowError;
 use rainstorm_engine::connector::DIALECT;
 use rainstorm_engine::function::Registry;
 use rainstorm_engine::semantics::{Dialect, Semantics};
 
 use crate::catalog::{
-    Catalog, Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
+    Catalog, Column, ColumnKind, DEFAULT_CATALOG, DEFAULT_DATABASE, FunctionDefinition, Relation,
+    TableDefinition, ViewDefinition,
 };
 use crate::parse::pin::{Pin, has_pin};
 use crate::query;
 use crate::session::Session;
-use crate::statement::Show;
+use crate::statement::{NameFilter, Show};
 use crate::types::{identifier_sql, type_sql};
 
 /// The newest version of the stored catalog's format. Version 2 adds dialects and time zones.
@@ -74,9 +79,32 @@ pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> Recor
                 .list()
                 .map(|(key, value, text)| [key.to_owned(), value.to_owned(), text.to_owned()]),
         ),
+        Show::UserFunctions => {
+            let names: BTreeSet<_> = session.functions().map(|it| it.name.clone()).collect();
+            text_rows(["name"], names.into_iter().map(|name| [name]))
+        }
+        Show::Catalogs => lines("catalog name", DEFAULT_CATALOG),
+        Show::Databases => lines("database name", DEFAULT_DATABASE),
+        Show::CurrentCatalog => lines("current catalog name", DEFAULT_CATALOG),
+        Show::CurrentDatabase => lines("current database name", DEFAULT_DATABASE),
         // The master answers these.
         Show::Jobs | Show::Members => text_rows(["id"], []),
     }
+}
+
+/// Returns the rows whose first column passes a filter.
+///
+/// # Errors
+/// If the pattern is too large to be compiled.
+pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<RecordBatch, ArrowError> {
+    let compare = match (filter.negated, filter.ignores_case) {
+        (false, false) => comparison::like,
+        (false, true) => comparison::ilike,
+        (true, false) => comparison::nlike,
+        (true, true) => comparison::nilike,
+    };
+    let pattern = StringViewArray::new_scalar(&filter.pattern);
+    filter_record_batch(rows, &compare(rows.column(0), &pattern)?)
 }
 
 /// Describes a table's columns.

@@ -47,6 +47,21 @@ pub enum Statement {
     Analyze(Box<Statement>),
     /// EXPLAIN ANALYZE JOB, with the job's name.
     AnalyzeJob(String),
+    /// SHOW … LIKE: the rows of a SHOW or a DESCRIBE whose names match a pattern.
+    Filtered(Box<Statement>, NameFilter),
+    /// USE of the only catalog or database.
+    Use,
+}
+
+/// `[NOT] LIKE 'pattern'` after SHOW.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NameFilter {
+    /// The pattern.
+    pub pattern: String,
+    /// NOT.
+    pub negated: bool,
+    /// Whether the case of letters is ignored.
+    pub ignores_case: bool,
 }
 
 /// The kind of object that SHOW lists.
@@ -64,6 +79,16 @@ pub enum Show {
     Members,
     /// Settings.
     Settings,
+    /// Functions made by CREATE FUNCTION.
+    UserFunctions,
+    /// Catalogs, of which there is one.
+    Catalogs,
+    /// Databases, of which there is one.
+    Databases,
+    /// The catalog in use.
+    CurrentCatalog,
+    /// The database in use.
+    CurrentDatabase,
 }
 
 /// The kind of an object in the catalog.

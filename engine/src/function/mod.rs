@@ -111,6 +111,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(formatting::functions());
     functions.extend(string::functions());
     functions.extend(any::functions());
+    functions.extend(scalar::type_of::functions());
     functions.extend(change_weight::functions());
     functions.extend(element::functions());
     functions.extend(ordinality::functions());

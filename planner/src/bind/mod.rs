@@ -6,13 +6,16 @@
 mod aggregates;
 mod casts;
 mod changelog;
+mod distinct_on;
 mod element;
 mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
 mod pinned;
+mod probe;
 mod relation;
+mod row_star;
 mod staged;
 mod state_ttl;
 mod temporal;
@@ -37,15 +40,14 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
-use rainstorm_engine::function::{
-    Registry, WITH_ORDINALITY, WRAPPING_SUM, function_for, with_new_call_number,
-};
+use rainstorm_engine::function::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
 use rainstorm_engine::semantics::Semantics;
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
 pub(crate) use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
+pub(crate) use self::probe::Probes;
 use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
@@ -122,25 +124,33 @@ struct Binder<'a> {
     follows: bool,
     staged: StagedFunctions,
     pinned: PinnedFunctions,
+    probes: Arc<Probes>,
 }
 
 impl<'a> Binder<'a> {
     fn new(context: QueryContext<'a>) -> Self {
+        Self::with_probes(context, Arc::default())
+    }
+
+    fn with_probes(context: QueryContext<'a>, probes: Arc<Probes>) -> Self {
+        let mut expr_planners = expr_planners(context.functions, context.semantics());
+        expr_planners.insert(0, Arc::clone(&probes) as _);
         Self {
             context,
             options: options(),
-            expr_planners: expr_planners(context.functions, context.semantics()),
+            expr_planners,
             relation_planners: vec![
                 Arc::new(hinted::HintedTablePlanner),
                 Arc::new(state_ttl::StateTtlPlanner),
                 Arc::new(window_table::WindowTablePlanner),
                 Arc::new(temporal::TemporalTablePlanner),
-                Arc::new(unnest::UnnestPlanner(context.functions.udf(WITH_ORDINALITY).ok())),
+                Arc::new(unnest::UnnestPlanner::new(context)),
             ],
             open_views: RefCell::default(),
             follows: false,
             staged: StagedFunctions::default(),
             pinned: PinnedFunctions::default(),
+            probes,
         }
     }
 
@@ -150,8 +160,14 @@ impl<'a> Binder<'a> {
             check_expanded_size(self.context.session, query).map_err(fail)?;
         }
         let mut query = query.clone();
+        row_star::expand(&mut query, &self.probes, &|query| self.expanded_query(query))?;
+        self.expanded_query(query)
+    }
+
+    fn expanded_query(&self, mut query: Query) -> Result<LogicalPlan> {
         // First, so that no other step reads them with the query's semantics.
         self.pinned.extract(self.context, &mut query);
+        let has_distinct_on = distinct_on::prepare(&mut query)?;
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
         time_zones::rewrite(&mut query, self.context.semantics())?;
@@ -162,7 +178,11 @@ impl<'a> Binder<'a> {
         state_ttl::mark_tables(&mut query);
         self.staged.stage(self.context, &mut query);
         let statement = Statement::Query(Box::new(query));
-        let plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
+        let mut plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
+        if has_distinct_on {
+            let is_outermost = self.open_views.borrow().is_empty();
+            plan = distinct_on::rewrite(plan, is_outermost, self.context.functions)?;
+        }
         temporal::check(&plan)?;
         Ok(plan)
     }

@@ -1,25 +1,65 @@
-//! Plans `UNNEST(array) [WITH ORDINALITY] AS u (a, b, …)`, which returns several columns for one
-//! array.
+//! Plans `UNNEST(x) [WITH ORDINALITY] AS u (a, b, …)` if it returns several columns for one array
+//! or map.
 
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, UnnestOptions, plan_err};
 use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
 use datafusion::functions::core::expr_fn::get_field;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident};
-use sqlparser::ast::{Ident, TableAliasColumnDef, TableFactor};
+use rainstorm_engine::function::WITH_ORDINALITY;
+use sqlparser::ast::{Ident, TableAlias, TableAliasColumnDef, TableFactor};
+
+use crate::session::QueryContext;
 
 const ELEMENT: &str = "element";
 const ORDINALITY: &str = "ordinality";
 
-/// Plans UNNEST, with the function that numbers the elements. ROW elements are split into fields if
-/// the alias has enough column names.
+/// Plans UNNEST. The entries of a map are split into key and value. ROW elements are split into
+/// fields if the alias has enough column names, and in the Flink dialect also if it has none.
 #[derive(Debug)]
-pub(super) struct UnnestPlanner(pub(super) Option<Arc<ScalarUDF>>);
+pub(super) struct UnnestPlanner {
+    /// Numbers the elements of an array.
+    numbering: Option<Arc<ScalarUDF>>,
+    /// Converts a map to an array of rows.
+    entries: Option<Arc<ScalarUDF>>,
+    is_flink: bool,
+}
+
+impl UnnestPlanner {
+    pub(super) fn new(context: QueryContext<'_>) -> Self {
+        Self {
+            numbering: context.functions.udf(WITH_ORDINALITY).ok(),
+            entries: context.functions.udf("map_entries").ok(),
+            is_flink: context.semantics().is_flink(),
+        }
+    }
+
+    /// Returns the fields that the elements of an array are split into, if they are split.
+    fn fields(&self, element: &DataType, is_map: bool, names: usize) -> Option<Vec<String>> {
+        let DataType::Struct(fields) = element else { return None };
+        let is_split = names > 1 || is_map || self.is_flink && (names == 0 || fields.len() == 1);
+        is_split.then(|| fields.iter().map(|field| field.name().clone()).collect())
+    }
+}
+
+/// Returns the number of column names that were written. Name resolution adds the relation's own
+/// name if there are none.
+fn written_names(alias: &TableAlias) -> usize {
+    match alias.columns.as_slice() {
+        [only] if only.name == alias.name && only.name.span == alias.name.span => 0,
+        names => names.len(),
+    }
+}
+
+fn column(name: &str) -> TableAliasColumnDef {
+    TableAliasColumnDef { name: Ident::with_quote('`', name), data_type: None }
+}
 
 impl RelationPlanner for UnnestPlanner {
     fn plan_relation(
@@ -27,38 +67,52 @@ impl RelationPlanner for UnnestPlanner {
         relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
-        let (array, mut alias, numbering) = match relation {
+        let (array, mut alias, numbered) = match &relation {
             TableFactor::UNNEST {
                 alias: Some(alias),
-                mut array_exprs,
+                array_exprs,
                 with_ordinality,
                 with_offset: false,
                 ..
-            } if array_exprs.len() == 1 && (with_ordinality || alias.columns.len() > 1) => {
-                (array_exprs.remove(0), alias, self.0.as_ref().filter(|_| with_ordinality))
+            } if array_exprs.len() == 1 => {
+                (array_exprs[0].clone(), alias.clone(), *with_ordinality)
             }
-            other => return Ok(RelationPlanning::Original(Box::new(other))),
+            _ => return Ok(RelationPlanning::Original(Box::new(relation))),
         };
         let mut array = context.sql_to_expr(array, DFSchema::empty_ref())?;
+        let is_map = matches!(array.get_type(DFSchema::empty_ref())?, DataType::Map(..));
+        if let Some(entries) = self.entries.as_ref().filter(|_| is_map) {
+            array = entries.call(vec![array]);
+        }
+        let written = written_names(&alias);
+        let is_plain = !numbered && written < 2;
         let DataType::List(kind) = array.get_type(DFSchema::empty_ref())? else {
-            return plan_err!("UNNEST takes an array");
+            if is_plain {
+                return Ok(RelationPlanning::Original(Box::new(relation)));
+            }
+            return plan_err!("UNNEST takes an ARRAY or a MAP");
         };
+        let names = if numbered && written > 1 { written - 1 } else { written };
+        let fields = self.fields(kind.data_type(), is_map, names);
+        match &fields {
+            None if is_plain => return Ok(RelationPlanning::Original(Box::new(relation))),
+            Some(fields) if written == 0 => {
+                alias.columns = fields.iter().map(|name| column(name)).collect();
+            }
+            _ => {}
+        }
         let (mut element, mut place) = (ident(ELEMENT), None);
-        if let Some(numbering) = numbering {
+        if let Some(numbering) = self.numbering.as_ref().filter(|_| numbered) {
             array = numbering.call(vec![array]);
             (element, place) =
                 (get_field(ident(ELEMENT), ELEMENT), Some(get_field(ident(ELEMENT), ORDINALITY)));
-            if alias.columns.len() == 1 {
-                alias
-                    .columns
-                    .push(TableAliasColumnDef { name: Ident::new(ORDINALITY), data_type: None });
+            if written < 2 || is_map && written == 2 {
+                alias.columns.push(column(ORDINALITY));
             }
         }
-        let columns: Vec<Expr> = match kind.data_type() {
-            DataType::Struct(fields) if alias.columns.len() > 1 + usize::from(place.is_some()) => {
-                fields.iter().map(|field| get_field(element.clone(), field.name())).collect()
-            }
-            _ => vec![element],
+        let columns: Vec<Expr> = match fields {
+            Some(fields) => fields.iter().map(|name| get_field(element.clone(), name)).collect(),
+            None => vec![element],
         };
         let plan = LogicalPlanBuilder::empty(true)
             .project([array.alias(ELEMENT)])?

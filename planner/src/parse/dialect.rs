@@ -9,7 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::tree::{call, custom_type};
-use super::{failures, interval, types};
+use super::{comparison, failures, interval, types};
 
 /// The dialect of queries and expressions. Other statements have their own parsers in
 /// [`crate::parse`].
@@ -58,6 +58,9 @@ impl Dialect for RainstormDialect {
                 parser.next_token();
                 Some(parser.parse_case_expr())
             }
+            (Keyword::CASE, _) if comparison::has_value_list(parser) => {
+                Some(comparison::parse_case(parser))
+            }
             (Keyword::NoKeyword, _) => None,
             _ => failures::parse_operand(parser),
         }
@@ -82,7 +85,11 @@ impl Dialect for RainstormDialect {
                 other.map(|other| Expr::IsNotDistinctFrom(Box::new(expr.clone()), Box::new(other))),
             );
         }
-        None
+        comparison::parse_between(parser, expr)
+    }
+
+    fn supports_select_expr_star(&self) -> bool {
+        true
     }
 
     fn supports_filter_during_aggregation(&self) -> bool {
@@ -175,6 +182,8 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     let expr = Box::new(parser.parse_expr()?);
     parser.expect_keyword_is(Keyword::AS)?;
     let data_type = custom_type(types::parse_declared(parser)?.1);
+    // Whether a cast can be NULL depends on its operand alone.
+    types::parse_nullable(parser);
     parser.expect_token(&Token::RParen)?;
     Ok(Expr::Cast { kind, expr, data_type, array: false, format: None })
 }

@@ -3,6 +3,7 @@
 //! Rainstorm parses DDL and session statements itself. Queries and expressions are parsed by
 //! sqlparser, with [`RainstormDialect`].
 
+mod comparison;
 mod create;
 mod depth;
 mod dialect;
@@ -12,11 +13,13 @@ mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod pin;
 mod query;
+mod show;
 pub(crate) mod snippet;
 mod source;
 mod split;
 mod table;
 mod template;
+mod tokens;
 mod tree;
 mod types;
 
@@ -29,6 +32,7 @@ pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::settings::PARALLELISM_MAX;
 use crate::statement::{Drop, ObjectKind, ParsedStatement, Show, Statement};
+pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::{PARTITION, RainstormDialect};
 pub(crate) use source::Source;
 pub(crate) use split::is_complete;
@@ -85,13 +89,21 @@ fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedSta
     let (tokens, comments) = hint::take(tokens);
     depth::check(&tokens)?;
     let hints = hint::parse(source, comments)?;
-    let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
-    let parser = parser.with_tokens_with_locations(tokens);
-    let mut parser = StatementParser { parser, source, end: span.end };
-    let place = Span::new(span.end, span.end);
-    let mut statement = failures::remembered(|| parser.parse_statement())
-        .and_then(|statement| parser.expect_end().map(|()| statement))
-        .map_err(|error| parser.at_what_was_found(error).or_at(place))?;
+    let parse = |tokens| {
+        let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
+        let parser = parser.with_tokens_with_locations(tokens);
+        let mut parser = StatementParser { parser, source, end: span.end };
+        let place = Span::new(span.end, span.end);
+        let parsed = failures::remembered(|| parser.parse_statement())
+            .and_then(|statement| parser.expect_end().map(|()| statement))
+            .map_err(|error| parser.at_what_was_found(error).or_at(place));
+        (parsed, parser.parser.into_tokens())
+    };
+    let (parsed, tokens) = parse(tokens::without_redundant(tokens)?);
+    let mut statement = parsed.or_else(|error| {
+        let retried = tokens::with_parenthesized_values(&tokens).and_then(|it| parse(it).0.ok());
+        retried.ok_or_else(|| tokens::name_unsupported(&tokens, error))
+    })?;
     hint::attach(&mut statement, hints)?;
     Ok(ParsedStatement { statement, span })
 }
@@ -112,7 +124,7 @@ pub(crate) fn quoted_text(script: &str, statement: Span, message: &str) -> Optio
 /// Statements whose first word is known but that are not supported.
 const UNSUPPORTED: &[&str] = &[
     "ALTER", "ANALYZE", "CALL", "COMMIT", "COPY", "DELETE", "GRANT", "LOAD", "MERGE", "REVOKE",
-    "ROLLBACK", "START", "TRUNCATE", "UNLOAD", "UPDATE", "USE",
+    "ROLLBACK", "START", "TRUNCATE", "UNLOAD", "UPDATE",
 ];
 
 /// Statements' first words, for suggestions.
@@ -168,6 +180,7 @@ impl StatementParser<'_> {
                 Ok(Statement::Describe(self.parse_dotted_name()?))
             }
             "SHOW" => self.parse_show(),
+            "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "SET" => self.parse_set(),
             "RESET" if self.at_end() => Ok(Statement::Reset(None)),
@@ -187,6 +200,7 @@ impl StatementParser<'_> {
 
     fn parse_drop(&mut self) -> Result<Statement, SqlError> {
         let temporary = self.accept("TEMPORARY");
+        self.accept("SYSTEM");
         let kind = self.parse_object_kind()?;
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
         let name = self.parse_name()?;
@@ -203,30 +217,6 @@ impl StatementParser<'_> {
         } else {
             self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }
-    }
-
-    fn parse_show(&mut self) -> Result<Statement, SqlError> {
-        if self.accept("CREATE") {
-            if !self.accept("TABLE") && !self.accept("VIEW") {
-                return self.unsupported_or_expected("TABLE or VIEW");
-            }
-            return Ok(Statement::ShowCreate(self.parse_name()?));
-        }
-        self.accept("USER");
-        let kinds = [
-            ("TABLES", Show::Tables),
-            ("VIEWS", Show::Views),
-            ("FUNCTIONS", Show::Functions),
-            ("JOBS", Show::Jobs),
-            ("MEMBERS", Show::Members),
-            ("SETTINGS", Show::Settings),
-        ];
-        for (word, show) in kinds {
-            if self.accept(word) {
-                return Ok(Statement::Show(show));
-            }
-        }
-        self.unsupported_or_expected("TABLES, VIEWS, FUNCTIONS, JOBS, MEMBERS, SETTINGS or CREATE")
     }
 
     fn accept_text(&mut self, wanted: &str) -> bool {
@@ -309,8 +299,9 @@ impl StatementParser<'_> {
             return Err(SqlError::at(
                 SqlErrorCode::Unsupported,
                 name.span.union(&last.span),
-                "names with a catalog or database are not supported",
-            ));
+                "names in another catalog or database are not supported",
+            )
+            .with_help("all definitions are in default_catalog.default_database"));
         }
         Ok(name)
     }
@@ -427,6 +418,8 @@ const CLAUSES: &[&str] = &[
 // markers until they become a `SqlError`.
 /// Separates a message from a quoted suggestion.
 const SUGGESTION: &str = "; did you mean ";
+/// Ends the refusal of a feature.
+const REFUSED: &str = " is not supported";
 /// Precedes the name of an unknown type.
 const UNKNOWN_TYPE: &str = "there is no type '";
 
@@ -452,7 +445,12 @@ impl From<ParserError> for SqlError {
         };
         let message = message.replace("literal int", "an integer");
         let found = message.split_once(", found: ").map(|(_, found)| found.to_owned());
-        let mut error = Self::at_location(SqlErrorCode::Parse, location, message);
+        let code = if message.ends_with(REFUSED) {
+            SqlErrorCode::Unsupported
+        } else {
+            SqlErrorCode::Parse
+        };
+        let mut error = Self::at_location(code, location, message);
         error.help = help;
         if let Some((_, name)) = error.message.split_once(UNKNOWN_TYPE) {
             error.length = name.trim_end_matches('\'').chars().count().max(1);

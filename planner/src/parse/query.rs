@@ -6,7 +6,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
-use crate::error::{SqlError, SqlErrorCode};
+use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::statement::{Insert, Statement};
 
 impl StatementParser<'_> {
@@ -22,11 +22,21 @@ impl StatementParser<'_> {
         let columns = if self.columns_follow() {
             self.parser.next_token();
             let columns = self.parser.parse_comma_separated(Parser::parse_identifier)?;
+            if self.parser.peek_token_ref().token == Token::Period {
+                let message = "a field of a ROW in the column list of INSERT is not supported";
+                let error = unsupported(self.parser.peek_token_ref().span, message);
+                return Err(error.with_help("write the whole column"));
+            }
             self.parser.expect_token(&Token::RParen)?;
             columns
         } else {
             Vec::new()
         };
+        if self.next_is("TABLE") {
+            let span = self.parser.peek_token_ref().span;
+            let error = unsupported(span, "TABLE as a query is not supported");
+            return Err(error.with_help("write SELECT * FROM the table"));
+        }
         let source = self.parser.parse_query()?;
         let options = Vec::new();
         Ok(Insert { table, options, columns, partition, overwrite, source })
@@ -55,6 +65,9 @@ impl StatementParser<'_> {
     pub(super) fn parse_statement_set(&mut self, first: &str) -> Result<Statement, SqlError> {
         if first == "EXECUTE" && self.accept("INSERT") {
             return Ok(Statement::Insert(vec![self.parse_insert()?]));
+        }
+        if first == "EXECUTE" && ["SELECT", "WITH", "VALUES"].iter().any(|it| self.next_is(it)) {
+            return Ok(Statement::Query(self.parser.parse_query()?));
         }
         let span = self.parser.get_current_token().span;
         self.expect("STATEMENT")?;
@@ -111,7 +124,14 @@ impl StatementParser<'_> {
         }
         let explained = if analyzes { Statement::Analyze } else { Statement::Explain };
         // Flink shows changelog modes only on request. We always do.
-        self.accept("CHANGELOG_MODE");
+        if self.accept("CHANGELOG_MODE") {
+            let _ = self.parser.consume_token(&Token::Comma);
+        }
+        let details = ["ESTIMATED_COST", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
+        if let Some(detail) = details.iter().find(|detail| self.next_is(detail)) {
+            let message = format!("EXPLAIN {detail} is not supported");
+            return Err(unsupported(self.parser.peek_token_ref().span, message));
+        }
         if self.accept("PLAN") {
             self.expect("FOR")?;
         }

@@ -4,6 +4,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::RainstormDialect;
 use super::hint::{self, is_hint};
+use super::tokens::is_word;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 
 /// Splits a script into the tokens of each statement. Whitespace, separating semicolons and
@@ -98,11 +99,6 @@ impl Statement {
         tokens.len() >= words.len()
             && tokens.iter().zip(words).all(|(token, word)| is_word(token, word))
     }
-}
-
-fn is_word(token: &TokenWithSpan, wanted: &str) -> bool {
-    matches!(&token.token, Token::Word(word)
-        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
 }
 
 /// Splits the `>>` that closes nested types into two tokens, which keep their positions.

@@ -6,6 +6,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token, Word};
 
 use super::StatementParser;
+use super::tokens::is_word;
 use super::types::{parse_declared, parse_nullable};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
@@ -24,15 +25,26 @@ struct Elements {
 const UNSUPPORTED: &[&str] =
     &["AUTO_INCREMENT", "CHECK", "COLLATE", "DEFAULT", "GENERATED", "REFERENCES", "UNIQUE"];
 
+fn create_as(span: Span) -> SqlError {
+    SqlError::at(SqlErrorCode::Unsupported, span, "CREATE TABLE AS SELECT is not supported")
+        .with_help("create the table, then INSERT INTO it")
+}
+
 impl StatementParser<'_> {
     pub(super) fn parse_create_table(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
         let mode = self.parse_if_not_exists(mode);
         let name = self.parse_name()?;
+        if matches!(self.parser.peek_tokens(), [Token::LParen, _, Token::Comma | Token::RParen]) {
+            // Columns without types are valid only before AS.
+            let start = self.parser.index();
+            let rest = (start..).map(|index| self.parser.token_at(index));
+            let mut rest = rest.take_while(|token| token.token != Token::EOF);
+            if let Some(word) = rest.find(|token| is_word(token, "AS")) {
+                return Err(create_as(word.span));
+            }
+        }
         let Elements { columns, watermark, primary_key } = self.parse_elements()?;
         let comment = self.parse_comment()?;
-        if self.next_is("DISTRIBUTED") {
-            return self.unsupported_or_expected("PARTITIONED BY, WITH or LIKE");
-        }
         let partitioned_by = if self.accept("PARTITIONED") {
             self.expect("BY")?;
             self.parse_names_in_parentheses()?
@@ -46,12 +58,7 @@ impl StatementParser<'_> {
         };
         let like = if self.accept("LIKE") { Some(self.parse_like()?) } else { None };
         if self.next_is("AS") {
-            return Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                self.parser.peek_token_ref().span,
-                "CREATE TABLE AS SELECT is not supported",
-            )
-            .with_help("create the table, then INSERT INTO it"));
+            return Err(create_as(self.parser.peek_token_ref().span));
         }
         Ok(Statement::CreateTable(CreateTable {
             name,
@@ -157,6 +164,9 @@ impl StatementParser<'_> {
                 self.parser.peek_token_ref().span,
                 format!("metadata columns such as '{}' are not supported", name.value),
             ));
+        }
+        if self.accept("CONSTRAINT") {
+            self.parser.parse_identifier()?;
         }
         if self.accept("PRIMARY") {
             self.expect("KEY")?;

@@ -180,7 +180,9 @@ fn what_is_not_supported_is_named() {
     check_error("UPDATE t SET a = 1", &["unsupported 1:1: UPDATE is not supported"]);
     check_error(
         "CREATE DATABASE d",
-        &["unsupported 1:8: CREATE DATABASE is not supported (expected TABLE, VIEW or FUNCTION)"],
+        &[
+            "unsupported 1:1: CREATE DATABASE is not supported (all definitions are in default_catalog.default_database)",
+        ],
     );
     check_error(
         "CREATE TABLE t (LIKE s)",
@@ -194,7 +196,7 @@ fn what_is_not_supported_is_named() {
     );
     check_error(
         "CREATE TABLE t (a INT, b MULTISET<INT>)",
-        &["parse 1:26: type MULTISET is not supported"],
+        &["unsupported 1:26: type MULTISET is not supported"],
     );
     check_error("DESCRIBE EXTENDED t", &["unsupported 1:10: DESCRIBE EXTENDED is not supported"]);
     check_error(

@@ -14,7 +14,8 @@ use sqlparser::tokenizer::{Location, Token, Tokenizer};
 
 use super::dialect::RainstormDialect;
 use super::split::adapt_tokens;
-use super::{SUGGESTION, UNKNOWN_TYPE};
+use super::tokens::is_word;
+use super::{REFUSED, SUGGESTION, UNKNOWN_TYPE};
 use crate::error::suggest;
 
 /// Names of types, for suggestions.
@@ -45,7 +46,8 @@ const TYPE_NAMES: &[&str] = &[
 ];
 
 /// Flink types that are not supported for columns.
-const UNSUPPORTED_TYPES: &[&str] = &["INTERVAL", "MULTISET", "RAW", "VARIANT"];
+const UNSUPPORTED_TYPES: &[&str] =
+    &["BITMAP", "DESCRIPTOR", "INTERVAL", "MULTISET", "NULL", "RAW", "STRUCTURED", "VARIANT"];
 
 /// Makes DataFusion map Flink's types to the same Arrow types that table columns have.
 #[derive(Debug)]
@@ -121,10 +123,13 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
         })
     };
     let plain = type_sql(&data_type);
-    let Token::Word(word) = first else { return Ok((data_type, plain)) };
+    let (Token::Word(word), false) = (first, data_type.is_nested()) else {
+        return Ok((data_type, plain));
+    };
     let text = match (word.value.to_uppercase().as_str(), length) {
         ("CHAR" | "CHARACTER", Some(length)) if !has(Keyword::VARYING) => format!("CHAR({length})"),
         ("VARCHAR" | "CHAR" | "CHARACTER", Some(length)) => format!("VARCHAR({length})"),
+        ("BINARY", Some(length)) if has(Keyword::VARYING) => format!("VARBINARY({length})"),
         (name @ ("BINARY" | "VARBINARY"), Some(length)) => format!("{name}({length})"),
         (_, Some(digits)) if is_instant(&data_type) => format!("TIMESTAMP_LTZ({digits})"),
         ("TIMESTAMP", Some(digits)) => format!("TIMESTAMP({digits})"),
@@ -133,8 +138,36 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
     Ok((data_type, text))
 }
 
-/// Parses a type. Strings become `Utf8View`, and the precision of a timestamp selects its unit.
+/// Parses a type. `t [NOT NULL] ARRAY` is another spelling of `ARRAY<t [NOT NULL]>`.
 pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
+    let mut data_type = parse_named_type(parser)?;
+    for _ in 0..=SUFFIXES_MAX {
+        let is = |index, word| is_word(parser.peek_nth_token_ref(index), word);
+        let constraint = if is(0, "NOT") && is(1, "NULL") { 2 } else { usize::from(is(0, "NULL")) };
+        if is(constraint, "MULTISET") {
+            return refused("MULTISET", parser.peek_nth_token_ref(constraint).span.start);
+        }
+        if !is(constraint, "ARRAY") {
+            return Ok(data_type);
+        }
+        let nullable = parse_nullable(parser);
+        parser.advance_token();
+        data_type = DataType::List(Arc::new(Field::new_list_field(data_type, nullable)));
+    }
+    let location = parser.get_current_token().span.start;
+    refused(&format!("ARRAY with more than {SUFFIXES_MAX} dimensions"), location)
+}
+
+/// The maximum number of times that ARRAY may follow a type.
+const SUFFIXES_MAX: usize = 32;
+
+fn refused<T>(name: &str, location: Location) -> Result<T, ParserError> {
+    Err(ParserError::ParserError(format!("type {name}{REFUSED}{location}")))
+}
+
+/// Parses a type without a suffix. Strings become `Utf8View`, and the precision of a timestamp
+/// selects its unit.
+fn parse_named_type(parser: &mut Parser) -> Result<DataType, ParserError> {
     let token = parser.next_token();
     let Token::Word(word) = &token.token else { return parser.expected("a type", token) };
     let data_type = match word.value.to_uppercase().as_str() {
@@ -156,12 +189,16 @@ pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
             DataType::Utf8View
         }
         "BYTES" | "VARBINARY" | "BINARY" => {
+            let _ = parser.parse_keyword(Keyword::VARYING);
             parse_number(parser)?;
             DataType::Binary
         }
         "DATE" => DataType::Date32,
         "TIME" => {
             parse_number(parser)?;
+            if parser.parse_keyword(Keyword::WITH) {
+                return refused("TIME WITH TIME ZONE", token.span.start);
+            }
             let _ = parser.parse_keywords(&[Keyword::WITHOUT, Keyword::TIME, Keyword::ZONE]);
             DataType::Time32(TimeUnit::Millisecond)
         }
@@ -175,10 +212,7 @@ pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
             DataType::List(Arc::new(Field::new_list_field(item, nullable)))
         }
         "MAP" => parse_map(parser)?,
-        name if UNSUPPORTED_TYPES.contains(&name) => {
-            let place = token.span.start;
-            return Err(ParserError::ParserError(format!("type {name} is not supported{place}")));
-        }
+        name if UNSUPPORTED_TYPES.contains(&name) => return refused(name, token.span.start),
         _ => return unknown_type(&word.value, token.span.start),
     };
     Ok(data_type)
@@ -244,6 +278,9 @@ fn parse_unit(parser: &mut Parser, location: Location) -> Result<TimeUnit, Parse
 }
 
 fn parse_fields(parser: &mut Parser) -> Result<Fields, ParserError> {
+    if matches!(parser.peek_tokens(), [Token::Neq, _] | [Token::LParen, Token::RParen]) {
+        return refused("ROW without fields", parser.peek_token_ref().span.start);
+    }
     let end = if parser.consume_token(&Token::LParen) {
         Token::RParen
     } else {
@@ -253,7 +290,8 @@ fn parse_fields(parser: &mut Parser) -> Result<Fields, ParserError> {
     let fields = parser.parse_comma_separated(|parser| {
         let name = parser.parse_identifier()?;
         let (data_type, nullable) = parse_nested(parser)?;
-        if parser.parse_keyword(Keyword::COMMENT) {
+        let is_described = matches!(parser.peek_token_ref().token, Token::SingleQuotedString(_));
+        if is_described || parser.parse_keyword(Keyword::COMMENT) {
             parser.parse_literal_string()?;
         }
         Ok(Field::new(name.value, data_type, nullable))

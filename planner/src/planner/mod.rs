@@ -9,7 +9,7 @@ use rainstorm_engine::time::ClockRef;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{Catalog, Relation};
+use crate::catalog::{Catalog, DEFAULT_DATABASE, Relation};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::{self, Template};
@@ -20,7 +20,7 @@ use crate::script::{Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
-use crate::statement::{Insert, ObjectKind, ParsedStatement, Show, Statement};
+use crate::statement::{Insert, NameFilter, ObjectKind, ParsedStatement, Show, Statement};
 use crate::visit::{CancelScope, check_cancelled};
 
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
@@ -208,6 +208,11 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
             Statement::Describe(name) => self.describe(name),
+            Statement::Filtered(listing, filter) => self.filtered(listing, filter, parsed.span),
+            Statement::Use => {
+                self.push(Step::Done { message: format!("using {DEFAULT_DATABASE}") });
+                Ok(())
+            }
             Statement::Explain(statement) => self.explain(statement),
             Statement::Analyze(statement) => self.analyze(statement, parsed.span),
             Statement::AnalyzeJob(name) => {
@@ -349,6 +354,21 @@ impl<'a> ScriptPlanner<'a> {
             }
         };
         self.push(Step::Rows(rows));
+        Ok(())
+    }
+
+    fn filtered(
+        &mut self,
+        listing: &Statement,
+        by: &NameFilter,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        self.statement(&ParsedStatement { statement: listing.clone(), span })?;
+        if let Some(TimedStep { step: Step::Rows(rows), .. }) = self.steps.last_mut() {
+            *rows = show::filtered(rows, by).map_err(|error| {
+                SqlError::at(SqlErrorCode::InvalidStatement, span, format!("invalid LIKE: {error}"))
+            })?;
+        }
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
+use super::desugar::comparison::{rewrite_symmetric, rewrite_unknown, rewrite_value_lists};
 use super::desugar::expansion::{
     can_stay_unexpanded, check_nodes, definition_of, expanded_body, expanded_nodes,
     has_large_operands, leave_unexpanded, nodes,
@@ -25,6 +26,7 @@ use super::desugar::functions::{
 use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
 use super::desugar::{frame, tuples};
+use super::flink_functions::refuse_function;
 use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
@@ -93,6 +95,9 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         if self.depth > 0 {
             return ControlFlow::Continue(());
         }
+        if matches!(expr, Expr::Identifier(name) if !self.fields.contains(&place(name.span))) {
+            rewrite_unknown(expr, self.scope);
+        }
         match expr {
             Expr::Identifier(name) if !self.fields.contains(&place(name.span)) => {
                 self.resolver.identifier(name, self.scope);
@@ -152,6 +157,8 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
             }
             Expr::Function(function) => self.resolver.rewrite(function),
             other => rewrite_rounding(other)
+                .or_else(|| rewrite_symmetric(other))
+                .or_else(|| rewrite_value_lists(other))
                 .or_else(|| rewrite_quantified(other))
                 .or_else(|| tuples::rewrite_comparison(other))
                 .or_else(|| rewrite_literal(other))
@@ -206,6 +213,10 @@ impl Resolver<'_> {
             self.errors.push(SqlError::at(SqlErrorCode::Unsupported, name.span, message));
         }
         if known {
+            return;
+        }
+        if let Some(refusal) = refuse_function(&name.value, name.span) {
+            self.errors.push(refusal);
             return;
         }
         let upper: Vec<String> = functions.names().iter().map(|name| name.to_uppercase()).collect();

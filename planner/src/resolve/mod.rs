@@ -7,6 +7,7 @@
 mod desugar;
 mod expanded_size;
 mod expression;
+mod flink_functions;
 mod names;
 mod output;
 mod relation;
@@ -19,7 +20,7 @@ use std::collections::BTreeSet;
 
 use arrow::datatypes::Schema;
 use sqlparser::ast::{
-    Cte, Expr, GroupByExpr, Ident, OrderBy, Query, Select, SelectItem,
+    Cte, Distinct, Expr, GroupByExpr, Ident, OrderBy, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, Values, Visit, VisitMut,
 };
 
@@ -272,8 +273,8 @@ impl<'a> Resolver<'a> {
         self.expressions(&mut select.selection, &scope);
         self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);
-        self.expressions(&mut select.distinct, &scope);
         scope.aliases = columns;
+        self.expressions(&mut select.distinct, &scope);
         if let GroupByExpr::Expressions(..) = &select.group_by {
             self.expressions(&mut select.group_by, &scope);
             self.reject_aggregates(&select.group_by, "GROUP BY");
@@ -288,7 +289,7 @@ impl<'a> Resolver<'a> {
         if let Some(order_by) = order_by {
             scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
             self.expressions(order_by, &scope);
-            if select.distinct.is_some() {
+            if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
                 output::order_by_selected(&select.projection, order_by);
             }
         }

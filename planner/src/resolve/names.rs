@@ -7,6 +7,7 @@ use sqlparser::ast::{AccessExpr, Expr, Ident, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
+use super::desugar::comparison::rewrite_unknown;
 use super::expression::with_fields;
 use super::scope::{Match, OutputColumn, Scope};
 use crate::error::{SqlError, SqlErrorCode, suggest};
@@ -34,6 +35,7 @@ impl Resolver<'_> {
         expr: &mut Expr,
         scope: &Scope<'_>,
     ) -> Option<DataType> {
+        rewrite_unknown(expr, scope);
         match expr {
             Expr::Identifier(name) => {
                 let found = self.identifier(name, scope)?;
@@ -286,7 +288,7 @@ fn mark_relation(expr: &mut Expr) {
     }
 }
 
-fn find_field(fields: &Fields, name: &str) -> Option<(String, DataType)> {
+pub(super) fn find_field(fields: &Fields, name: &str) -> Option<(String, DataType)> {
     let exact = fields.iter().find(|field| field.name() == name);
     let field = exact.or_else(|| fields.iter().find(|f| f.name().eq_ignore_ascii_case(name)))?;
     Some((field.name().clone(), field.data_type().clone()))

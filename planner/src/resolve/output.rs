@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use arrow::datatypes::{DataType, FieldRef};
 use sqlparser::ast::{
     Expr, Ident, LimitClause, ObjectNamePart, OrderBy, OrderByKind, Query, SelectItem,
-    SelectItemQualifiedWildcardKind, Spanned, Value,
+    SelectItemQualifiedWildcardKind, Spanned, Value, WildcardAdditionalOptions,
 };
 
 use super::expression::plain_arguments;
-use super::scope::{Columns, Scope};
+use super::names::find_field;
+use super::scope::{Columns, Match, Scope};
 use super::star;
 use crate::visit::change_expressions;
 
@@ -111,16 +112,19 @@ pub(super) fn field_name(expr: &Expr, scope: &Scope<'_>) -> Option<String> {
 pub(super) fn written_out(item: SelectItem, scope: &Scope<'_>) -> Vec<SelectItem> {
     let items = match &item {
         SelectItem::Wildcard(options) => star::written_out(options.wildcard_token.0.span, scope),
-        SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
-            match name.0.as_slice() {
-                [ObjectNamePart::Identifier(ident)] => match scope.relation(&ident.value) {
-                    Some(relation) if scope.relations.len() > 1 => {
-                        star::of_one(relation, name.span())
-                    }
-                    Some(_) => None,
-                    None => fields_of(ident, scope),
-                },
-                _ => None,
+        SelectItem::QualifiedWildcard(
+            SelectItemQualifiedWildcardKind::ObjectName(name),
+            options,
+        ) => {
+            let path: Vec<Ident> =
+                name.0.iter().filter_map(ObjectNamePart::as_ident).cloned().collect();
+            match path.as_slice() {
+                [ident] if let Some(relation) = scope.relation(&ident.value) => {
+                    (scope.relations.len() > 1)
+                        .then(|| star::of_one(relation, name.span()))
+                        .flatten()
+                }
+                _ => fields_of(&path, scope).or_else(|| for_binding(path, options, scope)),
             }
         }
         _ => None,
@@ -145,13 +149,42 @@ pub(super) fn fetch_as_limit(query: &mut Query) {
     }
 }
 
-fn fields_of(name: &Ident, scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
-    let column = scope.find(&name.value).one()?;
-    let Some(DataType::Struct(fields)) = &column.data_type else { return None };
+/// Returns the fields of `[relation.]column[.field…]`, if it is known to be a ROW.
+fn fields_of(path: &[Ident], scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
+    let (column, inner) = match path {
+        [first, column, inner @ ..] if let Some(relation) = scope.relation(&first.value) => {
+            (relation.columns.find(&column.value).one()?, inner)
+        }
+        [column, inner @ ..] => (scope.find(&column.value).one()?, inner),
+        [] => return None,
+    };
+    let data_type = inner.iter().try_fold(column.data_type.clone()?, |row, name| match row {
+        DataType::Struct(fields) => Some(find_field(&fields, &name.value)?.1),
+        _ => None,
+    });
+    let DataType::Struct(fields) = data_type? else { return None };
+    let span = path.last()?.span;
     let field = |field: &FieldRef| {
-        let column = Ident { value: column.name.clone(), ..name.clone() };
-        let field = Ident { value: field.name().clone(), quote_style: Some('`'), span: name.span };
-        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(vec![column, field]))
+        let field = Ident { value: field.name().clone(), quote_style: Some('`'), span };
+        SelectItem::UnnamedExpr(Expr::CompoundIdentifier([path, &[field]].concat()))
     };
     Some(fields.iter().map(field).collect())
+}
+
+/// Turns `path.*` into `expression.*`, which binding expands, if the path may name a column.
+fn for_binding(
+    path: Vec<Ident>,
+    options: &WildcardAdditionalOptions,
+    scope: &Scope<'_>,
+) -> Option<Vec<SelectItem>> {
+    let row = match path.as_slice() {
+        [name] => {
+            let is_relation = scope.chain().any(|scope| scope.relation(&name.value).is_some());
+            let may_be_column = scope.is_open() || !matches!(scope.find(&name.value), Match::None);
+            (may_be_column && !is_relation).then(|| Expr::Identifier(name.clone()))?
+        }
+        _ => Expr::CompoundIdentifier(path),
+    };
+    let kind = SelectItemQualifiedWildcardKind::Expr(row);
+    Some(vec![SelectItem::QualifiedWildcard(kind, options.clone())])
 }

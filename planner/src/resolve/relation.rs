@@ -1,5 +1,6 @@
 //! Resolves the tables, subqueries, table functions and joins of a FROM clause.
 
+use arrow::datatypes::DataType;
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
     JoinOperator, ObjectName, ObjectNamePart, Query, Spanned, TableAlias, TableAliasColumnDef,
@@ -9,6 +10,7 @@ use sqlparser::tokenizer::Span;
 
 use super::desugar::using;
 use super::expression::WINDOW_FUNCTIONS;
+use super::flink_functions::refuse_table_function;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
 use super::star::{self, StarColumn};
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
@@ -71,6 +73,7 @@ impl Resolver<'_> {
     /// Resolves a relation, adds its columns to the scope, and returns those that `*` expands to.
     fn table_factor(&mut self, factor: &mut TableFactor, scope: &mut Scope<'_>) -> Vec<StarColumn> {
         let span = factor.span();
+        let is_refused = refuse_table_function(factor).is_some();
         let (qualifier, columns, alias) = match factor {
             TableFactor::Table { name, alias, args: None, version, with_hints, .. } => {
                 if let Some(TableVersion::ForSystemTimeAsOf(expr)) = version {
@@ -87,7 +90,7 @@ impl Resolver<'_> {
                 };
                 (None, columns, alias)
             }
-            TableFactor::TableFunction { expr: Expr::Function(function), alias } => {
+            TableFactor::TableFunction { expr: Expr::Function(function), alias } if !is_refused => {
                 (None, self.table_function(function), alias)
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
@@ -107,8 +110,9 @@ impl Resolver<'_> {
                 (None, columns, alias)
             }
             TableFactor::UNNEST { array_exprs, alias, .. } => {
-                self.expressions(array_exprs, scope);
-                name_elements(array_exprs.len(), alias);
+                let types: Vec<_> =
+                    array_exprs.iter_mut().map(|it| self.typed_expression(it, scope)).collect();
+                name_elements(&types, alias);
                 (None, Columns::open(), alias)
             }
             TableFactor::MatchRecognize { table, alias, .. }
@@ -370,10 +374,9 @@ fn name_subquery(factor: &mut TableFactor, number: usize) {
 }
 
 /// Names the column of an unnested array after the relation by default, as PostgreSQL does.
-fn name_elements(arrays: usize, alias: &mut Option<TableAlias>) {
-    if arrays != 1 {
-        return;
-    }
+/// Those of a map are `key` and `value`. `types` has the type of each argument, where it is known.
+fn name_elements(types: &[Option<DataType>], alias: &mut Option<TableAlias>) {
+    let [data_type] = types else { return };
     let alias = alias.get_or_insert_with(|| TableAlias {
         explicit: true,
         name: Ident::new("unnest"),
@@ -381,8 +384,12 @@ fn name_elements(arrays: usize, alias: &mut Option<TableAlias>) {
         at: None,
     });
     if alias.columns.is_empty() {
-        let (name, data_type) = (alias.name.clone(), None);
-        alias.columns.push(TableAliasColumnDef { name, data_type });
+        let names = match data_type {
+            Some(DataType::Map(..)) => vec![Ident::new("key"), Ident::new("value")],
+            _ => vec![alias.name.clone()],
+        };
+        let column = |name| TableAliasColumnDef { name, data_type: None };
+        alias.columns.extend(names.into_iter().map(column));
     }
 }
 

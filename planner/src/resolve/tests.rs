@@ -352,10 +352,6 @@ fn elements_are_those_of_columns_of_tables() {
 fn subqueries_that_cannot_be_joined_are_refused_with_their_place() {
     let errors = [
         (
-            "SELECT 1 FROM bid b WHERE EXISTS (SELECT DISTINCT ON (a.id) 1 FROM auction a WHERE a.id = b.price)",
-            "unsupported 1:55: DISTINCT ON is not supported (use GROUP BY, with FIRST_VALUE or MIN for the others)",
-        ),
-        (
             "SELECT 1 FROM bid b WHERE EXISTS (SELECT 1 FROM auction WHERE b.price IN (SELECT price FROM out))",
             "unsupported 1:63: IN with a column of the outer query as its left operand is not supported (move the predicate to the outer query)",
         ),

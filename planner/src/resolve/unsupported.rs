@@ -6,11 +6,12 @@ use std::ops::ControlFlow;
 
 use rainstorm_engine::function::Registry;
 use sqlparser::ast::{
-    Distinct, Expr, Fetch, LimitClause, Query, Select, SelectItem, Spanned, TableFactor,
-    TopQuantity, Value, ValueWithSpan, Visit, Visitor,
+    Expr, Fetch, LimitClause, Query, Select, SelectItem, Spanned, TableFactor, TopQuantity, Value,
+    ValueWithSpan, Visit, Visitor,
 };
 use sqlparser::tokenizer::Span;
 
+use super::flink_functions::refuse_table_function;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::visit;
 
@@ -138,13 +139,6 @@ impl Visitor for Refusals {
         if let Some(into) = &select.into {
             self.add_with_help(into.name.span(), "SELECT INTO", "write INSERT INTO … SELECT");
         }
-        // DISTINCT ON depends on a row order that streams do not have, and DataFusion's rule for it
-        // panics on our plans.
-        if let Some(Distinct::On(exprs)) = &select.distinct {
-            let span = exprs.first().map_or(token, Spanned::span);
-            let help = "use GROUP BY, with FIRST_VALUE or MIN for the others";
-            self.add_with_help(span, "DISTINCT ON", help);
-        }
         for item in &select.projection {
             let (SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options)) = item
             else {
@@ -176,6 +170,10 @@ impl Visitor for Refusals {
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        if let Some(refusal) = refuse_table_function(factor) {
+            self.0.push(refusal);
+            return ControlFlow::Continue(());
+        }
         let (what, span) = match factor {
             TableFactor::Pivot { table, .. } => ("PIVOT", table.span()),
             TableFactor::Unpivot { table, .. } => ("UNPIVOT", table.span()),

@@ -8,3 +8,4 @@ pub(crate) mod interval_arithmetic;
 pub(crate) mod math;
 pub(crate) mod regexp;
 pub(crate) mod string;
+pub(crate) mod type_of;

@@ -107,13 +107,6 @@ fn what_means_something_else_to_datafusion_is_refused() {
     );
     check_errors(
         &mut session,
-        "SELECT DISTINCT ON (n) n FROM numbers",
-        &[
-            "unsupported 1:21: DISTINCT ON is not supported (use GROUP BY, with FIRST_VALUE or MIN for the others)",
-        ],
-    );
-    check_errors(
-        &mut session,
         "SELECT INTERVAL '5' SECNOD",
         &[
             "parse 1:21: expected a unit of time after INTERVAL '5', found: SECNOD (did you mean 'SECOND'?)",

@@ -3,6 +3,7 @@
 mod cancel;
 mod catalog;
 mod dialect;
+mod flink_statements;
 mod hint;
 
 use std::collections::BTreeMap;

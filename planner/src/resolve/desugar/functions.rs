@@ -10,6 +10,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use crate::catalog::DEFAULT_DATABASE;
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::parse::call;
 use crate::parse::interval::multiply;
@@ -19,6 +20,7 @@ use crate::resolve::expression::plain_arguments;
 /// The functions that are rewritten to other expressions, each with its number of arguments.
 pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
     ("CEILING", 1),
+    ("CURRENT_DATABASE", 0),
     ("DAYOFMONTH", 1),
     ("DAYOFWEEK", 1),
     ("DAYOFYEAR", 1),
@@ -87,6 +89,10 @@ pub(in crate::resolve) fn quote_unit(function: &mut Function) {
 /// Rewrites a call of one of the [`REWRITTEN_FUNCTIONS`].
 pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Expr, SqlError>> {
     let (name, span) = upper_name(function)?;
+    if name == "TYPEOF" {
+        return type_of_literal(&plain_arguments(&function.args)?)
+            .map(|name| Ok(text(&name, span)));
+    }
     let (_, count) = REWRITTEN_FUNCTIONS.iter().find(|(known, _)| *known == name)?;
     let arguments = plain_arguments(&function.args)?;
     if name == "RAND_INTEGER" && arguments.len() != 1 {
@@ -102,6 +108,7 @@ pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Exp
     let mut next = || arguments.next().expect("they have been counted");
     let expr = match name.as_str() {
         "MOD" => binary(next(), BinaryOperator::Modulo, next()),
+        "CURRENT_DATABASE" => text(DEFAULT_DATABASE, span),
         "IF" => conditional(next(), next(), next()),
         "RAND_INTEGER" => snippet::expression("CAST(RANDOM() * $0 AS INT)", &[next()], None),
         "CEILING" => call("ceil", vec![next()], span),
@@ -122,6 +129,16 @@ pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Exp
         _ => extract(DateTimeField::Second, next()),
     };
     Some(Ok(expr))
+}
+
+/// Returns Flink's type of a string or binary literal, whose length its Arrow type lacks.
+fn type_of_literal(arguments: &[Expr]) -> Option<String> {
+    let [Expr::Value(literal)] = arguments else { return None };
+    match &literal.value {
+        Value::SingleQuotedString(text) => Some(format!("CHAR({}) NOT NULL", text.chars().count())),
+        Value::HexStringLiteral(digits) => Some(format!("BINARY({}) NOT NULL", digits.len() / 2)),
+        _ => None,
+    }
 }
 
 /// Rewrites `FLOOR(time TO unit)` and `CEIL(time TO unit)`.

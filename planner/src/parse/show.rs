@@ -1,0 +1,112 @@
+//! Parsing of SHOW and USE.
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
+
+use super::StatementParser;
+use crate::catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE};
+use crate::error::{SqlError, unsupported};
+use crate::statement::{NameFilter, Show, Statement};
+
+impl StatementParser<'_> {
+    pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {
+        if self.accept("CREATE") {
+            if !self.accept("TABLE") && !self.accept("VIEW") {
+                return self.unsupported_or_expected("TABLE or VIEW");
+            }
+            return Ok(Statement::ShowCreate(self.parse_name()?));
+        }
+        if self.accept("CURRENT") {
+            if self.accept("CATALOG") {
+                return Ok(Statement::Show(Show::CurrentCatalog));
+            }
+            self.expect("DATABASE")?;
+            return Ok(Statement::Show(Show::CurrentDatabase));
+        }
+        if self.accept("COLUMNS") {
+            if !self.accept("IN") {
+                self.expect("FROM")?;
+            }
+            let describe = Statement::Describe(self.parse_dotted_name()?);
+            return self.parse_name_filter(describe);
+        }
+        let show = self.parse_listed()?;
+        if matches!(show, Show::Jobs | Show::Members) {
+            return Ok(Statement::Show(show));
+        }
+        if !matches!(show, Show::Catalogs | Show::Settings)
+            && (self.accept("FROM") || self.accept("IN"))
+        {
+            match show {
+                Show::Databases => self.expect_name("catalog", DEFAULT_CATALOG)?,
+                _ => self.parse_database()?,
+            }
+        }
+        self.parse_name_filter(Statement::Show(show))
+    }
+
+    fn parse_listed(&mut self) -> Result<Show, SqlError> {
+        let functions = if self.accept("USER") { Show::UserFunctions } else { Show::Functions };
+        let kinds = [
+            ("TABLES", Show::Tables),
+            ("VIEWS", Show::Views),
+            ("FUNCTIONS", functions),
+            ("CATALOGS", Show::Catalogs),
+            ("DATABASES", Show::Databases),
+            ("JOBS", Show::Jobs),
+            ("MEMBERS", Show::Members),
+            ("SETTINGS", Show::Settings),
+        ];
+        match kinds.into_iter().find(|(word, _)| self.accept(word)) {
+            Some((_, show)) => Ok(show),
+            None => self.unsupported_or_expected(
+                "TABLES, VIEWS, COLUMNS, FUNCTIONS, JOBS, MEMBERS, SETTINGS or CREATE",
+            ),
+        }
+    }
+
+    /// Parses an optional `[NOT] {LIKE | ILIKE} 'pattern'`.
+    fn parse_name_filter(&mut self, statement: Statement) -> Result<Statement, SqlError> {
+        if self.at_end() {
+            return Ok(statement);
+        }
+        let negated = self.parser.parse_keyword(Keyword::NOT);
+        let is_ilike = self.accept("ILIKE");
+        if !is_ilike {
+            self.expect("LIKE")?;
+        }
+        let pattern = self.parser.parse_literal_string()?;
+        // Built-in functions have no declared spelling.
+        let ignores_case =
+            is_ilike || matches!(statement, Statement::Show(Show::Functions | Show::UserFunctions));
+        Ok(Statement::Filtered(Box::new(statement), NameFilter { pattern, negated, ignores_case }))
+    }
+
+    /// Parses what follows the word USE.
+    pub(super) fn parse_use(&mut self) -> Result<Statement, SqlError> {
+        if self.accept("CATALOG") {
+            self.expect_name("catalog", DEFAULT_CATALOG)?;
+        } else {
+            self.parse_database()?;
+        }
+        Ok(Statement::Use)
+    }
+
+    /// Parses `[catalog.]database`.
+    fn parse_database(&mut self) -> Result<(), SqlError> {
+        if self.parser.peek_nth_token_ref(1).token == Token::Period {
+            self.expect_name("catalog", DEFAULT_CATALOG)?;
+            self.parser.next_token();
+        }
+        self.expect_name("database", DEFAULT_DATABASE)
+    }
+
+    fn expect_name(&mut self, kind: &str, only: &str) -> Result<(), SqlError> {
+        let name = self.parser.parse_identifier()?;
+        if name.value.eq_ignore_ascii_case(only) {
+            return Ok(());
+        }
+        let message = format!("the {kind} '{}' is not supported", name.value);
+        Err(unsupported(name.span, message).with_help(format!("the only {kind} is {only}")))
+    }
+}

@@ -1,0 +1,35 @@
+//! Flink's syntax that is recognised on tokens, because sqlparser has no hook for it.
+
+mod qualified;
+mod refusal;
+mod values;
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+pub(super) use self::refusal::name_unsupported;
+pub(super) use self::values::with_parenthesized_values;
+use crate::error::SqlError;
+
+/// Removes the tokens that change nothing: the default catalog and database in front of a name,
+/// and LATERAL in front of UNNEST.
+///
+/// # Errors
+/// If a name would mean something else without its database.
+pub(super) fn without_redundant(
+    tokens: Vec<TokenWithSpan>,
+) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let mut tokens = qualified::unqualify(tokens)?.into_iter().peekable();
+    let mut kept = Vec::with_capacity(tokens.len());
+    while let Some(token) = tokens.next() {
+        if !(is_word(&token, "LATERAL") && tokens.peek().is_some_and(|it| is_word(it, "UNNEST"))) {
+            kept.push(token);
+        }
+    }
+    Ok(kept)
+}
+
+/// Returns whether a token is this word without quotes, ignoring case.
+pub(super) fn is_word(token: &TokenWithSpan, wanted: &str) -> bool {
+    matches!(&token.token, Token::Word(word)
+        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
+}
