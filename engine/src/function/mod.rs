@@ -6,13 +6,14 @@
 //! - `time_zone`: internal functions that convert between instants and local time.
 //! - `overrides`: corrections of DataFusion's functions.
 //! - `variant`: which function a name means in a dialect or a version of SQL semantics.
-//! - `udf`: building blocks for scalar functions.
+//! - `udf` and `derived`: building blocks for scalar functions.
 //!
 //! To add a scalar function, define it with `udf::SimpleUdf` in a module of `scalar`, and list that
 //! module in [`functions`]. A new SQL function also needs an entry in `docs/sql/functions.txt`; a
 //! test checks it.
 
 mod aggregate;
+mod derived;
 mod internal;
 mod nested;
 mod overrides;
@@ -71,6 +72,7 @@ pub use overrides::size_limit::{MAX_LENGTH, has_size_limit, with_size_limit};
 pub use overrides::sql_types::sql_type;
 pub use registry::{Registry, registry};
 pub use scalar::any::{any_function, operator_of};
+pub use scalar::collection::arrays::FLINK_ARRAY_SLICE;
 pub(crate) use scalar::datetime::calendar::months_later;
 pub use scalar::datetime::current_time::is_current_time;
 pub(crate) use scalar::datetime::current_time::with_current_time;
@@ -78,11 +80,15 @@ pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::{interval_times, is_of_days};
 pub(crate) use scalar::math::seeded::with_own_sequence;
+pub use scalar::regexp::similar::SIMILAR_TO;
+pub use scalar::string::encoding::{DECODE_CHARSET, ENCODE_CHARSET, is_charset};
+pub use scalar::string::flink::FLINK_LOCATE;
+pub use scalar::string::search::INSTR_FROM;
 pub use time_zone::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
     WITH_TIME_ZONE, ZONE_FUNCTIONS, shown_in_zone,
 };
-pub use variant::{Applies, Variant, function_for, sql_name, variants};
+pub use variant::{Applies, Variant, function_for, sql_name, variants, with_sql_names};
 pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
 
@@ -110,6 +116,8 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(conversion::functions());
     functions.extend(formatting::functions());
     functions.extend(string::functions());
+    functions.extend(scalar::collection::functions());
+    functions.extend(scalar::conditional::functions());
     functions.extend(any::functions());
     functions.extend(scalar::type_of::functions());
     functions.extend(change_weight::functions());

@@ -4,7 +4,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringViewArray};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, Int64Array, StringViewArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
 use datafusion::common::{ScalarValue, exec_err, plan_err};
 use datafusion::error::Result;
@@ -26,6 +26,9 @@ pub(super) type Check = fn(&str, &[FieldRef]) -> Result<()>;
 /// Derives the return type from the argument types.
 pub(super) type Returns = fn(&[DataType]) -> DataType;
 
+/// Returns the types to which the arguments are cast, or `None` if a function does not take them.
+pub(super) type Coerce = fn(&[DataType]) -> Option<Vec<DataType>>;
+
 /// A deterministic scalar function, defined by its signatures and a [`Body`].
 #[derive(Debug)]
 pub(super) struct SimpleUdf {
@@ -33,6 +36,8 @@ pub(super) struct SimpleUdf {
     signature: Signature,
     /// The accepted argument types, if DataFusion's implicit coercion is turned off.
     strict: Option<Vec<Vec<DataType>>>,
+    /// Takes the place of `strict` if the accepted types cannot be listed.
+    coerce: Option<Coerce>,
     returns: Returns,
     body: Body,
     /// The argument to validate at planning time if it is a literal.
@@ -49,7 +54,7 @@ impl SimpleUdf {
         body: Body,
     ) -> Self {
         let signature = Signature::one_of(exact(takes), Volatility::Immutable);
-        Self { name, signature, strict: None, returns, body, checked: None }
+        Self { name, signature, strict: None, coerce: None, returns, body, checked: None }
     }
 
     /// Defines a function that accepts only the signatures in `takes`. All string types count as
@@ -62,7 +67,17 @@ impl SimpleUdf {
     ) -> Self {
         let signature = Signature::user_defined(Volatility::Immutable);
         let strict = Some(takes.iter().map(|types| types.to_vec()).collect());
-        Self { name, signature, strict, returns, body, checked: None }
+        Self { name, signature, strict, coerce: None, returns, body, checked: None }
+    }
+
+    /// Defines a function that accepts the types that `coerce` does.
+    pub(super) fn coercing(
+        name: &'static str,
+        coerce: Coerce,
+        returns: Returns,
+        body: Body,
+    ) -> Self {
+        Self { coerce: Some(coerce), ..Self::strict(name, &[], returns, body) }
     }
 
     /// Validates an argument at planning time if it is a literal.
@@ -138,6 +153,7 @@ impl ScalarUDFImpl for SimpleUdf {
             self.strict.iter().flatten().find_map(|wanted| coerce_strictly(found, wanted))
         };
         let fits = fit(found).or_else(|| fit(&as_local_times(found)));
+        let fits = fits.or_else(|| self.coerce?(found));
         fits.map_or_else(|| plan_err!("{} does not take these arguments", self.name), Ok)
     }
 
@@ -274,6 +290,39 @@ impl<'a> Strings<'a> {
     }
 }
 
+/// A string or binary argument, read as bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Bytes<'a> {
+    /// One value for all rows.
+    Scalar(Option<&'a [u8]>),
+    /// One per row.
+    Array(&'a BinaryArray),
+    /// Strings.
+    Strings(Strings<'a>),
+}
+
+impl<'a> Bytes<'a> {
+    /// Reads an argument of type Binary or Utf8View.
+    pub(super) fn new(args: &'a ScalarFunctionArgs, index: usize) -> Result<Self> {
+        match &args.args[index] {
+            ColumnarValue::Scalar(ScalarValue::Binary(bytes)) => Ok(Self::Scalar(bytes.as_deref())),
+            ColumnarValue::Array(array) if *array.data_type() == DataType::Binary => {
+                Ok(Self::Array(array.as_binary()))
+            }
+            other => Strings::of(other).map(Self::Strings),
+        }
+    }
+
+    /// Returns the bytes of a row, or `None` for NULL.
+    pub(super) fn get(self, row: usize) -> Option<&'a [u8]> {
+        match self {
+            Self::Scalar(bytes) => bytes,
+            Self::Array(array) => array.is_valid(row).then(|| array.value(row)),
+            Self::Strings(strings) => strings.get(row).map(str::as_bytes),
+        }
+    }
+}
+
 /// An integer argument.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Integers<'a> {
@@ -287,6 +336,11 @@ impl<'a> Integers<'a> {
     /// Reads an argument of type Int64.
     pub(super) fn new(args: &'a ScalarFunctionArgs, index: usize) -> Result<Self> {
         Self::of(&args.args[index])
+    }
+
+    /// Reads an optional argument of type Int64.
+    pub(super) fn or(args: &'a ScalarFunctionArgs, index: usize, default: i64) -> Result<Self> {
+        args.args.get(index).map_or(Ok(Self::Scalar(Some(default))), Self::of)
     }
 
     /// Reads a value of type Int64.

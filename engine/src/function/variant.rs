@@ -28,14 +28,35 @@ pub struct Variant {
     pub difference: &'static str,
 }
 
+impl Variant {
+    /// Defines a variant for the Flink dialect.
+    pub(super) const fn in_flink(
+        sql_names: &'static [&'static str],
+        function: &'static str,
+        difference: &'static str,
+    ) -> Self {
+        Self { sql_names, function, applies: Applies::InFlink, difference }
+    }
+}
+
+/// The functions that the planner chooses by the form of a call, each with its name in SQL.
+const FORMS: &[(&str, &str)] = &[
+    (super::DECODE_CHARSET, "decode"),
+    (super::ENCODE_CHARSET, "encode"),
+    (super::INSTR_FROM, "instr"),
+];
+
 /// The variants, by family.
 const FAMILIES: &[&[Variant]] = &[
     // Numbers
     super::scalar::math::VARIANTS,
     // Strings
-
+    super::scalar::string::flink::VARIANTS,
+    super::scalar::regexp::flink::VARIANTS,
+    super::scalar::conditional::VARIANTS,
     // Collections
-
+    super::scalar::collection::arrays::VARIANTS,
+    super::scalar::collection::maps::VARIANTS,
     // Dates and times
 
     // Time zones
@@ -68,5 +89,29 @@ pub fn function_for(sql_name: &str, semantics: Semantics) -> &str {
 #[must_use]
 pub fn sql_name(function: &str) -> &str {
     let variant = variants().find(|variant| variant.function == function);
-    variant.and_then(|variant| variant.sql_names.first().copied()).unwrap_or(function)
+    let form = || FORMS.iter().find(|(known, _)| *known == function).map(|(_, name)| *name);
+    variant.and_then(|variant| variant.sql_names.first().copied()).or_else(form).unwrap_or(function)
+}
+
+/// Replaces the registered names of the calls in a plan or a message with their names in SQL.
+#[must_use]
+pub fn with_sql_names(text: &str) -> String {
+    let is_of_name = |character: char| character.is_alphanumeric() || character == '_';
+    let mut out = String::with_capacity(text.len());
+    for piece in text.split_inclusive('(') {
+        let Some(call) = piece.strip_suffix('(') else {
+            out.push_str(piece);
+            break;
+        };
+        let (before, written) = call.split_at(call.trim_end_matches(is_of_name).len());
+        let function = written.to_lowercase();
+        out.push_str(before);
+        match sql_name(&function) {
+            name if name == function => out.push_str(written),
+            name if written == function => out.push_str(name),
+            name => out.push_str(&name.to_uppercase()),
+        }
+        out.push('(');
+    }
+    out
 }

@@ -8,7 +8,8 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawFieldAccessExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable, GetFieldAccess, ScalarUDF, lit};
-use rainstorm_engine::function::Registry;
+use rainstorm_engine::function::{Registry, function_for};
+use rainstorm_engine::semantics::Semantics;
 
 /// Plans subscripts with the registry's functions, which accept any expression as the index.
 /// DataFusion looks up a map key like a field name, which must be a literal. It also turns
@@ -25,11 +26,11 @@ pub(super) struct ElementPlanner {
 
 impl ElementPlanner {
     /// Creates the planner, if the registry has the functions that it needs.
-    pub(super) fn new(functions: &Registry) -> Option<Self> {
+    pub(super) fn new(functions: &Registry, semantics: Semantics) -> Option<Self> {
         let function = |name| functions.udf(name).ok();
         Some(Self {
             values: function("map_extract")?,
-            element: function("array_element")?,
+            element: function(function_for("array_element", semantics))?,
             slice: function("array_slice")?,
         })
     }

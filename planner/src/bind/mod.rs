@@ -18,6 +18,7 @@ mod relation;
 mod row_star;
 mod staged;
 mod state_ttl;
+mod strings;
 mod temporal;
 mod time_zones;
 mod unnest;
@@ -170,6 +171,7 @@ impl<'a> Binder<'a> {
         let has_distinct_on = distinct_on::prepare(&mut query)?;
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
+        strings::rewrite(&mut query, self.context);
         time_zones::rewrite(&mut query, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut query);
@@ -190,6 +192,7 @@ impl<'a> Binder<'a> {
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
         self.pinned.extract(self.context, &mut expr);
+        strings::rewrite(&mut expr, self.context);
         time_zones::rewrite(&mut expr, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut expr);
@@ -332,7 +335,7 @@ impl<'a> Binder<'a> {
 
 /// Returns the planners for syntax that maps to functions, with ours first.
 fn expr_planners(functions: &Registry, semantics: Semantics) -> Vec<Arc<dyn ExprPlanner>> {
-    let own = element::ElementPlanner::new(functions);
+    let own = element::ElementPlanner::new(functions, semantics);
     let own = own.map(|planner| Arc::new(planner) as Arc<dyn ExprPlanner>);
     let decimals = DecimalOperations::new(semantics).map(|it| Arc::new(it) as Arc<dyn ExprPlanner>);
     let aggregates =

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::aggregate::LoweredAggregateBuilder;
 use datafusion::physical_expr::create_physical_expr;
-use rainstorm_engine::function::MAX_LENGTH;
+use rainstorm_engine::function::{MAX_LENGTH, SIMILAR_TO};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode, fail};
@@ -72,6 +72,9 @@ const WITH_OPTIONS: &[(&str, usize)] = &[
     ("regexp_like", 1),
     ("regexp_match", 1),
     ("regexp_replace", 1),
+    (SIMILAR_TO, 1),
+    ("str_to_map", 1),
+    ("str_to_map", 2),
     ("timestampdiff", 0),
 ];
 

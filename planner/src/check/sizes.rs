@@ -10,7 +10,9 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator};
-use rainstorm_engine::function::{CHECKED_CONCAT, checked_concat, has_size_limit, with_size_limit};
+use rainstorm_engine::function::{
+    CHECKED_CONCAT, checked_concat, has_size_limit, sql_name, with_size_limit,
+};
 
 use super::constants::constant_value;
 use super::over_limit::over_limit;
@@ -50,13 +52,15 @@ impl Measure for Bytes {
         Self(match (expr, parts.as_slice()) {
             (Expr::Column(name), _) => column(name).0,
             (Expr::Literal(value, _), _) => value.try_as_str().flatten().map_or(1, str::len),
-            (Expr::ScalarFunction(call), [text, rest @ ..]) => match (call.name(), rest) {
-                ("repeat", [_]) => text.saturating_mul(count(&call.args[1])),
-                ("lpad" | "rpad", [_, ..]) => count(&call.args[1]),
-                ("replace" | "regexp_replace", [_, to, ..]) => text.saturating_mul(1 + to / 64),
-                ("concat" | "concat_ws" | CHECKED_CONCAT, _) => sum,
-                _ => parts.iter().copied().max().unwrap_or_default(),
-            },
+            (Expr::ScalarFunction(call), [text, rest @ ..]) => {
+                match (sql_name(call.name()), rest) {
+                    ("repeat", [_]) => text.saturating_mul(count(&call.args[1])),
+                    ("lpad" | "rpad", [_, ..]) => count(&call.args[1]),
+                    ("replace" | "regexp_replace", [_, to, ..]) => text.saturating_mul(1 + to / 64),
+                    ("concat" | "concat_ws" | CHECKED_CONCAT, _) => sum,
+                    _ => parts.iter().copied().max().unwrap_or_default(),
+                }
+            }
             _ if is_concatenation(expr) => sum,
             _ => parts.iter().copied().max().unwrap_or(COLUMN_BYTES),
         })

@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{Optimizer, OptimizerContext};
 use rainstorm_engine::function::is_own_cast;
+use rainstorm_engine::function::sql_name;
 use rainstorm_engine::wording::type_sql;
 use sqlparser::tokenizer::Span;
 
@@ -107,16 +108,16 @@ fn check_expression(expr: &Expr, schema: &DFSchema) -> Result<TreeNodeRecursion>
         Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => {
             check_cast(expr, field.data_type(), schema)?;
         }
-        Expr::ScalarFunction(call) if STRING_GENERATORS.contains(&call.func.name()) => {
-            check_generated_length(call.func.name(), &call.args)?;
+        Expr::ScalarFunction(call) if STRING_GENERATORS.contains(&sql_name(call.name())) => {
+            check_generated_length(sql_name(call.name()), &call.args)?;
         }
         Expr::ScalarFunction(call) if MAP_ELEMENTS.contains(&call.func.name()) => {
             if let [map, key, ..] = call.args.as_slice() {
                 check_map_key(map, key, schema)?;
             }
         }
-        Expr::ScalarFunction(call) if ALIKE.contains(&call.func.name()) => {
-            check_argument_types(&call.func.name().to_uppercase(), &call.args, schema)?;
+        Expr::ScalarFunction(call) if ALIKE.contains(&sql_name(call.name())) => {
+            check_argument_types(&sql_name(call.name()).to_uppercase(), &call.args, schema)?;
         }
         Expr::Negative(operand) => check_negation(operand, schema)?,
         Expr::ScalarFunction(call) if call.func.name() == "date_bin" => {

@@ -23,7 +23,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator,
     Projection, Subquery, Values,
 };
-use rainstorm_engine::function::{Registry, ZONE_FUNCTIONS, renamed};
+use rainstorm_engine::function::{Registry, renamed};
 use rainstorm_engine::time::{instant_type, is_instant};
 
 use super::row_casts::cast_by_position;
@@ -31,9 +31,6 @@ use super::time_zones::converts_instants;
 use crate::check::types::same_shape;
 use crate::inspect::comparison::compared;
 use crate::inspect::free_name;
-
-/// Functions whose arguments need no common type.
-const TYPES_OF_THEIR_OWN: &[&str] = &["concat", "concat_ws", "named_struct", "struct"];
 
 /// Returns the type for each of several operands, or `None` if DataFusion's coercion is right.
 pub(crate) fn unified_types(types: &[DataType]) -> Option<Vec<DataType>> {
@@ -147,7 +144,7 @@ pub(crate) fn unify_operand_types(
 }
 
 /// Chooses the types for a group of operands.
-type Common = fn(&[DataType]) -> Option<Vec<DataType>>;
+pub(super) type Common = fn(&[DataType]) -> Option<Vec<DataType>>;
 
 /// Visits each group of operands that needs a common type.
 fn each_group(
@@ -159,10 +156,6 @@ fn each_group(
         Expr::Case(case) => {
             let thens = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
             visit(thens.chain(case.else_expr.as_deref_mut()).collect(), case_result_types)
-        }
-        Expr::ScalarFunction(call) if ZONE_FUNCTIONS.contains(&call.name()) => Ok(()),
-        Expr::ScalarFunction(call) if !TYPES_OF_THEIR_OWN.contains(&call.func.name()) => {
-            visit(call.args.iter_mut().collect(), unified_types)
         }
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::Minus, right }) => {
             visit(vec![left, right], unified_types)
@@ -207,7 +200,7 @@ fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> boo
 }
 
 /// Casts a group of operands to their common type. Returns whether any changed.
-fn unify(
+pub(super) fn unify(
     group: Vec<&mut Expr>,
     common: Common,
     schema: &DFSchema,

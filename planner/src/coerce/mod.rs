@@ -11,6 +11,7 @@ pub(crate) mod flink_arguments;
 pub(crate) mod literals;
 pub(crate) mod map_keys;
 pub(crate) mod range_frames;
+pub(crate) mod related_arguments;
 pub(crate) mod row_casts;
 pub(crate) mod set_operations;
 pub(crate) mod string_casts;

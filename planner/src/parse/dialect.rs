@@ -40,6 +40,9 @@ impl Dialect for RainstormDialect {
         if let Some(literal) = super::instant_literal::parse(parser) {
             return Some(literal);
         }
+        if let Some(call) = super::strings::parse(parser, self) {
+            return Some(call);
+        }
         let [first, second] = parser.peek_tokens();
         let Token::Word(word) = first else { return None };
         match (word.keyword, second) {
@@ -89,6 +92,10 @@ impl Dialect for RainstormDialect {
     }
 
     fn supports_select_expr_star(&self) -> bool {
+        true
+    }
+
+    fn supports_comma_separated_trim(&self) -> bool {
         true
     }
 

@@ -17,6 +17,7 @@ mod show;
 pub(crate) mod snippet;
 mod source;
 mod split;
+mod strings;
 mod table;
 mod template;
 mod tokens;

@@ -8,6 +8,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan};
+use rainstorm_engine::function::sql_name;
 
 use super::assign::fits;
 use crate::stream::{Sealed, node_of, unaliased};
@@ -88,7 +89,7 @@ fn keeps(expr: &Expr, schema: &DFSchema, to: &DataType) -> bool {
 fn is_written_down(expr: &Expr) -> bool {
     let constructors = ["struct", "named_struct", "make_array", "map"];
     let constructs =
-        matches!(expr, Expr::ScalarFunction(call) if constructors.contains(&call.func.name()));
+        matches!(expr, Expr::ScalarFunction(call) if constructors.contains(&sql_name(call.name())));
     constructs || constant(expr).is_some()
 }
 
@@ -130,7 +131,7 @@ fn constant(expr: &Expr) -> Option<ScalarValue> {
 /// Returns the arguments of an ARRAY, MAP or ROW constructor, each with its target type.
 fn parts<'a>(expr: &'a Expr, to: &'a DataType) -> Option<Vec<(&'a Expr, &'a DataType)>> {
     let Expr::ScalarFunction(call) = unaliased(expr) else { return None };
-    match (call.func.name(), to) {
+    match (sql_name(call.name()), to) {
         ("make_array", DataType::List(item)) => Some(elements(call, item.data_type()).collect()),
         ("map", DataType::Map(entries, _)) => {
             let DataType::Struct(entry) = entries.data_type() else { return None };

@@ -198,7 +198,6 @@ impl Visitor for Refusals {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         let (what, span, help) = match expr {
-            Expr::SimilarTo { expr, .. } => ("SIMILAR TO", expr.span(), "use REGEXP_LIKE"),
             Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => {
                 ("a parameter", *span, "write the value, or ${NAME} and -D NAME=value")
             }

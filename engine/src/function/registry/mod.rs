@@ -116,6 +116,7 @@ const INTERNAL: &[&str] = &[
     INTERVAL_TIMES,
     LIKE_PATTERN,
     RENAME_FIELDS,
+    super::SIMILAR_TO,
     SORT_KEY,
     STAGED,
     TIMESTAMP_TEXT,

@@ -1,6 +1,8 @@
 //! Scalar functions that users call and that DataFusion lacks or defines differently.
 
 pub(crate) mod any;
+pub(crate) mod collection;
+pub(crate) mod conditional;
 pub(crate) mod datetime;
 pub(crate) mod digest;
 pub(crate) mod element;

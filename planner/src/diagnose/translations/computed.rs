@@ -47,7 +47,9 @@ fn has_several(types: &str) -> bool {
 
 /// Returns the SQL spelling of a function that has special syntax.
 fn sql_name(function: &str) -> String {
-    match function {
+    match rainstorm_engine::function::sql_name(function) {
+        "similar_to" => "SIMILAR TO".to_owned(),
+        "array_slice" if function != "array_slice" => "ARRAY_SLICE".to_owned(),
         "array_element" => "[…]".to_owned(),
         "array_slice" => "[…:…]".to_owned(),
         "btrim" => "TRIM".to_owned(),

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
     Projection, Subquery, lit, when,
 };
-use rainstorm_engine::function::interval_length;
+use rainstorm_engine::function::{interval_length, sql_name};
 
 use super::{Equality, call, equivalence, is_interval, is_interval_type, refuse_holding};
 use crate::inspect::comparison::compared;
@@ -178,7 +178,7 @@ impl Equality {
         mut function: ScalarFunction,
         schema: &DFSchema,
     ) -> Result<Transformed<Expr>> {
-        let name = function.func.name();
+        let name = sql_name(function.func.name());
         let is_choice = matches!(name, "nullif" | "greatest" | "least");
         if !is_choice && !OF_ELEMENTS.contains(&name) {
             return Ok(Transformed::no(Expr::ScalarFunction(function)));
@@ -218,7 +218,7 @@ impl Equality {
 
     /// Rewrites a call that returns the least or greatest of rows or arrays.
     fn first_of_nested(&self, call: &ScalarFunction, schema: &DFSchema) -> Option<Expr> {
-        let name = call.func.name();
+        let name = sql_name(call.name());
         let all = match name {
             "greatest" | "least" => self.array.call(call.args.clone()),
             "array_max" | "array_min" => call.args.first()?.clone(),
@@ -227,7 +227,13 @@ impl Equality {
         let is_nested =
             matches!(all.get_type(schema), Ok(DataType::List(it)) if it.data_type().is_nested());
         let descending = lit(matches!(name, "greatest" | "array_max"));
-        is_nested.then(|| self.first_in_order.call(vec![all, descending]))
+        let first = is_nested.then(|| self.first_in_order.call(vec![all, descending]))?;
+        if name == call.name() {
+            return Some(first);
+        }
+        // Flink's GREATEST and LEAST do not skip NULLs.
+        let are_known = call.args.iter().cloned().map(Expr::is_not_null).reduce(Expr::and)?;
+        when(are_known, first).end().ok()
     }
 }
 

@@ -6,7 +6,8 @@ use sqlparser::ast::{Expr, Spanned, Value};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::call;
 
-/// Removes ESCAPE from a LIKE, and converts its pattern to use backslashes.
+/// Converts the pattern of a LIKE with ESCAPE to use backslashes. A literal that then has one keeps
+/// `ESCAPE '\'`, so that it means the same in both dialects.
 ///
 /// # Errors
 /// `Type` if ESCAPE is not one character, or a literal pattern ends with it.
@@ -38,6 +39,8 @@ pub(in crate::resolve) fn rewrite_escape(expr: &mut Expr) -> Result<(), SqlError
         let message = format!("the pattern '{written}' ends with its escape character");
         return Err(SqlError::at(SqlErrorCode::Type, span, message));
     }
+    let backslash = Value::SingleQuotedString("\\".to_owned()).with_span(escape.span);
+    *escape_char = escaped.contains('\\').then_some(backslash);
     *written = escaped;
     Ok(())
 }

@@ -6,7 +6,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
-use rainstorm_engine::function::{TO_COARSER, loses_time_precision};
+use rainstorm_engine::function::{TO_COARSER, loses_time_precision, sql_name};
 
 /// Returns whether evaluating an expression can fail on some row.
 pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
@@ -55,10 +55,27 @@ fn call_can_fail(call: &ScalarFunction, schema: &DFSchema) -> bool {
                 || loses_time_precision(from, to))
         });
     }
+    // These variants fail no more often than the functions that they replace.
+    let name = if TOTAL_VARIANTS.contains(&sql_name(name)) { sql_name(name) } else { name };
     let is_total = TOTAL.contains(&name)
         || TOTAL_OF_TEXTS.contains(&name) && call.args.iter().skip(1).all(is_literal);
     !is_total
 }
+
+/// Functions whose variants belong to the same list as they do.
+const TOTAL_VARIANTS: &[&str] = &[
+    "cardinality",
+    "concat",
+    "greatest",
+    "least",
+    "left",
+    "nullif",
+    "regexp_count",
+    "regexp_extract",
+    "right",
+    "split_index",
+    "translate",
+];
 
 /// Functions that never fail.
 const TOTAL: &[&str] = &[
@@ -79,9 +96,11 @@ const TOTAL: &[&str] = &[
     "date_part",
     "date_trunc",
     "ends_with",
+    "endswith",
     "equal_floats",
     "equal_nans",
     "exp",
+    "flink_substring",
     "get_field",
     "greatest",
     "initcap",
@@ -101,6 +120,7 @@ const TOTAL: &[&str] = &[
     "nvl",
     "nvl2",
     "octet_length",
+    "parse_url",
     "pi",
     "random",
     "rename_fields",
@@ -114,6 +134,7 @@ const TOTAL: &[&str] = &[
     "signum",
     "split_index",
     "starts_with",
+    "startswith",
     "strpos",
     "struct",
     "timestamp_text",
@@ -127,6 +148,7 @@ const TOTAL_OF_TEXTS: &[&str] = &[
     "date_format",
     "left",
     "lpad",
+    "regexp",
     "regexp_count",
     "regexp_extract",
     "regexp_like",

@@ -28,6 +28,9 @@ const WITH_LENGTH: &[&str] = &["array_repeat", "array_resize", "lpad", "repeat",
 /// Functions whose second and third arguments are array indexes.
 const WITH_INDEX: &[&str] = &["array_element", "array_slice"];
 
+/// Functions of ours that check the size of their results themselves.
+const SELF_CHECKED: &[&str] = &["array_join", "printf", "to_base64", "url_encode"];
+
 /// The maximum size of one computed value, in bytes.
 pub const MAX_LENGTH: i64 = 100_000_000;
 
@@ -36,7 +39,7 @@ const BATCH_BYTES_MAX: i64 = i32::MAX as i64;
 
 /// Adds the checks to a function if it needs them.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if has_size_limit(udf.name()) || WITH_INDEX.contains(&udf.name()) {
+    if [WITH_LENGTH, SERIES, ESTIMATED, WITH_INDEX].iter().any(|it| it.contains(&udf.name())) {
         return with_invoke(call, udf);
     }
     udf
@@ -45,7 +48,8 @@ pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
 /// Returns whether a function can return values that are much larger than its arguments.
 #[must_use]
 pub fn has_size_limit(name: &str) -> bool {
-    [WITH_LENGTH, SERIES, ESTIMATED].iter().any(|functions| functions.contains(&name))
+    let name = crate::function::sql_name(name);
+    [WITH_LENGTH, SERIES, ESTIMATED, SELF_CHECKED].iter().any(|functions| functions.contains(&name))
 }
 
 /// Adds the size check to a function that DataFusion took from its own library instead of the
@@ -171,29 +175,49 @@ fn check_rows(
 
 /// Checks the size of each value that a function would return for a batch, and their sum.
 pub(crate) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> Result<()> {
-    let name = || name.to_uppercase();
-    let mut together = 0_i64;
-    for bytes in sizes {
-        together = together.saturating_add(bytes);
-        if bytes > MAX_LENGTH {
-            return exec_err!(
-                "{} would produce a value of {bytes} bytes; the limit is {MAX_LENGTH}",
-                name()
-            );
-        }
-        if together > BATCH_BYTES_MAX {
-            return exec_err!(
-                "{} would produce more than the limit of {BATCH_BYTES_MAX} bytes for one \
-                 batch of rows",
-                name()
-            );
-        }
+    let mut check = SizeCheck::new(name);
+    sizes.into_iter().try_for_each(|bytes| check.add(usize::try_from(bytes).unwrap_or(0)))
+}
+
+/// The bytes that a string costs as an element of an array, in addition to its own.
+pub(crate) const ELEMENT_BYTES: usize = 16;
+
+/// Checks the sizes of the values of a batch while a function builds them.
+pub(crate) struct SizeCheck<'a> {
+    function: &'a str,
+    total: usize,
+}
+
+impl<'a> SizeCheck<'a> {
+    pub(crate) const fn new(function: &'a str) -> Self {
+        Self { function, total: 0 }
     }
-    Ok(())
+
+    /// Checks the size of a value, which may still grow.
+    pub(crate) fn check(&self, bytes: usize) -> Result<()> {
+        if bytes <= MAX_LENGTH as usize {
+            return Ok(());
+        }
+        let name = self.function.to_uppercase();
+        exec_err!("{name} would produce a value of {bytes} bytes; the limit is {MAX_LENGTH}")
+    }
+
+    /// Checks the size of a complete value, and adds it to that of the batch.
+    pub(crate) fn add(&mut self, bytes: usize) -> Result<()> {
+        self.check(bytes)?;
+        self.total += bytes;
+        if self.total <= BATCH_BYTES_MAX as usize {
+            return Ok(());
+        }
+        exec_err!(
+            "{} would produce more than the limit of {BATCH_BYTES_MAX} bytes for one batch of rows",
+            self.function.to_uppercase()
+        )
+    }
 }
 
 /// Clamps negative lengths to zero, because not all functions do so.
-fn from_zero(lengths: &ColumnarValue) -> Result<ColumnarValue> {
+pub(crate) fn from_zero(lengths: &ColumnarValue) -> Result<ColumnarValue> {
     each(lengths, |length| length.max(0))
 }
 

@@ -1,4 +1,9 @@
-//! REGEXP_EXTRACT and REGEXP_MATCH.
+//! Functions of regular expressions. REGEXP_EXTRACT and REGEXP_MATCH are in this file.
+
+pub(crate) mod flink;
+mod java;
+pub(crate) mod similar;
+mod str_to_map;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,14 +26,17 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let check: Check = |pattern, _| compiled(pattern).map(drop);
     let texts = |_: &[DataType]| DataType::List(Arc::new(Field::new_list_field(TEXT, true)));
     let group: &[DataType] = &[TEXT, TEXT, DataType::Int64];
-    vec![
+    let own = vec![
+        similar::function(),
+        str_to_map::function(),
         SimpleUdf::new("regexp_extract", &[pattern, group], |_| TEXT, regexp_extract)
             .checking(1, check)
             .udf(),
         SimpleUdf::strict("regexp_match", &[pattern, &[TEXT, TEXT, TEXT]], texts, regexp_match)
             .checking(1, check)
             .udf(),
-    ]
+    ];
+    [own, flink::functions()].concat()
 }
 
 thread_local! {

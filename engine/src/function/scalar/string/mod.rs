@@ -1,4 +1,11 @@
-//! String functions: SPLIT_INDEX, LOCATE, IS_ALPHA, IS_DIGIT and IS_DECIMAL.
+//! String functions. SPLIT_INDEX, LOCATE, IS_ALPHA, IS_DIGIT and IS_DECIMAL are in this file.
+
+pub(crate) mod encoding;
+pub(crate) mod flink;
+pub(super) mod output;
+mod printf;
+pub(crate) mod search;
+mod url;
 
 use std::sync::Arc;
 
@@ -12,9 +19,15 @@ use crate::function::udf::{Integers, SimpleUdf, Strings};
 const TEXT: DataType = DataType::Utf8View;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    [own(), encoding::functions(), flink::functions(), search::functions(), url::functions()]
+        .concat()
+}
+
+fn own() -> Vec<Arc<ScalarUDF>> {
     let integer: &[DataType] = &[TEXT, TEXT, DataType::Int64];
     let boolean = |_: &[DataType]| DataType::Boolean;
     vec![
+        printf::function(),
         SimpleUdf::new("split_index", &[integer], |_| TEXT, split_index).udf(),
         SimpleUdf::new("locate", &[&integer[..2], integer], |_| DataType::Int32, locate).udf(),
         SimpleUdf::new("is_alpha", &[&[TEXT]], boolean, |args| {
@@ -125,7 +138,7 @@ fn locate(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
 }
 
 fn position(wanted: &str, text: &str, start: i64) -> i32 {
-    let Some(skipped) = usize::try_from(start - 1).ok() else { return 0 };
+    let Some(skipped) = usize::try_from(start.saturating_sub(1)).ok() else { return 0 };
     let offset = text.char_indices().nth(skipped).map(|(offset, _)| offset);
     let Some(offset) = offset.or_else(|| (skipped == 0).then_some(0)) else { return 0 };
     match text[offset..].find(wanted) {

@@ -1,0 +1,69 @@
+//! Finds a common type for those arguments of a function that it compares, combines or chooses
+//! between. All other arguments keep their types, such as the first of NVL2 or those of PRINTF.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::Expr;
+use rainstorm_engine::function::{ZONE_FUNCTIONS, sql_name};
+use rainstorm_engine::semantics::SemanticsVersion;
+
+use super::common_type::{Common, unified_types, unify};
+use crate::session::QueryContext;
+
+/// Functions whose arguments are related, apart from those whose names start with `array_`.
+const RELATED: &[&str] = &[
+    "atan2",
+    "coalesce",
+    "date_bin",
+    "generate_series",
+    "greatest",
+    "least",
+    "log",
+    "make_array",
+    "map_union",
+    "nanvl",
+    "nullif",
+    "nvl",
+    "power",
+    "range",
+    "timestampdiff",
+];
+
+/// The only functions whose arguments version 1 of the semantics takes to be unrelated.
+const UNRELATED_IN_V1: &[&str] = &["concat", "concat_ws", "named_struct", "struct"];
+
+/// Casts the related arguments of a call to their common type.
+///
+/// # Errors
+/// If the target type has no scalar representation.
+pub(crate) fn unify_argument_types(
+    mut expr: Expr,
+    schema: &DFSchema,
+    context: QueryContext<'_>,
+) -> Result<Transformed<Expr>> {
+    let Expr::ScalarFunction(call) = &mut expr else { return Ok(Transformed::no(expr)) };
+    let Some((first, common)) = related(call.name(), context.semantics().version) else {
+        return Ok(Transformed::no(expr));
+    };
+    let arguments = call.args.iter_mut().skip(first).collect();
+    let changed = unify(arguments, common, schema, context.functions)?;
+    Ok(Transformed::new_transformed(expr, changed))
+}
+
+/// Returns the index from which the arguments of a function are related, and their rule.
+fn related(function: &str, version: SemanticsVersion) -> Option<(usize, Common)> {
+    let all: Option<(usize, Common)> = Some((0, unified_types));
+    match (function, sql_name(function)) {
+        _ if ZONE_FUNCTIONS.contains(&function) => None,
+        _ if version < SemanticsVersion::V2 => all.filter(|_| !UNRELATED_IN_V1.contains(&function)),
+        ("nvl2", _) => Some((1, unified_types)),
+        ("flink_nullif", _) => Some((0, unless_numbers)),
+        (_, name) => all.filter(|_| RELATED.contains(&name) || name.starts_with("array_")),
+    }
+}
+
+fn unless_numbers(types: &[DataType]) -> Option<Vec<DataType>> {
+    unified_types(types).filter(|_| !types.iter().any(DataType::is_numeric))
+}
