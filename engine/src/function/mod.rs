@@ -35,7 +35,7 @@ use self::internal::{
     normalize_floats, ordinality, rename_fields, sort_key, staged,
 };
 use self::overrides::{average, epoch, patched_aggregates, rounding, square_root};
-use self::scalar::datetime::{conversion, current_time, formatting};
+use self::scalar::datetime::{conversion, current_time, difference, fields, formatting};
 use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::{called_again, function_of_call, gets_coarser, is_drawn};
@@ -73,10 +73,14 @@ pub use overrides::sql_types::sql_type;
 pub use registry::{Registry, registry};
 pub use scalar::any::{any_function, operator_of};
 pub use scalar::collection::arrays::FLINK_ARRAY_SLICE;
+pub use scalar::datetime::calendar::DEFAULT_PATTERN;
 pub(crate) use scalar::datetime::calendar::months_later;
 pub use scalar::datetime::current_time::is_current_time;
 pub(crate) use scalar::datetime::current_time::with_current_time;
+pub use scalar::datetime::fields::{FLINK_CEIL, FLINK_EXTRACT, FLINK_FLOOR};
 pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
+pub use scalar::datetime::java_pattern::fraction_digits;
+pub use scalar::interval_arithmetic::EXACT_INTERVAL;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::{interval_times, is_of_days};
 pub(crate) use scalar::math::seeded::with_own_sequence;
@@ -114,6 +118,8 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(digest::functions());
     functions.extend(epoch::functions());
     functions.extend(conversion::functions());
+    functions.extend(difference::functions());
+    functions.extend(fields::functions());
     functions.extend(formatting::functions());
     functions.extend(string::functions());
     functions.extend(scalar::collection::functions());

@@ -40,8 +40,8 @@ pub(super) struct SimpleUdf {
     coerce: Option<Coerce>,
     returns: Returns,
     body: Body,
-    /// The argument to validate at planning time if it is a literal.
-    checked: Option<(usize, Check)>,
+    /// The arguments to validate at planning time if they are literals.
+    checked: Vec<(usize, Check)>,
 }
 
 impl SimpleUdf {
@@ -54,7 +54,7 @@ impl SimpleUdf {
         body: Body,
     ) -> Self {
         let signature = Signature::one_of(exact(takes), Volatility::Immutable);
-        Self { name, signature, strict: None, coerce: None, returns, body, checked: None }
+        Self { name, signature, strict: None, coerce: None, returns, body, checked: Vec::new() }
     }
 
     /// Defines a function that accepts only the signatures in `takes`. All string types count as
@@ -67,7 +67,7 @@ impl SimpleUdf {
     ) -> Self {
         let signature = Signature::user_defined(Volatility::Immutable);
         let strict = Some(takes.iter().map(|types| types.to_vec()).collect());
-        Self { name, signature, strict, coerce: None, returns, body, checked: None }
+        Self { name, signature, strict, coerce: None, returns, body, checked: Vec::new() }
     }
 
     /// Defines a function that accepts the types that `coerce` does.
@@ -81,8 +81,9 @@ impl SimpleUdf {
     }
 
     /// Validates an argument at planning time if it is a literal.
-    pub(super) fn checking(self, argument: usize, check: Check) -> Self {
-        Self { checked: Some((argument, check)), ..self }
+    pub(super) fn checking(mut self, argument: usize, check: Check) -> Self {
+        self.checked.push((argument, check));
+        self
     }
 
     /// Converts the definition into a DataFusion function.
@@ -162,11 +163,12 @@ impl ScalarUDFImpl for SimpleUdf {
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
-        if let Some((index, check)) = self.checked
-            && let Some(Some(literal)) = args.scalar_arguments.get(index)
-            && let Some(Some(text)) = literal.try_as_str()
-        {
-            check(text, args.arg_fields)?;
+        for (index, check) in &self.checked {
+            if let Some(Some(literal)) = args.scalar_arguments.get(*index)
+                && let Some(Some(text)) = literal.try_as_str()
+            {
+                check(text, args.arg_fields)?;
+            }
         }
         let types: Vec<_> = args.arg_fields.iter().map(|field| field.data_type().clone()).collect();
         Ok(Arc::new(Field::new(self.name, (self.returns)(&types), true)))

@@ -58,7 +58,7 @@ const FAMILIES: &[&[Variant]] = &[
     super::scalar::collection::arrays::VARIANTS,
     super::scalar::collection::maps::VARIANTS,
     // Dates and times
-
+    super::scalar::datetime::variants::VARIANTS,
     // Time zones
     super::scalar::datetime::current_time::VARIANTS,
     // Aggregates

@@ -1,10 +1,10 @@
 //! Time zones, with Java's names and Java's rules for repeated and skipped local times.
 
-use std::fmt;
+use std::fmt::{self, Write};
 use std::str::FromStr;
 
 use chrono::{DateTime, FixedOffset, NaiveDateTime, Offset, TimeZone};
-use chrono_tz::{TZ_VARIANTS, Tz};
+use chrono_tz::{OffsetName, TZ_VARIANTS, Tz};
 
 /// The largest offset that Java accepts, in seconds.
 const OFFSET_MAX: i32 = 18 * 3600;
@@ -55,6 +55,18 @@ impl Zone {
             Rules::Region(region) => {
                 region.offset_from_utc_datetime(&clamped(instant)).fix().local_minus_utc()
             }
+        }
+    }
+
+    /// Appends the abbreviation in use at an instant, such as `CEST`, or else the zone's name.
+    pub(crate) fn write_abbreviation(self, instant: i64, out: &mut String) -> fmt::Result {
+        let offset = match self.0 {
+            Rules::Fixed(_) => None,
+            Rules::Region(region) => Some(region.offset_from_utc_datetime(&clamped(instant))),
+        };
+        match offset.as_ref().and_then(OffsetName::abbreviation) {
+            Some(name) => out.write_str(name),
+            None => write!(out, "{self}"),
         }
     }
 

@@ -6,6 +6,7 @@
 mod aggregates;
 mod casts;
 mod changelog;
+mod dates;
 mod distinct_on;
 mod element;
 mod explicit;
@@ -172,6 +173,7 @@ impl<'a> Binder<'a> {
         group_window::rewrite(&mut query)?;
         explicit::make_explicit(&mut query);
         strings::rewrite(&mut query, self.context);
+        dates::declare_precisions(&mut query, self.context.semantics());
         time_zones::rewrite(&mut query, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut query);
@@ -193,6 +195,7 @@ impl<'a> Binder<'a> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
         self.pinned.extract(self.context, &mut expr);
         strings::rewrite(&mut expr, self.context);
+        dates::declare_precisions(&mut expr, self.context.semantics());
         time_zones::rewrite(&mut expr, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut expr);
@@ -340,7 +343,10 @@ fn expr_planners(functions: &Registry, semantics: Semantics) -> Vec<Arc<dyn Expr
     let decimals = DecimalOperations::new(semantics).map(|it| Arc::new(it) as Arc<dyn ExprPlanner>);
     let aggregates =
         Arc::new(aggregates::AggregatePlanner(semantics.dialect)) as Arc<dyn ExprPlanner>;
-    own.into_iter().chain(decimals).chain([aggregates]).chain(functions.expr_planners()).collect()
+    let dates = dates::DatePlanner::new(functions, semantics);
+    let dates = dates.map(|planner| Arc::new(planner) as Arc<dyn ExprPlanner>);
+    let first = own.into_iter().chain(dates);
+    first.chain(decimals).chain([aggregates]).chain(functions.expr_planners()).collect()
 }
 
 /// Returns an unqualified column, without interpreting dots or case in its name.

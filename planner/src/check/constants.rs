@@ -76,6 +76,7 @@ const WITH_OPTIONS: &[(&str, usize)] = &[
     ("str_to_map", 1),
     ("str_to_map", 2),
     ("timestampdiff", 0),
+    ("flink_timestampdiff", 0),
 ];
 
 /// Validates constant options, such as units and patterns, by calling their functions with dummy

@@ -15,13 +15,13 @@ use sqlparser::tokenizer::Span;
 
 use super::Resolver;
 use super::desugar::comparison::{rewrite_symmetric, rewrite_unknown, rewrite_value_lists};
+use super::desugar::dates::{rewrite_overlaps, rewrite_rounding};
 use super::desugar::expansion::{
     can_stay_unexpanded, check_nodes, definition_of, expanded_body, expanded_nodes,
     has_large_operands, leave_unexpanded, nodes,
 };
 use super::desugar::functions::{
     RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS, quote_unit, rename, rewrite_call, rewrite_quantified,
-    rewrite_rounding,
 };
 use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
@@ -156,7 +156,10 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                 test.map_err(|error| self.resolver.errors.push(error)).ok()
             }
             Expr::Function(function) => self.resolver.rewrite(function),
-            other => rewrite_rounding(other)
+            other if let Some(overlaps) = rewrite_overlaps(other) => {
+                overlaps.map_err(|error| self.resolver.errors.push(error)).ok()
+            }
+            other => rewrite_rounding(other, self.resolver.context.semantics().dialect)
                 .or_else(|| rewrite_symmetric(other))
                 .or_else(|| rewrite_value_lists(other))
                 .or_else(|| rewrite_quantified(other))
@@ -285,7 +288,8 @@ impl Resolver<'_> {
         if let Some(expanded) = self.expand(function) {
             return Some(expanded);
         }
-        rewrite_call(function)?.map_err(|error| self.errors.push(error)).ok()
+        let rewritten = rewrite_call(function, self.context.semantics().dialect)?;
+        rewritten.map_err(|error| self.errors.push(error)).ok()
     }
 
     /// Rejects an expression whose rewrite would duplicate a call of RANDOM or UUID.

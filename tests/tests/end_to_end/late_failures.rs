@@ -59,7 +59,7 @@ const FAILING: &[(&str, &str)] = &[
     ("DATE_FORMAT(ts, k)", "letter 'b'"),
     ("TO_TIMESTAMP(big)", "is out of range for a timestamp"),
     ("FROM_UNIXTIME(big)", "is out of range for a timestamp"),
-    ("TO_TIMESTAMP_LTZ(n, i)", "takes precision 0 or 3, not 7"),
+    ("TO_TIMESTAMP_LTZ(n, i)", "or a literal up to 9, not 7"),
     ("TO_TIMESTAMP_SECONDS(k)", ""),
     ("TO_TIMESTAMP_MILLIS(k)", ""),
     ("day + n * INTERVAL '1000000' YEAR", ""),

@@ -25,10 +25,18 @@ use crate::function::udf::SimpleUdf;
 use crate::time::DAY_MS;
 pub(crate) use crate::wording::function_names::INTERVAL_TIMES;
 
+/// The name of the function that marks the interval of TIMESTAMPADD, whose hours count for a DATE
+/// in every dialect. It returns its argument, and the binder removes it.
+pub const EXACT_INTERVAL: &str = "exact_interval";
+
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![times_function()]
+    let durations = [DataType::Duration(TimeUnit::Millisecond)];
+    let same = |args: &ScalarFunctionArgs| args.args[0].to_array(args.number_rows);
+    let exact =
+        SimpleUdf::strict(EXACT_INTERVAL, &[&[INTERVAL], &durations], |it| it[0].clone(), same);
+    vec![times_function(), exact.udf()]
 }
 
 fn times_function() -> Arc<ScalarUDF> {

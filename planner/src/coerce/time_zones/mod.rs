@@ -3,11 +3,13 @@
 //! DataFusion and Arrow read an instant in UTC. Two rules name the session's zone wherever that
 //! matters. In a UTC session they leave most expressions unchanged.
 //!
-//! 1. Before coercion, `calendar` rewrites calls and arithmetic that read the calendar.
+//! 1. Before coercion, `calendar` rewrites calls and arithmetic that read the calendar, and
+//!    `arguments` passes the zone to the functions that take one.
 //! 2. After coercion, `casts` rewrites the explicit and implicit casts to and from instants.
 //!
 //! Earlier rules therefore convert between an instant and local time with an ordinary cast.
 
+mod arguments;
 mod calendar;
 mod casts;
 
@@ -33,7 +35,8 @@ pub(crate) fn localize_calendar(
         return Ok(plan);
     }
     let calendar = calendar::Calendar { semantics, functions: context.functions };
-    walk(plan, &[], &[&|expr, schema| calendar.rewrite(expr, schema)])
+    let pass_zone = |expr, schema: &_| Ok(arguments::pass_zone(expr, schema, semantics));
+    walk(plan, &[], &[&pass_zone, &|expr, schema| calendar.rewrite(expr, schema)])
 }
 
 /// Applies the rule that follows DataFusion's coercion.

@@ -54,6 +54,8 @@ fn sql_name(function: &str) -> String {
         "array_slice" => "[…:…]".to_owned(),
         "btrim" => "TRIM".to_owned(),
         "date_part" => "EXTRACT".to_owned(),
+        "flink_ceil" => "CEIL".to_owned(),
+        "flink_floor" => "FLOOR".to_owned(),
         "strpos" => "POSITION".to_owned(),
         "struct" => "ROW".to_owned(),
         "substr" => "SUBSTRING".to_owned(),

@@ -11,7 +11,7 @@ use sqlparser::ast::{
     VisitorMut,
 };
 
-use super::functions::rewrite_rounding;
+use super::dates::rewrite_rounding;
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, unsupported};
 use crate::parse::named_type;
@@ -65,7 +65,9 @@ pub(in crate::resolve) fn can_stay_unexpanded(context: QueryContext<'_>, expr: &
 
 /// Returns the expansion of an expression that was left unexpanded.
 pub(crate) fn expansion(context: QueryContext<'_>, expr: &Expr) -> Option<Expr> {
-    let Expr::Function(call) = expr else { return rewrite_rounding(expr) };
+    let Expr::Function(call) = expr else {
+        return rewrite_rounding(expr, context.semantics().dialect);
+    };
     Some(expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?, false))
 }
 

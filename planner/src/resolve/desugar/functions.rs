@@ -2,18 +2,19 @@
 
 use datafusion::logical_expr::Operator;
 use rainstorm_engine::function::any_function;
+use rainstorm_engine::semantics::Dialect;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    BinaryOperator, CaseWhen, CeilFloorKind, DateTimeField, Expr, ExtractSyntax, Function,
-    FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Interval, ObjectName, ObjectNamePart,
-    Spanned, UnaryOperator, Value, ValueWithSpan,
+    BinaryOperator, CaseWhen, DateTimeField, Expr, ExtractSyntax, Function, FunctionArg,
+    FunctionArgExpr, FunctionArguments, Ident, Interval, ObjectName, ObjectNamePart, Spanned,
+    UnaryOperator, Value, ValueWithSpan,
 };
 use sqlparser::tokenizer::Span;
 
+use super::dates::timestamp_add;
 use crate::catalog::DEFAULT_DATABASE;
-use crate::error::{SqlError, SqlErrorCode, counted, suggest};
+use crate::error::{SqlError, SqlErrorCode, counted};
 use crate::parse::call;
-use crate::parse::interval::multiply;
 use crate::parse::snippet;
 use crate::resolve::expression::plain_arguments;
 
@@ -87,7 +88,10 @@ pub(in crate::resolve) fn quote_unit(function: &mut Function) {
 }
 
 /// Rewrites a call of one of the [`REWRITTEN_FUNCTIONS`].
-pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Expr, SqlError>> {
+pub(in crate::resolve) fn rewrite_call(
+    function: &Function,
+    dialect: Dialect,
+) -> Option<Result<Expr, SqlError>> {
     let (name, span) = upper_name(function)?;
     if name == "TYPEOF" {
         return type_of_literal(&plain_arguments(&function.args)?)
@@ -112,11 +116,13 @@ pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Exp
         "IF" => conditional(next(), next(), next()),
         "RAND_INTEGER" => snippet::expression("CAST(RANDOM() * $0 AS INT)", &[next()], None),
         "CEILING" => call("ceil", vec![next()], span),
-        "TIMESTAMPADD" => return Some(timestamp_add(&next(), &next(), next(), span)),
-        // SQL counts weekdays from Sunday = 1, Postgres and DataFusion from 0.
+        "TIMESTAMPADD" => return Some(timestamp_add([next(), next(), next()], span, dialect)),
+        // SQL counts weekdays from Sunday = 1. DATE_PART, unlike EXTRACT, counts from 0 in every
+        // dialect.
         "DAYOFWEEK" => {
             let one = Expr::Value(Value::Number("1".to_owned(), false).with_span(span));
-            binary(extract(DateTimeField::Dow, next()), BinaryOperator::Plus, one)
+            let day = call("date_part", vec![text("DOW", Span::empty()), next()], span);
+            binary(day, BinaryOperator::Plus, one)
         }
         "YEAR" => extract(DateTimeField::Year, next()),
         "QUARTER" => extract(DateTimeField::Quarter, next()),
@@ -139,28 +145,6 @@ fn type_of_literal(arguments: &[Expr]) -> Option<String> {
         Value::HexStringLiteral(digits) => Some(format!("BINARY({}) NOT NULL", digits.len() / 2)),
         _ => None,
     }
-}
-
-/// Rewrites `FLOOR(time TO unit)` and `CEIL(time TO unit)`.
-pub(in crate::resolve) fn rewrite_rounding(expr: &Expr) -> Option<Expr> {
-    let (Expr::Floor { expr: time, field: CeilFloorKind::DateTimeField(field) }
-    | Expr::Ceil { expr: time, field: CeilFloorKind::DateTimeField(field) }) = expr
-    else {
-        return None;
-    };
-    if *field == DateTimeField::NoDateTime {
-        return None;
-    }
-    let unit = field.to_string().to_lowercase();
-    let arguments = vec![text(&unit, Span::empty()), (**time).clone()];
-    let floor = call("date_trunc", arguments, Span::empty());
-    if matches!(expr, Expr::Floor { .. }) {
-        return Some(floor);
-    }
-    let unit = if unit == "quarter" { "3 months".to_owned() } else { format!("1 {unit}") };
-    let next = binary(floor.clone(), BinaryOperator::Plus, interval(&unit, Span::empty()));
-    let is_whole = binary(floor, BinaryOperator::Eq, (**time).clone());
-    Some(conditional(is_whole, (**time).clone(), next))
 }
 
 /// Rewrites ANY and ALL over an array to a function, and `= ANY` and `<> ALL` over a subquery to IN
@@ -197,7 +181,7 @@ pub(in crate::resolve) fn rewrite_quantified(expr: &Expr) -> Option<Expr> {
     Some(Expr::Nested(Box::new(if all { none(any) } else { any })))
 }
 
-fn text(value: &str, span: Span) -> Expr {
+pub(super) fn text(value: &str, span: Span) -> Expr {
     let value = Value::SingleQuotedString(value.to_owned());
     Expr::Value(ValueWithSpan { value, span })
 }
@@ -208,7 +192,7 @@ pub(in crate::resolve) fn binary(left: Expr, op: BinaryOperator, right: Expr) ->
     Expr::Nested(Box::new(operation))
 }
 
-fn conditional(condition: Expr, result: Expr, otherwise: Expr) -> Expr {
+pub(super) fn conditional(condition: Expr, result: Expr, otherwise: Expr) -> Expr {
     Expr::Case {
         case_token: AttachedToken::empty(),
         end_token: AttachedToken::empty(),
@@ -220,39 +204,6 @@ fn conditional(condition: Expr, result: Expr, otherwise: Expr) -> Expr {
 
 fn extract(field: DateTimeField, expr: Expr) -> Expr {
     Expr::Extract { field, syntax: ExtractSyntax::From, expr: Box::new(expr) }
-}
-
-/// Units of TIMESTAMPADD.
-const UNITS: &[&str] = &["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"];
-
-/// Rewrites `TIMESTAMPADD(unit, number, time)` to the addition of an interval.
-fn timestamp_add(unit: &Expr, number: &Expr, time: Expr, span: Span) -> Result<Expr, SqlError> {
-    let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(unit), .. }) = unit else {
-        let message = "TIMESTAMPADD takes a unit such as SECOND";
-        return Err(SqlError::at(SqlErrorCode::Type, span, message));
-    };
-    if !UNITS.iter().any(|known| unit.eq_ignore_ascii_case(known)) {
-        let message = format!("TIMESTAMPADD does not know the unit {unit}");
-        let error = SqlError::at(SqlErrorCode::Type, span, message);
-        let units = format!("it takes {}", UNITS.join(", "));
-        return Err(error.with_help(units).with_suggestion(suggest(unit, UNITS.iter().copied())));
-    }
-    let (op, magnitude) = match number {
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => (BinaryOperator::Minus, &**expr),
-        other => (BinaryOperator::Plus, other),
-    };
-    let length =
-        if let Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) = magnitude {
-            interval(&format!("{digits} {unit}"), span)
-        } else {
-            let one =
-                if unit.eq_ignore_ascii_case("quarter") { "3 MONTH" } else { &format!("1 {unit}") };
-            let (left, right) =
-                (Box::new(Expr::Nested(magnitude.clone().into())), Box::new(interval(one, span)));
-            let product = Expr::BinaryOp { left, op: BinaryOperator::Multiply, right };
-            multiply(&product).unwrap_or(product)
-        };
-    Ok(binary(time, op, length))
 }
 
 pub(in crate::resolve) fn interval(value: &str, span: Span) -> Expr {

@@ -1,6 +1,7 @@
 //! Rewrites Flink SQL syntax into forms that DataFusion binds correctly.
 
 pub(super) mod comparison;
+pub(super) mod dates;
 pub(super) mod expansion;
 pub(super) mod frame;
 pub(super) mod functions;

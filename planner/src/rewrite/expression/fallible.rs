@@ -100,6 +100,7 @@ const TOTAL: &[&str] = &[
     "equal_floats",
     "equal_nans",
     "exp",
+    "flink_extract",
     "flink_substring",
     "get_field",
     "greatest",
@@ -146,6 +147,8 @@ const TOTAL: &[&str] = &[
 /// pattern. If those are literals, the call fails on every row or on none.
 const TOTAL_OF_TEXTS: &[&str] = &[
     "date_format",
+    "date_format_v2",
+    "flink_date_format",
     "left",
     "lpad",
     "regexp",

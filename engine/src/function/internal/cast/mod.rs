@@ -4,6 +4,7 @@ mod binary_length;
 mod numbers;
 mod parsing;
 pub(crate) mod text;
+mod times;
 
 use std::sync::Arc;
 
@@ -34,7 +35,8 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub fn is_own_cast(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Boolean, DataType::Decimal128(..))
-        | (DataType::Decimal128(..), DataType::Boolean) => true,
+        | (DataType::Decimal128(..), DataType::Boolean)
+        | (DataType::Time32(_), DataType::Timestamp(_, None)) => true,
         _ => from.is_nested() && to.is_string(),
     }
 }
@@ -71,7 +73,7 @@ impl Conversion {
                 let is_plain = from.is_integer() || from.is_decimal() || from.is_string();
                 !is_plain && !matches!(from, DataType::Null | DataType::Date32)
             }
-            _ => numbers::differs(from, to, self.wraps),
+            _ => times::differs(from, to) || numbers::differs(from, to, self.wraps),
         }
     }
 
@@ -106,6 +108,8 @@ impl Conversion {
             floor_cast(values, to)
         } else if to.is_string() {
             cast(&text::texts(values, self.digits)?, to)
+        } else if times::differs(values.data_type(), to) {
+            times::convert(values, to, self.is_try)
         } else {
             numbers::convert(values, to, self)
         }

@@ -9,6 +9,8 @@ use chrono::DateTime;
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 
+use crate::time::Zone;
+
 pub(crate) const MICROS_PER_SECOND: i64 = 1_000_000;
 pub(crate) const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
 pub(crate) const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
@@ -32,6 +34,50 @@ pub(crate) const MONTHS: [&str; 12] = [
 /// Names of the days of a week.
 pub(crate) const DAYS: [&str; 7] =
     ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+
+/// The Java pattern of the functions whose pattern is optional.
+pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+
+/// A time to print.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Moment {
+    /// The local time, in microseconds since 1970.
+    pub(crate) micros: i64,
+    /// The nanoseconds after that microsecond.
+    pub(crate) nanos: u16,
+    /// The seconds east of UTC.
+    pub(crate) offset: i32,
+    pub(crate) zone: Option<Zone>,
+}
+
+impl Moment {
+    /// Returns a time without a zone.
+    pub(crate) fn local(micros: i64) -> Self {
+        Self { micros, nanos: 0, offset: 0, zone: None }
+    }
+
+    /// Returns the local time of an instant that is given in microseconds since 1970.
+    pub(crate) fn of_instant(micros: i64, zone: Zone) -> Self {
+        let offset = zone.offset_at(micros.div_euclid(MICROS_PER_SECOND));
+        let micros = micros.saturating_add(i64::from(offset) * MICROS_PER_SECOND);
+        Self { micros, nanos: 0, offset, zone: Some(zone) }
+    }
+
+    /// Returns a local time with the offset that it has in a zone.
+    pub(crate) fn in_zone(micros: i64, zone: Zone) -> Self {
+        let offset = zone.offset_of_local(micros.div_euclid(MICROS_PER_SECOND));
+        Self { micros, nanos: 0, offset, zone: Some(zone) }
+    }
+}
+
+/// A compiled pattern for formatting timestamps.
+pub(crate) trait Pattern {
+    /// Returns the length of the epoch-aligned periods within which all local times format alike.
+    fn resolution_micros(&self) -> i64;
+
+    /// Appends a time.
+    fn format(&self, moment: Moment, out: &mut String);
+}
 
 /// A timestamp, split into its calendar fields.
 #[derive(Debug, Clone, Copy)]
@@ -63,6 +109,12 @@ impl DateTimeParts {
             second: of_day / MICROS_PER_SECOND % 60,
             micros: of_day % MICROS_PER_SECOND,
         }
+    }
+
+    /// Splits the midnight of a day since 1970.
+    pub(crate) fn of_day(days: i64) -> Self {
+        let (year, month, day) = civil_from_days(days);
+        Self { year, month, day, days, hour: 0, minute: 0, second: 0, micros: 0 }
     }
 
     /// Returns the day of the year, from 1.
@@ -108,11 +160,6 @@ pub(crate) fn days_of_month(year: i64, month: i64) -> i64 {
         2 => 28,
         _ => 31,
     }
-}
-
-/// Returns the number of days in a year.
-pub(crate) fn days_of_year(year: i64) -> i64 {
-    days_from_civil(year + 1, 1, 1) - days_from_civil(year, 1, 1)
 }
 
 /// Returns year, month and day of a day since 1970 (Hinnant, "chrono-Compatible Low-Level Date

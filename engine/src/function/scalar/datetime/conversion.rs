@@ -1,69 +1,72 @@
-//! Functions that convert strings and numbers to dates and timestamps, and TIMESTAMPDIFF.
+//! Functions that convert strings and numbers to dates and timestamps.
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, Date32Builder, Int64Array, Int64Builder, TimestampMillisecondArray,
-    TimestampMillisecondBuilder,
-};
+use arrow::array::{Array, ArrayRef, AsArray, Date32Array, Float64Array, Int64Array};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, TimeUnit, TimestampMicrosecondType};
-use datafusion::common::exec_err;
+use arrow::datatypes::{DataType, Date32Type, Float64Type, TimeUnit, TimestampMicrosecondType};
+use datafusion::common::{exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND, civil_from_days, counts_of_numbers};
-use super::java_pattern::JavaPattern;
-use crate::function::internal::floor_cast::floor_cast;
-use crate::function::udf::{Check, Integers, SimpleUdf, Strings};
+use super::calendar::{MICROS_PER_SECOND, counts_of_numbers};
+use super::java_pattern::{JavaPattern, Style};
+use super::parsing::{Parsing, StandardForm, YEARS};
+use super::zones::ZONE;
+use crate::function::internal::floor_cast::{floor_cast, per_second};
+use crate::function::udf::{Body, Check, Integers, Returns, SimpleUdf};
 use crate::time::instant_type;
 
 pub(crate) const TEXT: DataType = DataType::Utf8View;
 pub(crate) const MILLIS: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 pub(crate) const MICROS: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 pub(crate) const NANOS: DataType = DataType::Timestamp(TimeUnit::Nanosecond, None);
+pub(crate) const TIME: DataType = DataType::Time32(TimeUnit::Millisecond);
 const INTEGER: DataType = DataType::Int64;
 const DOUBLE: DataType = DataType::Float64;
 /// Of any precision and scale.
 const DECIMAL: DataType = DataType::Decimal128(38, 0);
 
-/// Compiles a literal Java pattern, so that a mistake in it is reported at planning time.
-pub(crate) const JAVA_PATTERN: Check = |pattern, _| JavaPattern::cached(pattern).map(drop);
+/// Returns the types of instants.
+pub(super) fn instants() -> [DataType; 3] {
+    [TimeUnit::Millisecond, TimeUnit::Microsecond, TimeUnit::Nanosecond].map(instant_type)
+}
+
+/// Returns the check that compiles a literal Java pattern, so that a mistake in it is reported at
+/// planning time.
+pub(super) fn pattern_check(style: Style) -> Check {
+    match style {
+        Style::V1 => |pattern, _| JavaPattern::cached(pattern, Style::V1).map(drop),
+        Style::V2 => |pattern, _| JavaPattern::cached(pattern, Style::V2).map(drop),
+        Style::JavaTime => |pattern, _| JavaPattern::cached(pattern, Style::JavaTime).map(drop),
+        Style::JavaText => |pattern, _| JavaPattern::cached(pattern, Style::JavaText).map(drop),
+    }
+}
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    use Style::{JavaText, JavaTime, V1, V2};
     let texts: &[&[DataType]] = &[&[TEXT], &[TEXT, TEXT]];
     let numbers: &[&[DataType]] = &[&[INTEGER], &[DECIMAL], &[DOUBLE]];
-    let scaled: &[&[DataType]] = &[&[INTEGER, INTEGER], &[DECIMAL, INTEGER], &[DOUBLE, INTEGER]];
     let days: &[&[DataType]] = &[&[DataType::Date32], &[MILLIS], &[MICROS], &[NANOS]];
-    let instants = |unit| [TEXT, instant_type(unit), instant_type(unit)];
+    let function = |name, style, takes: &[&[DataType]], returns: Returns, body: Body| {
+        let function = SimpleUdf::strict(name, &[texts, takes].concat(), returns, body);
+        function.checking(1, pattern_check(style)).checking(2, ZONE).udf()
+    };
+    let timestamp = |name, style, body| function(name, style, numbers, timestamp_type, body);
+    let date = |name, style, body| function(name, style, days, |_| DataType::Date32, body);
+    let forms = instant_forms();
+    let forms: Vec<_> = numbers.iter().copied().chain(forms.iter().map(Vec::as_slice)).collect();
+    let instant = |name, style, body| function(name, style, &forms, type_of_instant, body);
     vec![
-        SimpleUdf::strict("to_timestamp", &[texts, numbers].concat(), timestamp_type, to_timestamp)
-            .checking(1, JAVA_PATTERN)
-            .udf(),
-        SimpleUdf::strict(
-            "to_timestamp_ltz",
-            &[texts, numbers, scaled].concat(),
-            |_| MILLIS,
-            to_timestamp_ltz,
-        )
-        .checking(1, JAVA_PATTERN)
-        .udf(),
-        SimpleUdf::strict("to_date", &[texts, days].concat(), |_| DataType::Date32, to_date)
-            .checking(1, JAVA_PATTERN)
-            .udf(),
-        SimpleUdf::new(
-            "timestampdiff",
-            &[
-                &[TEXT, MILLIS, MILLIS],
-                &[TEXT, MICROS, MICROS],
-                &[TEXT, NANOS, NANOS],
-                &instants(TimeUnit::Microsecond),
-                &instants(TimeUnit::Millisecond),
-            ],
-            |_| DataType::Int64,
-            timestampdiff,
-        )
-        .udf(),
+        timestamp("to_timestamp", V1, |args| to_timestamp(args, V1)),
+        timestamp("to_timestamp_v2", V2, |args| to_timestamp(args, V2)),
+        timestamp("flink_to_timestamp", JavaTime, |args| to_timestamp(args, JavaTime)),
+        function("to_timestamp_ltz", V1, &forms, |_| MILLIS, |args| to_timestamp_ltz(args, V1)),
+        instant("to_timestamp_ltz_v2", V2, |args| to_timestamp_ltz(args, V2)),
+        instant("flink_to_timestamp_ltz", JavaTime, |args| to_timestamp_ltz(args, JavaTime)),
+        date("to_date", V1, |args| to_date(args, V1)),
+        date("to_date_v2", V2, |args| to_date(args, V2)),
+        date("flink_to_date", JavaText, |args| to_date(args, JavaText)),
     ]
 }
 
@@ -75,28 +78,30 @@ fn timestamp_type(types: &[DataType]) -> DataType {
     }
 }
 
-/// Parses strings by a pattern into microseconds since 1970. A string that does not match gives
-/// NULL.
-fn parse_timestamps(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64>)) -> Result<()> {
-    let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
-    let literal = match patterns {
-        Strings::Scalar(Some(pattern)) => Some(JavaPattern::cached(pattern)?),
-        _ => None,
+/// Returns the signatures of TO_TIMESTAMP_LTZ that have a precision or a pattern. If that has more
+/// than three digits, the planner appends a NULL timestamp with the unit of the result.
+fn instant_forms() -> Vec<Vec<DataType>> {
+    let scaled = [INTEGER, DECIMAL, DOUBLE].map(|number| vec![number, INTEGER]);
+    let written = [&scaled[..], &[vec![TEXT; 2], vec![TEXT; 3]]].concat();
+    let finer = |unit: DataType| {
+        written.iter().map(move |form| [form, std::slice::from_ref(&unit)].concat())
     };
-    for row in 0..args.number_rows {
-        let parsed = match (texts.get(row), patterns.get(row), &literal) {
-            (Some(text), _, Some(pattern)) => pattern.parse(text),
-            (Some(text), Some(pattern), None) => JavaPattern::cached(pattern)?.parse(text),
-            _ => None,
-        };
-        append(parsed);
-    }
-    Ok(())
+    written.iter().cloned().chain(finer(MICROS)).chain(finer(NANOS)).collect()
 }
 
-/// Returns an argument as timestamps in microseconds.
+fn type_of_instant(types: &[DataType]) -> DataType {
+    match types.last() {
+        Some(DataType::Timestamp(unit, _)) => instant_type(*unit),
+        _ => instant_type(TimeUnit::Millisecond),
+    }
+}
+
+/// Returns an argument as timestamps in microseconds. A TIME is on 1970-01-01.
 pub(crate) fn timestamps(args: &ScalarFunctionArgs, index: usize) -> Result<ArrayRef> {
-    let array = args.args[index].to_array(args.number_rows)?;
+    let mut array = args.args[index].to_array(args.number_rows)?;
+    if *array.data_type() == TIME {
+        array = cast(&cast(&array, &INTEGER)?, &MILLIS)?;
+    }
     Ok(floor_cast(&array, &MICROS)?)
 }
 
@@ -110,128 +115,101 @@ pub(crate) fn micros_of_numbers(
     counts_of_numbers(&array, TimeUnit::Microsecond, width)
 }
 
+/// Returns counts of a unit since 1970 as the result of a call.
+fn as_result(counts: &Int64Array, unit: TimeUnit, args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let DataType::Timestamp(_, zone) = args.return_field.data_type() else {
+        return internal_err!("expected a function that returns timestamps");
+    };
+    let times = cast(counts, &DataType::Timestamp(unit, zone.clone()))?;
+    Ok(floor_cast(&times, args.return_field.data_type())?)
+}
+
 /// TO_TIMESTAMP(string [, pattern]); TO_TIMESTAMP(seconds since 1970).
-fn to_timestamp(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+fn to_timestamp(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
     if args.args[0].data_type().is_numeric() {
         let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
-        return Ok(match args.return_field.data_type() {
-            DataType::Timestamp(TimeUnit::Microsecond, _) => {
-                Arc::new(micros.reinterpret_cast::<TimestampMicrosecondType>())
-            }
-            _ => Arc::new(millis(&micros)),
-        });
+        return as_result(&micros, TimeUnit::Microsecond, args);
     }
-    if args.args.len() == 1 {
-        let array = args.args[0].to_array(args.number_rows)?;
-        return Ok(cast(&array, &MILLIS)?);
-    }
-    let mut out = TimestampMillisecondBuilder::with_capacity(args.number_rows);
-    parse_timestamps(args, |micros| {
-        out.append_option(micros.map(|micros| micros.div_euclid(1000)));
-    })?;
-    Ok(Arc::new(out.finish()))
+    let parsing =
+        Parsing { style, unit: TimeUnit::Millisecond, keeps_local_time: style.is_flink() };
+    as_result(&parsing.parse(args)?, parsing.unit, args)
 }
 
-fn millis(micros: &Int64Array) -> TimestampMillisecondArray {
-    micros.unary(|micros| micros.div_euclid(1000))
-}
-
-/// TO_TIMESTAMP_LTZ(number [, precision]): seconds, or milliseconds with precision 3.
-fn to_timestamp_ltz(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+/// TO_TIMESTAMP_LTZ(string [, pattern [, zone]]); TO_TIMESTAMP_LTZ(number [, precision]).
+fn to_timestamp_ltz(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+    let unit = match args.return_field.data_type() {
+        DataType::Timestamp(unit, _) => *unit,
+        _ => TimeUnit::Millisecond,
+    };
     if !args.args[0].data_type().is_numeric() {
-        return to_timestamp(args);
+        return as_result(&Parsing::new(style, unit).parse(args)?, unit, args);
     }
     let precisions = match args.args.len() {
         1 => Integers::Scalar(Some(3)),
         _ => Integers::new(args, 1)?,
     };
-    let wrong = |precision: &i64| !matches!(precision, 0 | 3);
+    let (unit, digits) =
+        if unit == TimeUnit::Nanosecond { (unit, 9) } else { (TimeUnit::Microsecond, 6) };
+    let wrong = |precision: &i64| !(0..=digits).contains(precision);
     let found = (0..args.number_rows).filter_map(|row| precisions.get(row)).find(wrong);
     if let Some(precision) = found {
-        return exec_err!("TO_TIMESTAMP_LTZ takes precision 0 or 3, not {precision}");
+        return exec_err!(
+            "TO_TIMESTAMP_LTZ takes a precision of 0 to 6, or a literal up to 9, not {precision}"
+        );
     }
-    let width = |row| precisions.get(row).map(|digits| if digits == 0 { 1_000_000 } else { 1000 });
-    Ok(Arc::new(millis(&micros_of_numbers(args, 0, width)?)))
+    let width = |row| precisions.get(row).map(|precision| 10_i64.pow((digits - precision) as u32));
+    let mut numbers = args.args[0].to_array(args.number_rows)?;
+    if !style.is_flink() {
+        return as_result(&counts_of_numbers(&numbers, unit, width)?, unit, args);
+    }
+    if numbers.data_type().is_decimal() {
+        numbers = cast(&numbers, &INTEGER)?;
+    }
+    let rough: Float64Array = cast(&numbers, &DOUBLE)?.as_primitive::<Float64Type>().clone();
+    let width_in_range = |row| {
+        let width = width(row)?;
+        let seconds = rough.value(row) * (width as f64 / per_second(unit) as f64);
+        (YEARS.start as f64..YEARS.end as f64).contains(&seconds).then_some(width)
+    };
+    as_result(&counts_of_numbers(&numbers, unit, width_in_range)?, unit, args)
 }
 
 /// TO_DATE(string [, pattern]); TO_DATE(time).
-fn to_date(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    if args.args.len() == 1 {
-        let array = args.args[0].to_array(args.number_rows)?;
-        return Ok(cast(&array, &DataType::Date32)?);
+fn to_date(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+    let day = |seconds: i64| i32::try_from(seconds.div_euclid(86_400)).ok();
+    if args.args.len() > 1 {
+        let seconds = Parsing::new(style, TimeUnit::Second).parse(args)?;
+        return Ok(Arc::new(seconds.unary_opt::<_, Date32Type>(day)));
     }
-    let mut out = Date32Builder::with_capacity(args.number_rows);
-    let day = |micros: i64| micros.div_euclid(MICROS_PER_DAY) as i32;
-    parse_timestamps(args, |micros| out.append_option(micros.map(day)))?;
-    Ok(Arc::new(out.finish()))
-}
-
-/// UNIX_TIMESTAMP(string [, pattern]); UNIX_TIMESTAMP(time).
-pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let mut out = Int64Builder::with_capacity(args.number_rows);
-    let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);
-    if args.args.len() == 1 {
-        let array = args.args[0].to_array(args.number_rows)?;
-        // A string that is not a timestamp gives NULL.
-        let array = match array.data_type() {
-            DataType::Utf8View => cast(&array, &MICROS)?,
-            _ => floor_cast(&array, &MICROS)?,
-        };
-        let micros = array.as_primitive::<TimestampMicrosecondType>();
-        out.extend(micros.iter().map(|micros| micros.map(seconds)));
+    let values = args.args[0].to_array(args.number_rows)?;
+    let Some(texts) = values.as_string_view_opt().filter(|_| style != Style::V1) else {
+        return Ok(cast(&values, &DataType::Date32)?);
+    };
+    let (form, known) = if style.is_flink() {
+        (StandardForm::date()?, Date32Array::new_null(texts.len()))
     } else {
-        parse_timestamps(args, |micros| out.append_option(micros.map(seconds)))?;
-    }
-    Ok(Arc::new(out.finish()))
-}
-
-/// TIMESTAMPDIFF(unit, from, to): the number of complete units between two timestamps.
-fn timestampdiff(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let Strings::Scalar(Some(unit)) = Strings::new(args, 0)? else {
-        return exec_err!("TIMESTAMPDIFF takes a unit such as SECOND");
+        (StandardForm::timestamp(style)?, cast(texts, &DataType::Date32)?.as_primitive().clone())
     };
-    let (from, to) = (timestamps(args, 1)?, timestamps(args, 2)?);
-    let from = from.as_primitive::<TimestampMicrosecondType>();
-    let to = to.as_primitive::<TimestampMicrosecondType>();
-    let difference = difference(unit)?;
-    let mut out = Int64Builder::with_capacity(args.number_rows);
-    for (from, to) in from.iter().zip(to) {
-        out.append_option(from.zip(to).map(|(from, to)| difference(from, to)));
-    }
-    Ok(Arc::new(out.finish()))
-}
-
-fn difference(unit: &str) -> Result<fn(i64, i64) -> i64> {
-    Ok(match unit.to_uppercase().trim_end_matches('S') {
-        "MILLISECOND" => |from, to| (to - from) / 1_000,
-        "SECOND" => |from, to| (to - from) / 1_000_000,
-        "MINUTE" => |from, to| (to - from) / 60_000_000,
-        "HOUR" => |from, to| (to - from) / 3_600_000_000,
-        "DAY" => |from, to| (to - from) / MICROS_PER_DAY,
-        "WEEK" => |from, to| (to - from) / (7 * MICROS_PER_DAY),
-        "MONTH" => months_between,
-        "QUARTER" => |from, to| months_between(from, to) / 3,
-        "YEAR" => |from, to| months_between(from, to) / 12,
-        _ => return exec_err!("TIMESTAMPDIFF has no unit '{unit}'"),
-    })
-}
-
-/// Returns the number of complete months between two timestamps.
-fn months_between(from: i64, to: i64) -> i64 {
-    if to < from {
-        return -months_between(to, from);
-    }
-    let parts = |micros: i64| {
-        let (year, month, day) = civil_from_days(micros.div_euclid(MICROS_PER_DAY));
-        (year * 12 + i64::from(month), (day, micros.rem_euclid(MICROS_PER_DAY)))
+    let parse = |(known, text): (Option<i32>, Option<&str>)| {
+        known.or_else(|| day(form.parse(text?)?.local))
     };
-    let ((from_month, from_rest), (to_month, to_rest)) = (parts(from), parts(to));
-    to_month - from_month - i64::from(to_rest < from_rest)
+    Ok(Arc::new(known.iter().zip(texts).map(parse).collect::<Date32Array>()))
+}
+
+/// UNIX_TIMESTAMP(string [, pattern [, zone]]); UNIX_TIMESTAMP(time).
+pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+    let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);
+    let seconds: Int64Array = if args.args[0].data_type().is_string() {
+        Parsing::new(style, TimeUnit::Microsecond).parse(args)?.unary(seconds)
+    } else {
+        timestamps(args, 0)?.as_primitive::<TimestampMicrosecondType>().unary(seconds)
+    };
+    Ok(Arc::new(seconds))
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::{Date32Type, Int64Type, TimestampMillisecondType};
+    use arrow::datatypes::{Date32Type, TimestampMillisecondType};
     use datafusion::common::ScalarValue;
     use datafusion::logical_expr::ColumnarValue;
 
@@ -240,10 +218,6 @@ mod tests {
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> ArrayRef {
         call(&functions(), name, args, rows).unwrap_or_else(|error| panic!("{error}"))
-    }
-
-    fn time(millis: i64) -> ColumnarValue {
-        ColumnarValue::Scalar(ScalarValue::TimestampMillisecond(Some(millis), None))
     }
 
     #[test]
@@ -289,22 +263,6 @@ mod tests {
         for wrong in [double(f64::NAN), double(1e300), number(i64::MAX)] {
             let error = call(&functions(), "to_timestamp", vec![wrong], 1);
             assert!(error.expect_err("is refused").to_string().contains("out of range"));
-        }
-    }
-
-    #[test]
-    fn differences_are_whole_units() {
-        let day = 86_400_000;
-        for (unit, from, to, expected) in [
-            ("SECOND", 0, 1_999, 1),
-            ("minute", 0, -61_000, -1),
-            ("DAY", 0, 2 * day - 1, 1),
-            ("MONTH", 30 * day, 58 * day, 0),
-            ("MONTH", 30 * day, 61 * day, 1),
-            ("YEAR", 0, 365 * day, 1),
-        ] {
-            let array = run("timestampdiff", vec![text(unit), time(from), time(to)], 1);
-            assert_eq!(array.as_primitive::<Int64Type>().value(0), expected, "{unit} {from} {to}");
         }
     }
 }

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 };
 
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
+use super::java_pattern::Style;
 use crate::function::udf::coerce_strictly;
 use crate::function::variant::{Applies, Variant};
 use crate::semantics::SemanticsVersion;
@@ -30,7 +31,7 @@ enum Part {
     /// TIME
     Time,
     /// Seconds since 1970: of the arguments if there are any, and otherwise of the current time.
-    Seconds,
+    Seconds(Style),
 }
 
 /// Names and what they return.
@@ -44,7 +45,9 @@ const FUNCTIONS: &[(&str, Part)] = &[
     ("today", Part::Date),
     ("current_time", Part::Time),
     ("localtime", Part::Time),
-    ("unix_timestamp", Part::Seconds),
+    ("unix_timestamp", Part::Seconds(Style::V1)),
+    ("unix_timestamp_v2", Part::Seconds(Style::V2)),
+    ("flink_unix_timestamp", Part::Seconds(Style::JavaText)),
     ("current_timestamp_v2", Part::Instant),
     ("now_v2", Part::Instant),
     ("current_row_timestamp_v2", Part::Instant),
@@ -65,8 +68,15 @@ const fn as_instant(sql_names: &'static [&'static str], function: &'static str) 
 }
 
 /// The signatures of UNIX_TIMESTAMP with arguments.
-const SECONDS_OF: &[&[DataType]] =
-    &[&[TEXT], &[TEXT, TEXT], &[MILLIS], &[MICROS], &[NANOS], &[DataType::Date32]];
+const SECONDS_OF: &[&[DataType]] = &[
+    &[TEXT],
+    &[TEXT, TEXT],
+    &[TEXT, TEXT, TEXT],
+    &[MILLIS],
+    &[MICROS],
+    &[NANOS],
+    &[DataType::Date32],
+];
 
 /// Returns whether a function reads the current time. All such calls give the same time for one
 /// row.
@@ -98,7 +108,7 @@ impl Drop for Restored {
 pub(crate) fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     let function = |(name, part): &(&'static str, Part)| {
         let signature = match part {
-            Part::Seconds => {
+            Part::Seconds(_) => {
                 let takes = vec![TypeSignature::Nullary, TypeSignature::UserDefined];
                 Signature::one_of(takes, Volatility::Volatile)
             }
@@ -157,13 +167,13 @@ impl ScalarUDFImpl for CurrentTime {
             Part::Instant => instant_type(TimeUnit::Millisecond),
             Part::Date => DataType::Date32,
             Part::Time => DataType::Time32(TimeUnit::Millisecond),
-            Part::Seconds => DataType::Int64,
+            Part::Seconds(_) => DataType::Int64,
         })
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if !args.args.is_empty() {
-            return epoch_seconds(&args).map(ColumnarValue::Array);
+        if let (Part::Seconds(style), [_, ..]) = (self.part, args.args.as_slice()) {
+            return epoch_seconds(&args, style).map(ColumnarValue::Array);
         }
         let now_ms = BATCH_TIME.get().unwrap_or_else(|| self.clock.now_ms());
         Ok(ColumnarValue::Scalar(match self.part {
@@ -173,7 +183,7 @@ impl ScalarUDFImpl for CurrentTime {
             }
             Part::Date => ScalarValue::Date32(Some(now_ms.div_euclid(DAY_MS) as i32)),
             Part::Time => ScalarValue::Time32Millisecond(Some(now_ms.rem_euclid(DAY_MS) as i32)),
-            Part::Seconds => ScalarValue::Int64(Some(now_ms.div_euclid(1000))),
+            Part::Seconds(_) => ScalarValue::Int64(Some(now_ms.div_euclid(1000))),
         }))
     }
 }

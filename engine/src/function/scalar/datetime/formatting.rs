@@ -6,65 +6,75 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder};
 use arrow::compute::cast;
 use arrow::datatypes::{
-    DataType, FieldRef, Time32MillisecondType, TimeUnit, TimestampMicrosecondType,
-    TimestampMillisecondType,
+    DataType, FieldRef, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
+    TimestampNanosecondType,
 };
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 use datafusion::functions::datetime;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use super::calendar::MICROS_PER_SECOND;
-use super::conversion::{JAVA_PATTERN, MICROS, MILLIS, NANOS, TEXT, micros_of_numbers, timestamps};
-use super::java_pattern::JavaPattern;
+use super::calendar::{DEFAULT_PATTERN, MICROS_PER_SECOND, Moment, Pattern};
+use super::conversion::{
+    MICROS, MILLIS, NANOS, TEXT, TIME, instants, micros_of_numbers, pattern_check, timestamps,
+};
+use super::java_pattern::{JavaPattern, Style};
+use super::parsing::Parsing;
 use super::postgres_pattern::PostgresPattern;
+use super::zones::{ZONE, Zones};
 use crate::format::TimestampFormatter;
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::function::udf::{Body, Check, SimpleUdf, Strings};
+use crate::time::is_instant;
 
 /// The name of the function that implements `CAST(timestamp AS STRING)`.
 pub const TIMESTAMP_TEXT: &str = "timestamp_text";
-
-const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
-const TIME: DataType = DataType::Time32(TimeUnit::Millisecond);
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let text = |_: &[DataType]| TEXT;
     // Milliseconds first: the units that need no conversion are tried in this order.
     let times: &[&[DataType]] =
         &[&[MILLIS, TEXT], &[MICROS, TEXT], &[NANOS, TEXT], &[DataType::Date32, TEXT]];
-    let numbers = [DataType::Int64, DataType::Decimal128(38, 0), DataType::Float64];
-    let numbers = numbers.map(|number| [number, TEXT]);
-    let seconds: Vec<&[DataType]> =
-        numbers.iter().flat_map(|types| [&types[..1], &types[..]]).collect();
+    let with_zone = |first| [first, TEXT, TEXT];
+    let formatting = |name, check: Check, body: Body| {
+        let firsts = [MILLIS, MICROS, NANOS, DataType::Date32, TEXT].into_iter().chain(instants());
+        let forms: Vec<_> = firsts.map(with_zone).collect();
+        let forms: Vec<_> = forms.iter().flat_map(|types| [&types[..2], types]).collect();
+        SimpleUdf::strict(name, &forms, text, body).checking(1, check).checking(2, ZONE).udf()
+    };
+    let of_seconds = |name, style, body: Body| {
+        let forms =
+            [DataType::Int64, DataType::Decimal128(38, 0), DataType::Float64].map(with_zone);
+        let forms: Vec<_> = forms.iter().flat_map(|it| [&it[..1], &it[..2], it]).collect();
+        let function = SimpleUdf::strict(name, &forms, text, body);
+        function.checking(1, pattern_check(style)).checking(2, ZONE).udf()
+    };
+    let check_flink: Check =
+        |pattern, fields| flink_pattern(pattern, fields[0].data_type()).map(drop);
     vec![
-        SimpleUdf::strict("date_format", &[times, &[&[TEXT, TEXT]]].concat(), text, date_format)
-            .checking(1, JAVA_PATTERN)
-            .udf(),
+        formatting("date_format", pattern_check(Style::V1), |args| date_format(args, Style::V1)),
+        formatting("date_format_v2", pattern_check(Style::V2), |args| date_format(args, Style::V2)),
+        formatting("flink_date_format", check_flink, flink_date_format),
         SimpleUdf::strict("to_char", &[times, &[&[TIME, TEXT]]].concat(), text, to_char)
             .checking(1, check_char_pattern)
             .udf(),
         SimpleUdf::new(TIMESTAMP_TEXT, &[&[MILLIS], &[MICROS], &[NANOS]], text, timestamp_text)
             .udf(),
-        SimpleUdf::strict("from_unixtime", &seconds, text, from_unixtime)
-            .checking(1, JAVA_PATTERN)
+        of_seconds("from_unixtime", Style::V1, |args| from_unixtime(args, Style::V1)),
+        of_seconds("from_unixtime_v2", Style::V2, |args| from_unixtime(args, Style::V2)),
+        of_seconds("flink_from_unixtime", Style::JavaText, |args| {
+            from_unixtime(args, Style::JavaText)
+        }),
+        SimpleUdf::strict("convert_tz", &[&[TEXT, TEXT, TEXT]], text, convert_tz)
+            .checking(1, ZONE)
+            .checking(2, ZONE)
             .udf(),
     ]
 }
 
-/// A compiled pattern for formatting timestamps.
-pub(crate) trait Pattern {
-    /// Returns the length of the epoch-aligned periods within which all timestamps format alike.
-    fn resolution_micros(&self) -> i64;
-
-    /// Appends a timestamp that is given in microseconds since 1970.
-    fn format(&self, micros: i64, out: &mut String);
-}
-
-/// Formats timestamps in microseconds, with one pattern for all rows or one per row. `compiled`
-/// compiles a pattern.
+/// Formats times, with one pattern for all rows or one per row. `compiled` compiles a pattern.
 fn format_timestamps<P: Pattern>(
     rows: usize,
-    time: impl Fn(usize) -> Option<i64>,
+    time: impl Fn(usize) -> Option<Moment>,
     patterns: Strings<'_>,
     compiled: impl Fn(&str) -> Result<Rc<P>>,
 ) -> Result<ArrayRef> {
@@ -76,17 +86,22 @@ fn format_timestamps<P: Pattern>(
         // Rows arrive in time order, so most format to the same string as the previous row.
         let mut row = 0;
         while row < rows {
-            let Some(micros) = time(row) else {
+            let Some(moment) = time(row) else {
                 out.append_null();
                 row += 1;
                 continue;
             };
-            let past = micros.rem_euclid(resolution);
+            let (micros, past) = (moment.micros, moment.micros.rem_euclid(resolution));
             let span = micros.saturating_sub(past)..micros.saturating_add(resolution - past);
-            let is_alike = |row: &usize| time(*row).is_some_and(|other| span.contains(&other));
-            let alike = 1 + (row + 1..rows).take_while(is_alike).count();
+            let is_alike = |other: Moment| {
+                span.contains(&other.micros)
+                    && (other.offset, other.zone) == (moment.offset, moment.zone)
+                    && (resolution > 1 || other.nanos == moment.nanos)
+            };
+            let alike =
+                1 + (row + 1..rows).take_while(|row| time(*row).is_some_and(is_alike)).count();
             text.clear();
-            pattern.format(micros, &mut text);
+            pattern.format(moment, &mut text);
             out.try_append_value_n(&text, alike)?;
             row += alike;
         }
@@ -94,9 +109,9 @@ fn format_timestamps<P: Pattern>(
     }
     for row in 0..rows {
         match (time(row), patterns.get(row)) {
-            (Some(micros), Some(pattern)) => {
+            (Some(moment), Some(pattern)) => {
                 text.clear();
-                compiled(pattern)?.format(micros, &mut text);
+                compiled(pattern)?.format(moment, &mut text);
                 out.append_value(&text);
             }
             _ => out.append_null(),
@@ -120,41 +135,117 @@ fn timestamp_text(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// DATE_FORMAT(time, Java's pattern).
-fn date_format(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    format_times(args, JavaPattern::cached)
+/// DATE_FORMAT(time, Java's pattern [, zone]).
+fn date_format(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+    let compiled = |pattern: &str| JavaPattern::cached(pattern, style);
+    if is_instant(&args.args[0].data_type()) {
+        return format_instants(args, compiled);
+    }
+    let zones = Zones::new(args, 2)?;
+    let digits = u16::from(style != Style::V1);
+    if args.args.len() == 2 {
+        let moment =
+            |_, micros, nanos| Some(Moment { nanos: nanos * digits, ..Moment::local(micros) });
+        return format_times(args, moment, compiled);
+    }
+    let moment =
+        |row, micros, nanos| Some(Moment { nanos, ..Moment::in_zone(micros, zones.get(row)?) });
+    format_times(args, moment, compiled)
 }
 
+fn flink_date_format(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let of = args.args[0].data_type();
+    let compiled = |pattern: &str| flink_pattern(pattern, &of);
+    if is_instant(&of) {
+        return format_instants(args, compiled);
+    }
+    if !of.is_string() {
+        let moment = |_, micros, nanos| Some(Moment { nanos, ..Moment::local(micros) });
+        return format_times(args, moment, compiled);
+    }
+    let zones = Zones::new(args, 2)?;
+    reformat(args, (zones, zones), Strings::new(args, 1)?)
+}
+
+/// Compiles a pattern for a type. Flink formats a string with another class than a timestamp.
+fn flink_pattern(pattern: &str, of: &DataType) -> Result<Rc<JavaPattern>> {
+    let style = if of.is_string() { Style::JavaText } else { Style::JavaTime };
+    let compiled = JavaPattern::cached(pattern, style)?;
+    if matches!(of, DataType::Timestamp(_, None) | DataType::Date32) {
+        compiled.check_without_zone()?;
+    }
+    Ok(compiled)
+}
+
+/// CONVERT_TZ(string, from, to).
+fn convert_tz(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let zones = (Zones::new(args, 1)?, Zones::new(args, 2)?);
+    reformat(args, zones, Strings::Scalar(Some(DEFAULT_PATTERN)))
+}
+
+/// Parses the first argument by the default pattern in one zone, and formats it in another.
+fn reformat(
+    args: &ScalarFunctionArgs,
+    (from, to): (Zones<'_>, Zones<'_>),
+    patterns: Strings<'_>,
+) -> Result<ArrayRef> {
+    let compiled = |pattern: &str| JavaPattern::cached(pattern, Style::JavaText);
+    let (texts, default) = (Strings::new(args, 0)?, compiled(DEFAULT_PATTERN)?);
+    let parsing = Parsing::new(Style::JavaText, TimeUnit::Microsecond);
+    let moment = |row| {
+        let instant = parsing.count(default.parse(texts.get(row)?)?, from.get(row)?)?;
+        Some(Moment::of_instant(instant, to.get(row)?))
+    };
+    let moments: Vec<_> = (0..args.number_rows).map(moment).collect();
+    format_timestamps(args.number_rows, |row| moments[row], patterns, compiled)
+}
+
+fn format_instants(
+    args: &ScalarFunctionArgs,
+    compiled: impl Fn(&str) -> Result<Rc<JavaPattern>>,
+) -> Result<ArrayRef> {
+    let zones = Zones::new(args, 2)?;
+    let moment =
+        |row, micros, nanos| Some(Moment { nanos, ..Moment::of_instant(micros, zones.get(row)?) });
+    format_times(args, moment, compiled)
+}
+
+/// Formats the first argument by the second. `moment` receives a row, its microseconds since 1970,
+/// and the remaining nanoseconds.
 fn format_times<P: Pattern>(
     args: &ScalarFunctionArgs,
+    moment: impl Fn(usize, i64, u16) -> Option<Moment>,
     compiled: impl Fn(&str) -> Result<Rc<P>>,
 ) -> Result<ArrayRef> {
     let patterns = Strings::new(args, 1)?;
     let array = args.args[0].to_array(args.number_rows)?;
     // Timestamps in the common unit are not converted.
     if let Some(millis) = array.as_primitive_opt::<TimestampMillisecondType>() {
-        let time = |row| millis.is_valid(row).then(|| millis.value(row).saturating_mul(1000));
+        let micros = |row| millis.is_valid(row).then(|| millis.value(row).saturating_mul(1000));
+        let time = |row| moment(row, micros(row)?, 0);
         return format_timestamps(args.number_rows, time, patterns, compiled);
     }
-    if let Some(times) = array.as_primitive_opt::<Time32MillisecondType>() {
-        let time = |row| times.is_valid(row).then(|| i64::from(times.value(row)) * 1000);
-        return format_timestamps(args.number_rows, time, patterns, compiled);
-    }
-    let array = timestamps(args, 0)?;
-    let micros = array.as_primitive::<TimestampMicrosecondType>();
-    let time = |row| micros.is_valid(row).then(|| micros.value(row));
+    let nanos = array.as_primitive_opt::<TimestampNanosecondType>();
+    let nanos = |row| nanos.map_or(0, |nanos| nanos.value(row).rem_euclid(1000) as u16);
+    let micros = timestamps(args, 0)?;
+    let micros = micros.as_primitive::<TimestampMicrosecondType>();
+    let time = |row| moment(row, micros.is_valid(row).then(|| micros.value(row))?, nanos(row));
     format_timestamps(args.number_rows, time, patterns, compiled)
 }
 
-/// FROM_UNIXTIME(seconds [, Java's pattern]).
-fn from_unixtime(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+/// FROM_UNIXTIME(seconds [, Java's pattern [, zone]]).
+fn from_unixtime(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
     let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
     let patterns = match args.args.len() {
         1 => Strings::Scalar(Some(DEFAULT_PATTERN)),
         _ => Strings::new(args, 1)?,
     };
-    let time = |row| micros.is_valid(row).then(|| micros.value(row));
-    format_timestamps(args.number_rows, time, patterns, JavaPattern::cached)
+    let zones = Zones::new(args, 2)?;
+    let time = |row| {
+        let micros = micros.is_valid(row).then(|| micros.value(row))?;
+        Some(Moment::of_instant(micros, zones.get(row)?))
+    };
+    format_timestamps(args.number_rows, time, patterns, |it| JavaPattern::cached(it, style))
 }
 
 /// TO_CHAR(time, PostgreSQL pattern). A pattern with a `%` is a `strftime` pattern, which
@@ -172,7 +263,8 @@ fn to_char(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         _ => {}
     }
     let of_time = args.args[0].data_type() == TIME;
-    format_times(args, |pattern| char_pattern(pattern, of_time))
+    let moment = |_, micros, _| Some(Moment::local(micros));
+    format_times(args, moment, |pattern| char_pattern(pattern, of_time))
 }
 
 /// Formats row by row, because some rows have `strftime` patterns.

@@ -3,7 +3,12 @@
 pub(crate) mod calendar;
 pub(crate) mod conversion;
 pub(crate) mod current_time;
+pub(crate) mod difference;
+pub(crate) mod fields;
 pub(crate) mod formatting;
-mod java_pattern;
+pub(crate) mod java_pattern;
+pub(crate) mod parsing;
 mod postgres_field;
 mod postgres_pattern;
+pub(crate) mod variants;
+mod zones;

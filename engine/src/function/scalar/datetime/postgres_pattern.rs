@@ -6,8 +6,7 @@ use std::rc::Rc;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 
-use super::calendar::{DateTimeParts, MICROS_PER_DAY};
-use super::formatting::Pattern;
+use super::calendar::{DateTimeParts, MICROS_PER_DAY, Moment, Pattern};
 use super::postgres_field::{Case, Field, Part};
 use crate::function::pattern_cache::PatternCache;
 
@@ -147,7 +146,7 @@ impl Pattern for PostgresPattern {
         spans.min().unwrap_or(MICROS_PER_DAY)
     }
 
-    fn format(&self, micros: i64, out: &mut String) {
+    fn format(&self, Moment { micros, .. }: Moment, out: &mut String) {
         let time = DateTimeParts::new(micros);
         for item in &self.items {
             match item {
@@ -228,7 +227,9 @@ mod tests {
     #[track_caller]
     fn check(pattern: &str, micros: i64, expected: &str) {
         let mut out = String::new();
-        PostgresPattern::compile(pattern).expect("a pattern").format(micros, &mut out);
+        PostgresPattern::compile(pattern)
+            .expect("a pattern")
+            .format(Moment::local(micros), &mut out);
         assert_eq!(out, expected, "{pattern}");
     }
 

@@ -1,0 +1,173 @@
+//! Plans the syntax for dates and times that depends on the dialect or on types: EXTRACT, OVERLAPS,
+//! the addition of an interval to a DATE or TIME, and the precision of TO_TIMESTAMP_LTZ.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
+use datafusion::common::DFSchema;
+use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
+use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
+use datafusion::logical_expr::{Cast, Expr, ExprSchemable, Operator, ScalarUDF, binary_expr, when};
+use rainstorm_engine::function::{EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits};
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use sqlparser::ast::{
+    BinaryOperator, CastKind, Expr as SqlExpr, FunctionArg, FunctionArgExpr, FunctionArguments,
+    Value, VisitMut,
+};
+use sqlparser::tokenizer::Span;
+
+use crate::error::{SqlError, SqlErrorCode, fail};
+use crate::parse::named_type;
+use crate::visit::change_expressions;
+
+const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
+
+/// The fields of EXTRACT that DataFusion lacks.
+const OWN_FIELDS: &[&str] =
+    &["CENTURY", "DAYOFWEEK", "DAYOFYEAR", "DECADE", "MILLENIUM", "MILLENNIUM"];
+
+/// The planner for expressions. It precedes the engine's interval arithmetic.
+#[derive(Debug)]
+pub(super) struct DatePlanner {
+    is_flink: bool,
+    extract: Arc<ScalarUDF>,
+}
+
+impl DatePlanner {
+    /// Creates the planner, if the registry has the function that it needs.
+    pub(super) fn new(functions: &Registry, semantics: Semantics) -> Option<Self> {
+        Some(Self { is_flink: semantics.is_flink(), extract: functions.udf(FLINK_EXTRACT).ok()? })
+    }
+
+    fn sum(&self, mut sum: RawBinaryExpr, schema: &DFSchema) -> PlannerResult<RawBinaryExpr> {
+        let op = if sum.op == BinaryOperator::Plus { Operator::Plus } else { Operator::Minus };
+        let is_exact = matches!(&sum.right, Expr::ScalarFunction(call)
+            if call.name() == EXACT_INTERVAL && call.args.len() == 1);
+        if is_exact && let Expr::ScalarFunction(mark) = &mut sum.right {
+            sum.right = mark.args.swap_remove(0);
+        }
+        // The right operand is typed first, because the left one may be a long chain.
+        let is_time = |of: &DataType| matches!(of, DataType::Date32 | DataType::Time32(_));
+        let (time, by) = match sum.right.get_type(schema) {
+            Ok(length) if is_length(&length) => (&sum.left, &sum.right),
+            Ok(time) if is_time(&time) && op == Operator::Plus => (&sum.right, &sum.left),
+            _ => return PlannerResult::Original(sum),
+        };
+        let time = match (time.get_type(schema), by.get_type(schema)) {
+            (Ok(DataType::Date32), _) if is_exact => {
+                cast(time.clone(), DataType::Timestamp(TimeUnit::Microsecond, None))
+            }
+            // Arrow drops the fraction of a day, as Flink does.
+            (Ok(DataType::Date32), Ok(length)) if self.is_flink && is_length(&length) => {
+                time.clone()
+            }
+            (Ok(DataType::Time32(_)), Ok(DataType::Duration(_))) => time.clone(),
+            _ => return PlannerResult::Original(sum),
+        };
+        PlannerResult::Planned(binary_expr(time, op, as_interval(by.clone(), schema)))
+    }
+}
+
+impl ExprPlanner for DatePlanner {
+    fn plan_extract(&self, args: Vec<Expr>) -> Result<PlannerResult<Vec<Expr>>> {
+        let field = args.first().and_then(|field| field.as_literal()?.try_as_str()?);
+        if self.is_flink || field.is_some_and(|field| OWN_FIELDS.contains(&field)) {
+            return Ok(PlannerResult::Planned(self.extract.call(args)));
+        }
+        Ok(PlannerResult::Original(args))
+    }
+
+    fn plan_binary_op(
+        &self,
+        expr: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawBinaryExpr>> {
+        match expr.op {
+            BinaryOperator::Plus | BinaryOperator::Minus => Ok(self.sum(expr, schema)),
+            BinaryOperator::Overlaps => {
+                let (left, right) = (period(expr.left, schema)?, period(expr.right, schema)?);
+                Ok(PlannerResult::Planned(left.1.gt_eq(right.0).and(right.1.gt_eq(left.0))))
+            }
+            _ => Ok(PlannerResult::Original(expr)),
+        }
+    }
+}
+
+/// Returns the earlier and the later bound of an operand of OVERLAPS.
+fn period(row: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
+    let bounds = match row {
+        Expr::ScalarFunction(call) if call.name() == "struct" => call.args,
+        _ => Vec::new(),
+    };
+    let is_time = |bound: &Expr| {
+        bound.get_type(schema).is_ok_and(|of| (of.is_temporal() || of.is_null()) && !is_length(&of))
+    };
+    let (start, end) = match <[Expr; 2]>::try_from(bounds) {
+        Ok([start, end]) if is_time(&start) && is_time(&end) => (start, end),
+        Ok([start, length]) if is_time(&start) && is_length(&length.get_type(schema)?) => {
+            (start.clone(), start + as_interval(length, schema))
+        }
+        _ => {
+            let message = "OVERLAPS takes two periods, each (time, time) or (time, interval)";
+            return Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)));
+        }
+    };
+    let is_ordered = start.clone().lt_eq(end.clone());
+    let earlier = when(is_ordered.clone(), start.clone()).otherwise(end.clone())?;
+    Ok((earlier, when(is_ordered, end).otherwise(start)?))
+}
+
+fn is_length(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Interval(_) | DataType::Duration(_))
+}
+
+fn as_interval(length: Expr, schema: &DFSchema) -> Expr {
+    let is_duration = matches!(length.get_type(schema), Ok(DataType::Duration(_)));
+    if is_duration { cast(length, INTERVAL) } else { length }
+}
+
+fn cast(expr: Expr, to: DataType) -> Expr {
+    Expr::Cast(Cast::new(Box::new(expr), to))
+}
+
+/// Appends a NULL of the result's unit to each call of TO_TIMESTAMP_LTZ whose literal precision or
+/// pattern has more than three digits. The type then does not depend on constant folding.
+pub(super) fn declare_precisions(node: &mut impl VisitMut, semantics: Semantics) {
+    if semantics.version < SemanticsVersion::V2 {
+        return;
+    }
+    change_expressions(node, |expr| {
+        let SqlExpr::Function(call) = expr else { return };
+        let FunctionArguments::List(list) = &mut call.args else { return };
+        let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Value(second)))) =
+            list.args.get(1)
+        else {
+            return;
+        };
+        if !call.name.to_string().eq_ignore_ascii_case("to_timestamp_ltz") {
+            return;
+        }
+        let digits = match &second.value {
+            Value::Number(digits, _) => digits.parse().unwrap_or(0),
+            Value::SingleQuotedString(pattern) => fraction_digits(pattern),
+            _ => 0,
+        };
+        let unit = match digits {
+            0..=3 => return,
+            4..=6 => TimeUnit::Microsecond,
+            _ => TimeUnit::Nanosecond,
+        };
+        let null = FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Cast {
+            kind: CastKind::Cast,
+            expr: Box::new(SqlExpr::value(Value::Null)),
+            data_type: named_type(&DataType::Timestamp(unit, None)),
+            array: false,
+            format: None,
+        }));
+        // A part of a query may be bound again.
+        if list.args.last() != Some(&null) {
+            list.args.push(null);
+        }
+    });
+}
