@@ -107,6 +107,7 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
         Command::Man { output } => command::man(output.as_deref()),
         Command::Sql(sql) => command::sql(sql, context),
         Command::Run(run) => runtime.block_on(command::run(run, context)),
+        Command::Check(check) => runtime.block_on(command::check(check, context)),
         Command::Submit(submit) => runtime.block_on(command::submit(submit, context)),
         Command::Jobs(jobs) => runtime.block_on(command::jobs(&jobs, context)),
         Command::Cancel(cancel) => runtime.block_on(command::cancel(&cancel, context)),

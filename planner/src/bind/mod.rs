@@ -114,6 +114,31 @@ pub(crate) fn bind_constant(context: QueryContext<'_>, expr: &SqlExpr) -> Result
     bind_expression(context, expr, &DFSchema::empty())
 }
 
+/// Binds a query that has probes, which record their operands meanwhile.
+///
+/// # Errors
+/// As [`bind_query`].
+pub(crate) fn probe_query(
+    context: QueryContext<'_>,
+    query: &Query,
+    probes: &Arc<Probes>,
+) -> Result<LogicalPlan> {
+    Binder::with_probes(context, Arc::clone(probes)).query(query)
+}
+
+/// Binds an expression that has probes, which record their operands meanwhile.
+///
+/// # Errors
+/// As [`bind_expression`].
+pub(crate) fn probe_expression(
+    context: QueryContext<'_>,
+    expr: &SqlExpr,
+    schema: &DFSchema,
+    probes: &Arc<Probes>,
+) -> Result<Expr> {
+    Binder::with_probes(context, Arc::clone(probes)).expression(expr, schema)
+}
+
 /// Resolves table and function names for DataFusion's SQL planner.
 struct Binder<'a> {
     context: QueryContext<'a>,

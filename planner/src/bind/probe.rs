@@ -39,6 +39,14 @@ impl Probes {
         number
     }
 
+    /// Returns the number of the probe that an expression is.
+    pub(crate) fn number_of(expr: &SqlExpr) -> Option<usize> {
+        let SqlExpr::CompoundFieldAccess { access_chain, .. } = expr else { return None };
+        let [AccessExpr::Dot(SqlExpr::Value(name))] = access_chain.as_slice() else { return None };
+        let Value::SingleQuotedString(name) = &name.value else { return None };
+        name.strip_prefix(PREFIX)?.parse().ok()
+    }
+
     /// Returns what a probe has recorded, or `None` if binding has not reached it.
     pub(crate) fn get(&self, number: usize) -> Option<Probed> {
         self.found.lock().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()

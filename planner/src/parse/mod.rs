@@ -109,9 +109,15 @@ fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedSta
     Ok(ParsedStatement { statement, span })
 }
 
+/// Gives an error without a position that of the literal which it quotes, or else of its statement.
+pub(crate) fn placed(error: SqlError, script: &str, statement: Span) -> SqlError {
+    let span = if error.line == 0 { quoted_text(script, statement, &error.message) } else { None };
+    error.or_at(span.unwrap_or(statement))
+}
+
 /// Finds the string literal that a message quotes, if the statement has exactly one such literal.
 /// sqlparser records no position for a name such as that in `FROM 'file.csv'`.
-pub(crate) fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
+fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
     let tokens = split::split(script).ok()?.into_iter().flatten().filter(|token| {
         let is_inside = statement.start <= token.span.start && token.span.end <= statement.end;
         let is_quoted = matches!(&token.token, Token::SingleQuotedString(text)

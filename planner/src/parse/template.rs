@@ -83,13 +83,16 @@ impl Template {
     /// Maps the positions of errors back to the original script.
     pub(crate) fn locate(&self, mut errors: SqlErrors) -> SqlErrors {
         for error in &mut errors.0 {
-            let line = error.line.checked_sub(1).and_then(|line| self.lines.get(line));
-            let place = line.and_then(|start| self.places.get(start + error.column.max(1) - 1));
-            if let Some(place) = place {
-                (error.line, error.column) = (place.line as usize, place.column as usize);
-            }
+            (error.line, error.column) = self.original(error.line, error.column);
         }
         errors
+    }
+
+    /// Maps a line and a column back to the original script.
+    pub(crate) fn original(&self, line: usize, column: usize) -> (usize, usize) {
+        let start = line.checked_sub(1).and_then(|line| self.lines.get(line));
+        let place = start.and_then(|start| self.places.get(start + column.max(1) - 1));
+        place.map_or((line, column), |place| (place.line as usize, place.column as usize))
     }
 
     fn push(&mut self, c: char, place: Location) {

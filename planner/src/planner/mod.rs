@@ -1,5 +1,7 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
+mod check;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -83,12 +85,7 @@ impl Planner {
             let statements = parse::parse_script(template.text())?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             for statement in &statements {
-                let place = |error: SqlError| {
-                    let text =
-                        || parse::quoted_text(template.text(), statement.span, &error.message);
-                    let span = if error.line == 0 { text() } else { None };
-                    error.or_at(span.unwrap_or(statement.span))
-                };
+                let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
                 begin(run.timeout_of(&statement.statement));
                 run.statement(statement)

@@ -14,7 +14,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::desugar::comparison::{rewrite_symmetric, rewrite_unknown, rewrite_value_lists};
+use super::desugar::comparison::{rewrite_constant, rewrite_symmetric, rewrite_value_lists};
 use super::desugar::dates::{rewrite_overlaps, rewrite_rounding};
 use super::desugar::expansion::{
     can_stay_unexpanded, check_nodes, definition_of, expanded_body, expanded_nodes,
@@ -96,7 +96,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
             return ControlFlow::Continue(());
         }
         if matches!(expr, Expr::Identifier(name) if !self.fields.contains(&place(name.span))) {
-            rewrite_unknown(expr, self.scope);
+            rewrite_constant(expr, self.scope);
         }
         match expr {
             Expr::Identifier(name) if !self.fields.contains(&place(name.span)) => {

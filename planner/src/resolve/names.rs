@@ -7,7 +7,7 @@ use sqlparser::ast::{AccessExpr, Expr, Ident, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::desugar::comparison::rewrite_unknown;
+use super::desugar::comparison::rewrite_constant;
 use super::expression::with_fields;
 use super::scope::{Match, OutputColumn, Scope};
 use crate::error::{SqlError, SqlErrorCode, suggest};
@@ -35,7 +35,7 @@ impl Resolver<'_> {
         expr: &mut Expr,
         scope: &Scope<'_>,
     ) -> Option<DataType> {
-        rewrite_unknown(expr, scope);
+        rewrite_constant(expr, scope);
         match expr {
             Expr::Identifier(name) => {
                 let found = self.identifier(name, scope)?;

@@ -116,6 +116,8 @@ pub(crate) enum Command {
     Run(Run),
     /// Submit a SQL script as a background job and print the job id
     Submit(Submit),
+    /// Plan a SQL script without running it, and report errors and warnings
+    Check(Check),
     /// List jobs, newest first
     Jobs(Jobs),
     /// Cancel a running job and wait until it has stopped
@@ -309,6 +311,33 @@ pub(crate) struct Submit {
     /// Accepted for symmetry with `run`; only the job id is printed
     #[arg(long, value_enum, default_value = "table", hide = true)]
     pub(crate) format: Format,
+}
+
+const CHECK_EXAMPLES: &str = "\
+Examples:
+  rainstorm check flights.sql
+  rainstorm check report.sql -D day=2001-01-01 --format json
+
+Warnings name unbounded state, and the places where the default and the Flink dialect differ. Only
+errors give exit status 1. No cluster is needed, and nothing is read or written but the script.";
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = CHECK_EXAMPLES)]
+pub(crate) struct Check {
+    /// SQL script to check
+    #[arg(value_name = "FILE.sql")]
+    pub(crate) file: PathBuf,
+    /// Output format; all but table print one row for each error or warning
+    #[arg(long, value_enum, default_value = "table")]
+    pub(crate) format: Format,
+    #[command(flatten)]
+    pub(crate) script: ScriptOptions,
+    /// Accepted for symmetry with `run`; a script does not see the stored catalog
+    #[arg(long, value_name = "HOST:PORT", hide = true)]
+    master: Option<String>,
+    /// Accepted for symmetry with `run`
+    #[arg(long, value_name = "DIR", hide = true)]
+    data: Option<PathBuf>,
 }
 
 const JOBS_EXAMPLES: &str = "\

@@ -1,6 +1,7 @@
 //! The implementation of each command.
 
 mod bootstrap;
+mod check;
 pub(crate) mod files;
 mod generate;
 mod jobs;
@@ -15,6 +16,7 @@ mod serve;
 mod sql;
 
 pub(super) use bootstrap::init;
+pub(super) use check::check;
 pub(super) use files::files;
 pub(super) use generate::{completions, man};
 pub(super) use jobs::{cancel, jobs, savepoint};

@@ -39,7 +39,12 @@ pub(crate) async fn submit(submit: Submit, context: &Context) -> Result<()> {
     write_results(ids.as_bytes())
 }
 
-fn request(file: &Path, job: &JobOptions, options: &ScriptOptions) -> Result<ExecuteRequest> {
+/// Reads a script, and builds the request that runs it.
+pub(super) fn request(
+    file: &Path,
+    job: &JobOptions,
+    options: &ScriptOptions,
+) -> Result<ExecuteRequest> {
     let read = |error| CliError::io(format!("cannot read {}", file.display()), error);
     let text = std::fs::read_to_string(file).map_err(read)?;
     let absolute = std::path::absolute(file).map_err(read)?;

@@ -1,11 +1,11 @@
-//! Expands `BETWEEN SYMMETRIC`, `CASE x WHEN a, b` and the literal `UNKNOWN`.
+//! Expands `BETWEEN SYMMETRIC`, `CASE x WHEN a, b` and the constants `UNKNOWN` and `PI`.
 
 use arrow::datatypes::DataType;
 use sqlparser::ast::{BinaryOperator, CaseWhen, CastKind, Expr, Value};
 
 use super::functions::binary;
 use super::tuples::rewrite_comparison;
-use crate::parse::{SYMMETRIC, WHEN_IN, named_type};
+use crate::parse::{SYMMETRIC, WHEN_IN, call, named_type};
 use crate::resolve::scope::{Match, Scope};
 
 /// Rewrites `x BETWEEN SYMMETRIC a AND b` to `x BETWEEN a AND b OR x BETWEEN b AND a`.
@@ -46,15 +46,19 @@ pub(in crate::resolve) fn rewrite_value_lists(expr: &Expr) -> Option<Expr> {
     })
 }
 
-/// Replaces `UNKNOWN` with the boolean NULL, unless a column may have that name.
-pub(in crate::resolve) fn rewrite_unknown(expr: &mut Expr, scope: &Scope<'_>) {
+/// Replaces `UNKNOWN` with the boolean NULL and `PI` with a call, unless a column may have that name.
+pub(in crate::resolve) fn rewrite_constant(expr: &mut Expr, scope: &Scope<'_>) {
     let Expr::Identifier(name) = expr else { return };
     let is_free =
         |scope: &Scope<'_>| !scope.is_open() && matches!(scope.find(&name.value), Match::None);
-    if name.quote_style.is_none()
-        && name.value.eq_ignore_ascii_case("UNKNOWN")
-        && scope.chain().all(is_free)
-    {
+    let is = |word: &str| {
+        name.quote_style.is_none()
+            && name.value.eq_ignore_ascii_case(word)
+            && scope.chain().all(is_free)
+    };
+    if is("PI") {
+        *expr = call("pi", Vec::new(), name.span);
+    } else if is("UNKNOWN") {
         *expr = Expr::Cast {
             kind: CastKind::Cast,
             expr: Box::new(Expr::Value(Value::Null.with_span(name.span))),
