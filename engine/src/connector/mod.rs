@@ -50,7 +50,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
-pub use options::{DIALECT, OptionError, OptionSubject, dialect_of};
+pub use options::{DIALECT, OptionError, OptionSubject, POSITIONS, dialect_of, supplies_positions};
 pub use registry::{
     ConnectorInfo, awaits_watermark, describe, enforces, is_read_once, names, overlap, sink,
     source, validate,

@@ -123,6 +123,22 @@ pub(super) fn parse_millis(text: &str) -> Option<Duration> {
 /// table that is created in another dialect than the default.
 pub const DIALECT: &str = "sql-dialect";
 
+/// The option with which the planner asks for the position of each row, in the table's last three
+/// columns. See [`ORDER_COLUMNS`](super::filesystem::ORDER_COLUMNS).
+pub const POSITIONS: &str = "order columns";
+
+/// Returns whether a connector accepts [`POSITIONS`].
+#[must_use]
+pub fn supplies_positions(connector: &str) -> bool {
+    matches!(connector, "filesystem" | "values")
+}
+
+/// Returns whether a table ends with the columns that order its rows, as upsert tables do.
+pub(crate) fn has_order_columns(options: &BTreeMap<String, String>) -> bool {
+    let mode = options.get(crate::graph::CHANGELOG_MODE_OPTION);
+    options.contains_key(POSITIONS) || mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
+}
+
 /// Returns the dialect of a table, which decides the defaults of its other options.
 #[must_use]
 pub fn dialect_of(options: &BTreeMap<String, String>) -> Dialect {

@@ -268,7 +268,9 @@ fn hook<F>(connector: &str, of: fn(&Entry) -> Option<F>) -> Option<F> {
 
 fn check_options(entry: &Entry, table: &TableOptions) -> OptionResult<()> {
     let known = |key: &str| {
-        entry.options.contains(&key) || entry.prefixes.iter().any(|prefix| key.starts_with(prefix))
+        key == super::POSITIONS
+            || entry.options.contains(&key)
+            || entry.prefixes.iter().any(|prefix| key.starts_with(prefix))
     };
     let Some(unknown) = table.options.keys().find(|key| *key != super::DIALECT && !known(key))
     else {

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::batch::size::held_bytes;
-use crate::connector::options::{OptionError, OptionResult, option};
+use crate::connector::options::{OptionError, OptionResult, has_order_columns, option};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
 use crate::time::{ClockRef, Instant};
@@ -94,11 +94,10 @@ fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> OptionResult<O
     }
 }
 
-/// Returns the index of the sequence column that orders upserts, if it is read. It is the last
-/// column of an upsert table.
+/// Returns the index of the sequence column that orders the rows, if it is read. It is the last
+/// column of a table that has one.
 fn place_column(spec: &SourceSpec) -> Option<usize> {
-    let mode = spec.options.get(CHANGELOG_MODE)?;
-    let last = spec.table_schema.fields().last().filter(|_| mode.eq_ignore_ascii_case("upsert"))?;
+    let last = spec.table_schema.fields().last().filter(|_| has_order_columns(&spec.options))?;
     // A definition is checked without the order columns.
     spec.schema.index_of(last.name()).ok().filter(|_| *last.data_type() == DataType::Int64)
 }
@@ -135,7 +134,7 @@ fn decode(
     Ok(batches)
 }
 
-/// Fills the sequence column that orders upserts, if it is read.
+/// Fills the sequence column that orders the rows, if it is read.
 fn with_places(
     rows: RecordBatch,
     column: Option<usize>,
@@ -144,7 +143,7 @@ fn with_places(
     let Some(column) = column else { return Ok(rows) };
     let (schema, mut columns, _) = rows.into_parts();
     columns[column] = Arc::new(Int64Array::from_iter_values(places));
-    RecordBatch::try_new(schema, columns).map_err(|error| Error::compute("number upserts", error))
+    RecordBatch::try_new(schema, columns).map_err(|error| Error::compute("number rows", error))
 }
 
 #[async_trait]

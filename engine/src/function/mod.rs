@@ -73,6 +73,8 @@ pub use overrides::sql_types::sql_type;
 pub use registry::{Registry, registry};
 pub use scalar::any::{any_function, operator_of};
 pub use scalar::collection::arrays::FLINK_ARRAY_SLICE;
+pub use scalar::current_watermark::CURRENT_WATERMARK;
+pub(crate) use scalar::current_watermark::with_current_watermark;
 pub use scalar::datetime::calendar::DEFAULT_PATTERN;
 pub(crate) use scalar::datetime::calendar::months_later;
 pub use scalar::datetime::current_time::is_current_time;
@@ -90,7 +92,7 @@ pub use scalar::string::flink::FLINK_LOCATE;
 pub use scalar::string::search::INSTR_FROM;
 pub use time_zone::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
-    WITH_TIME_ZONE, ZONE_FUNCTIONS, shown_in_zone,
+    WITH_TIME_ZONE, ZONE_FUNCTIONS, at_time_zone, shown_in_zone,
 };
 pub use variant::{Applies, Variant, function_for, sql_name, variants, with_sql_names};
 pub(crate) use window::frame_fallback::FramedCall;
@@ -128,6 +130,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(scalar::type_of::functions());
     functions.extend(change_weight::functions());
     functions.extend(element::functions());
+    functions.extend(scalar::current_watermark::functions());
     functions.extend(ordinality::functions());
     functions.extend(regexp::functions());
     functions.extend(rename_fields::functions());

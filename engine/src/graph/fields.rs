@@ -13,6 +13,7 @@ use datafusion::logical_expr::{AggregateUDF, WindowFrame, WindowFunctionDefiniti
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Literal, lit};
 
+use crate::time::Zone;
 use crate::{Error, Result};
 
 /// One element of a serialized [`OperatorSpec`](super::OperatorSpec).
@@ -158,6 +159,7 @@ value!(bool: Number, |it| i64::from(*it), |it| Some(it != 0));
 value!(u64: Number, |it| *it as i64, |it| Some(it as u64));
 value!(usize: Number, |it| *it as i64, |it| it.try_into().ok());
 value!(Duration: Number, |it| it.as_millis() as i64, |ms| Some(Self::from_millis(ms as u64)));
+value!(Zone: Name, ToString::to_string, |name: String| name.parse().ok());
 value!(ScalarValue: Expression, |it| lit(it.clone()), |it| {
     it.downcast_ref::<Literal>().map(|literal| literal.value().clone())
 });

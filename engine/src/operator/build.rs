@@ -13,6 +13,7 @@ use super::rank::sort::Sort;
 use super::rank::top_n::TopN;
 use super::stateless::adapter::TransformOperator;
 use super::stateless::changelog_encode::ChangelogEncode;
+use super::stateless::convert_watermark::ConvertWatermark;
 use super::stateless::filter::Filter;
 use super::stateless::project::Project;
 use super::stateless::unnest::Unnest;
@@ -40,6 +41,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::ChangelogEncode(key) => {
             Box::new(TransformOperator(ChangelogEncode::new(key, &node.output)))
         }
+        OperatorSpec::ConvertWatermark(spec) => Box::new(ConvertWatermark(*spec)),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::ChangelogSession(spec) => {
             Box::new(ChangelogSession::new(spec, node, context)?)

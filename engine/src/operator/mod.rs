@@ -2,7 +2,7 @@
 //!
 //! | family | operators |
 //! | --- | --- |
-//! | `stateless` | Project, Filter, Unnest, ChangelogEncode |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark |
 //! | `aggregate` | GroupAggregate, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
 //! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |

@@ -1,6 +1,7 @@
 //! Watermarks, time units, time zones, and the clock types of `rainstorm-base`.
 
 mod instant;
+mod local_watermark;
 mod zone;
 
 use arrow::datatypes::{DataType, TimeUnit};

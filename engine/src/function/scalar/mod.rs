@@ -3,6 +3,7 @@
 pub(crate) mod any;
 pub(crate) mod collection;
 pub(crate) mod conditional;
+pub(crate) mod current_watermark;
 pub(crate) mod datetime;
 pub(crate) mod digest;
 pub(crate) mod element;

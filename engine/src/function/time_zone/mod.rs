@@ -14,8 +14,8 @@ use arrow::error::ArrowError;
 use datafusion::common::{ScalarValue, internal_err, plan_datafusion_err, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility,
+    ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility, lit,
 };
 
 pub use self::cast::shown_in_zone;
@@ -46,6 +46,13 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     [(Cast, 3), (TryCast, 3), (Add, 3), (Near, 3), (At, 2), (With, 2), (Instant, 2)]
         .map(function)
         .into()
+}
+
+/// Converts an instant to its local time in a zone, or a local time to its instant.
+#[must_use]
+pub fn at_time_zone(time: Expr, zone: Zone) -> Expr {
+    let function = InZone { kind: Kind::At, signature: Signature::any(2, Volatility::Immutable) };
+    ScalarUDF::from(function).call(vec![time, lit(zone.to_string())])
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

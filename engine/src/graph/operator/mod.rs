@@ -30,6 +30,7 @@ pub use self::rank::materialize::MaterializeSpec;
 pub use self::rank::sort::SortSpec;
 pub use self::rank::top_n::{Ranking, TopNSpec};
 pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
+pub use self::stateless::convert_watermark::ConvertWatermarkSpec;
 pub use self::stateless::filter::FilterSpec;
 pub use self::stateless::project::ProjectSpec;
 pub use self::stateless::unnest::UnnestSpec;
@@ -148,4 +149,6 @@ operators! {
     Limit(LimitSpec),
     /// Sorts a bounded append-only stream, in one subtask.
     Sort(SortSpec),
+    /// Converts the watermark between instants and the local time of a zone.
+    ConvertWatermark(ConvertWatermarkSpec),
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod adapter;
 pub(super) mod changelog_encode;
+pub(super) mod convert_watermark;
 pub(super) mod filter;
 pub(super) mod project;
 pub(super) mod unnest;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, TimestampMillisecondArray, UInt32Array};
 use arrow::compute::take;
+use arrow::datatypes::{DataType, FieldRef};
 
 use crate::batch::Batch;
 use crate::batch::columns::milliseconds;
@@ -132,11 +133,21 @@ fn floor(time: TimestampMs, step_ms: i64, offset_ms: i64) -> TimestampMs {
 }
 
 /// Returns the columns `window_start`, `window_end` and `window_time` of these windows.
-pub(crate) fn window_columns(windows: &[Span]) -> [ArrayRef; 3] {
-    let column = |part: fn(&Span) -> TimestampMs| -> ArrayRef {
-        Arc::new(TimestampMillisecondArray::from_iter_values(windows.iter().map(part)))
+/// `window_time` has the type of the last field of `output`, which is an instant for windows over
+/// instants in UTC.
+pub(crate) fn window_columns(windows: &[Span], output: &[FieldRef]) -> [ArrayRef; 3] {
+    let column = |part: fn(&Span) -> TimestampMs| {
+        TimestampMillisecondArray::from_iter_values(windows.iter().map(part))
     };
-    [column(|window| window.start), column(|window| window.end), column(|window| window.time())]
+    let zone = match output.last().map(|field| field.data_type()) {
+        Some(DataType::Timestamp(_, zone)) => zone.clone(),
+        _ => None,
+    };
+    [
+        Arc::new(column(|window| window.start)),
+        Arc::new(column(|window| window.end)),
+        Arc::new(column(|window| window.time()).with_timezone_opt(zone)),
+    ]
 }
 
 /// A selection of rows of a batch.

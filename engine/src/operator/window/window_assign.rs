@@ -134,7 +134,7 @@ impl Operator for WindowAssign {
             out.pause();
         }
         let mut columns = batch.rows().columns().to_vec();
-        columns.extend(window_columns(&windows));
+        columns.extend(window_columns(&windows, self.schema.fields()));
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
             .map_err(|error| Error::compute("append the windows of rows", error))?;
         out.push(batch.with_rows(rows)?)

@@ -244,11 +244,12 @@ impl Link {
     /// Delivers a step to the operator. Returns the step for the next operator, which follows the
     /// emitted rows.
     fn deliver(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
-        let Self { operator, output, meter, .. } = self;
+        let Self { operator, output, meter, watermark, .. } = self;
         match step {
             Step::Rows(port, batch) => {
                 meter.input.count(&batch);
-                meter.time(|| operator.process(port, batch, now, output))?;
+                let process = || operator.process(port, batch, now, output);
+                meter.time(|| function::with_current_watermark(*watermark, process))?;
                 meter.late_rows.store(operator.counts().late_rows, Relaxed);
                 Ok(None)
             }

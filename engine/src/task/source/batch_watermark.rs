@@ -4,6 +4,7 @@ use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::max;
 use arrow::datatypes::{DataType, TimeUnit};
 
+use crate::batch::columns::milliseconds;
 use crate::function::floor_cast;
 use crate::graph::WatermarkSpec;
 use crate::time::TimestampMs;
@@ -14,8 +15,8 @@ pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Resul
     let failed = |error| Error::compute("compute a watermark", error);
     let values = spec.expr.evaluate(rows).map_err(failed)?;
     let values = values.into_array(rows.num_rows()).map_err(failed)?;
-    let greatest = if *values.data_type() == DataType::Timestamp(TimeUnit::Millisecond, None) {
-        max_ms(values.as_ref())
+    let greatest = if matches!(values.data_type(), DataType::Timestamp(..)) {
+        max(&milliseconds(&values)?)
     } else {
         // Rounds down, also before 1970, so a watermark is never ahead of its rows.
         let coarser = floor_cast(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))

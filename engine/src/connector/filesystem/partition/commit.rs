@@ -7,7 +7,7 @@ use super::time::{self, Pattern};
 use crate::Result;
 use crate::connector::filesystem::sink::name_limits::is_portable;
 use crate::connector::options::{OptionError, OptionResult, parse_millis};
-use crate::time::TimestampMs;
+use crate::time::{TimestampMs, Watermark, Zone};
 
 const TRIGGER: &str = "sink.partition-commit.trigger";
 const DELAY: &str = "sink.partition-commit.delay";
@@ -29,8 +29,9 @@ pub(crate) enum Trigger {
     Published,
     /// When `delay_ms` has passed since its first rows were published.
     ProcessTime { delay_ms: i64 },
-    /// When the watermark is more than `delay_ms` past the time in its directory names.
-    PartitionTime { delay_ms: i64, pattern: Option<Pattern> },
+    /// When the watermark is more than `delay_ms` past the time in its directory names, which
+    /// is a local time in `zone`.
+    PartitionTime { delay_ms: i64, pattern: Option<Pattern>, zone: Zone },
 }
 
 /// The partition commit policy of a table.
@@ -106,9 +107,9 @@ impl PartitionCommit {
         match &self.trigger {
             Trigger::Published => Ok(Some(TimestampMs::MIN)),
             Trigger::ProcessTime { delay_ms } => Ok(Some(begun_ms.saturating_add(*delay_ms))),
-            Trigger::PartitionTime { delay_ms, pattern } => {
+            Trigger::PartitionTime { delay_ms, pattern, zone } => {
                 let time = time::of_folder(folder, pattern.as_ref())?;
-                Ok(time.map(|time| time.saturating_add(*delay_ms)))
+                Ok(time.map(|time| Watermark::reaching(time.saturating_add(*delay_ms), *zone).0))
             }
         }
     }
@@ -170,9 +171,10 @@ fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
             .and_then(|delay| i64::try_from(delay.as_millis()).ok())
             .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a duration such as '1 h'"))?,
     };
-    if get(TIME_ZONE).is_some_and(|zone| zone != "UTC") {
-        return Err(refused(options, TIME_ZONE, "the time zone must be UTC"));
-    }
+    let zone = get(TIME_ZONE).unwrap_or("UTC");
+    let zone = zone.parse().map_err(|_| {
+        OptionError::invalid_value(TIME_ZONE, zone, "a time zone such as 'Europe/Berlin'")
+    })?;
     match get(EXTRACTOR) {
         None | Some("default") => {}
         Some("custom") => return Err(refused(options, EXTRACTOR, "use default")),
@@ -186,7 +188,7 @@ fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
         None | Some("process-time") => Ok(Trigger::ProcessTime { delay_ms }),
         Some("partition-time") => {
             let pattern = get(PATTERN).map(Pattern::new);
-            Ok(Trigger::PartitionTime { delay_ms, pattern })
+            Ok(Trigger::PartitionTime { delay_ms, pattern, zone })
         }
         Some(other) => {
             Err(OptionError::invalid_value(TRIGGER, other, "process-time or partition-time"))
@@ -222,7 +224,6 @@ mod tests {
         };
         check(TRIGGER, "moon", "process-time or partition-time");
         check(DELAY, "soon", "a duration such as");
-        check(TIME_ZONE, "CET", "the time zone must be UTC");
         check(KIND, "metastore,success-file", "there is no metastore");
         check(EXTRACTOR, "custom", "use default");
         check(FORMATTER, "yyyyMMdd", "use 'yyyy-MM-dd HH:mm:ss'");

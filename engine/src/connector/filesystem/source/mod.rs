@@ -27,11 +27,11 @@ use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
 use self::text_reader::{TextFile, TextOrigin};
 use super::commit::log::CommitLog;
-use super::options::{CHANGELOG_MODE, Options};
+use super::options::Options;
 use super::table_root::TableRoot;
 use super::watch::follow::{GuardedPieces, LogFollower};
 use super::watch::monitor::{self, DirectoryMonitor, Poller};
-use crate::connector::options::{OptionError, OptionResult};
+use crate::connector::options::{OptionError, OptionResult, has_order_columns};
 use crate::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
 };
@@ -50,7 +50,7 @@ pub struct FilesystemSource {
     table_schema: SchemaRef,
     schema: SchemaRef,
     predicates: Predicates,
-    /// The last three columns of an upsert table, which give the order of its rows.
+    /// The last three columns of the table, if they give the order of its rows.
     order_columns: Option<[String; 3]>,
     limit: Option<u64>,
     has_watermark: bool,
@@ -82,9 +82,11 @@ impl FilesystemSource {
             let checked = options.format.check_column(field);
             checked.map_err(|error| OptionError::of_column(field.name(), error))?;
         }
-        let mode = spec.options.get(CHANGELOG_MODE);
-        let has_upserts = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"));
-        let last = spec.table_schema.fields().last_chunk::<3>().filter(|_| has_upserts);
+        let last = spec
+            .table_schema
+            .fields()
+            .last_chunk::<3>()
+            .filter(|_| has_order_columns(&spec.options));
         Ok(Self {
             order_columns: last.map(|fields| fields.each_ref().map(|field| field.name().clone())),
             options,

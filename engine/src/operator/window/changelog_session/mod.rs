@@ -344,7 +344,8 @@ impl ChangelogSession {
         let rows = take_record_batch(rows, &UInt32Array::from(fired.to_vec())).map_err(failed)?;
         let fired_at: ArrayRef =
             Arc::new(TimestampMillisecondArray::from_value(self.fired_at, fired.len()));
-        let columns = [rows.columns(), &window_columns(windows), &[fired_at]].concat();
+        let windows = window_columns(windows, &self.output.fields()[..rows.num_columns() + 3]);
+        let columns = [rows.columns(), &windows, &[fired_at]].concat();
         out.push(Batch::insert(RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?))
     }
 }

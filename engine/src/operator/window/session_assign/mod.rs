@@ -262,7 +262,7 @@ impl SessionAssign {
         let rows = interleave_record_batch(&batches, &places_in)
             .map_err(|error| Error::compute("gather the rows of sessions", error))?;
         let mut columns = rows.columns().to_vec();
-        columns.extend(window_columns(windows));
+        columns.extend(window_columns(windows, self.output.fields()));
         let rows = RecordBatch::try_new(self.output.clone(), columns)
             .map_err(|error| Error::compute("append the sessions of rows", error))?;
         self.rows.release(places);

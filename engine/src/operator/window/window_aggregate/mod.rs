@@ -202,7 +202,8 @@ impl WindowAggregate {
             .map(|(column, field)| cast_to_field(column, field))
             .collect::<Result<Vec<_>>>()?;
         // All batches share the same window columns.
-        let of_window = window_columns(&vec![window; groups.min(TARGET_BATCH_ROWS)]);
+        let of_window =
+            window_columns(&vec![window; groups.min(TARGET_BATCH_ROWS)], self.schema.fields());
         for first in (0..groups).step_by(TARGET_BATCH_ROWS) {
             let length = TARGET_BATCH_ROWS.min(groups - first);
             let rows = columns.iter().map(|column| column.slice(first, length));
