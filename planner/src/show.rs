@@ -118,7 +118,7 @@ pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
         if is_key { format!("PRI({})", table.primary_key.join(", ")) } else { String::new() }
     };
     let watermark = |column: &Column| match &table.watermark {
-        Some((name, expr)) if *name == column.name => expr.to_string(),
+        Some((_, expr)) if table.event_time_path()[0] == column.name => expr.to_string(),
         _ => String::new(),
     };
     let rows = table.columns.iter().map(|column| {
@@ -199,8 +199,9 @@ impl TableDefinition {
     #[must_use]
     pub fn to_sql(&self) -> String {
         let mut lines: Vec<String> = self.columns.iter().map(column_sql).collect();
-        if let Some((column, expr)) = &self.watermark {
-            lines.push(format!("WATERMARK FOR {} AS {expr}", identifier_sql(column)));
+        if let Some((_, expr)) = &self.watermark {
+            let path: Vec<_> = self.event_time_path().into_iter().map(identifier_sql).collect();
+            lines.push(format!("WATERMARK FOR {} AS {expr}", path.join(".")));
         }
         if !self.primary_key.is_empty() {
             lines.push(format!("PRIMARY KEY ({}) NOT ENFORCED", names_sql(&self.primary_key)));

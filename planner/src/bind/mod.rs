@@ -21,8 +21,10 @@ mod staged;
 mod state_ttl;
 mod strings;
 mod temporal;
+mod ties;
 mod time_zones;
 mod unnest;
+mod watermark;
 mod window_table;
 
 use std::borrow::Cow;
@@ -53,6 +55,8 @@ pub(crate) use self::probe::Probes;
 use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
+pub(crate) use self::ties::{Found, Position, schemas_of};
+use self::window_table::{NamesTaken, RENAMED_COLUMNS};
 use crate::catalog::{
     CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,
     followed,
@@ -65,7 +69,7 @@ use crate::parse::pin::needs_no_pin;
 use crate::resolve::{check_expanded_size, resolve_query};
 use crate::session::QueryContext;
 use crate::settings::Overflow;
-use crate::stream::{Pinned, Results, Watermark, derive, plan_of};
+use crate::stream::{Pinned, Results, WINDOW_COLUMNS, derive, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 use crate::visit::check_cancelled;
 
@@ -74,7 +78,8 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    changelog::window_changelog_lines(Binder::new(context).query(query)?, context.functions)
+    let plan = ties::break_ties(Binder::new(context).query(query)?, context)?;
+    changelog::window_changelog_lines(plan, context.functions)
 }
 
 /// Like [`bind_query`], but reads `rainstorm.logs` as an unbounded stream.
@@ -169,7 +174,7 @@ impl<'a> Binder<'a> {
             relation_planners: vec![
                 Arc::new(hinted::HintedTablePlanner),
                 Arc::new(state_ttl::StateTtlPlanner),
-                Arc::new(window_table::WindowTablePlanner),
+                Arc::new(window_table::WindowTablePlanner(context.semantics())),
                 Arc::new(temporal::TemporalTablePlanner),
                 Arc::new(unnest::UnnestPlanner::new(context)),
             ],
@@ -191,11 +196,19 @@ impl<'a> Binder<'a> {
         self.expanded_query(query)
     }
 
-    fn expanded_query(&self, mut query: Query) -> Result<LogicalPlan> {
+    fn expanded_query(&self, query: Query) -> Result<LogicalPlan> {
+        match self.query_with(query.clone(), WINDOW_COLUMNS) {
+            Err(error) if NamesTaken::caused(&error) => self.query_with(query, RENAMED_COLUMNS),
+            planned => planned,
+        }
+    }
+
+    /// Binds a query whose group windows give their columns these names.
+    fn query_with(&self, mut query: Query, names: group_window::Names) -> Result<LogicalPlan> {
         // First, so that no other step reads them with the query's semantics.
         self.pinned.extract(self.context, &mut query);
         let has_distinct_on = distinct_on::prepare(&mut query)?;
-        group_window::rewrite(&mut query)?;
+        group_window::rewrite(&mut query, names)?;
         explicit::make_explicit(&mut query);
         strings::rewrite(&mut query, self.context);
         dates::declare_precisions(&mut query, self.context.semantics());
@@ -300,12 +313,7 @@ impl<'a> Binder<'a> {
         let keeps_time = lines.is_none()
             || !(table.has_upserts() || derive(&plan, Results::Changes)?.properties.bounded);
         if let Some((time, expr)) = table.watermark.as_ref().filter(|_| keeps_time) {
-            let expr = self.expression(expr, plan.schema())?;
-            let column = plan.schema().columns().into_iter().find(|column| column.name == *time);
-            let Some(column) = column else {
-                return plan_err!("the watermark column '{time}' does not exist");
-            };
-            plan = plan_of(Watermark { input: plan, time: Expr::Column(column), expr });
+            plan = self.with_watermark(plan, time, expr)?;
         }
         Ok(Arc::new(PlannedRelation::new(plan)))
     }

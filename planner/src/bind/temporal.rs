@@ -89,7 +89,7 @@ fn check_time(left: &LogicalPlan, time: &str) -> Result<()> {
             unsupported(Span::empty(), "a temporal join by event time is not supported")
                 .with_help("use FOR SYSTEM_TIME AS OF a column declared AS PROCTIME()"),
         )),
-        Some(TimeColumn::Window(..)) | None => Err(fail(
+        Some(TimeColumn::Window(..) | TimeColumn::Nested(_)) | None => Err(fail(
             unsupported(
                 Span::empty(),
                 format!(

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
-use rainstorm_engine::connector::{TableOptions, dialect_of};
+use rainstorm_engine::connector::{POSITIONS, TableOptions, dialect_of, supplies_positions};
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_engine::time::without_instants;
@@ -32,7 +32,8 @@ pub struct TableDefinition {
     pub name: String,
     /// The columns in declaration order.
     pub columns: Vec<Column>,
-    /// WATERMARK FOR: the event-time column and the watermark expression, which may use any column.
+    /// WATERMARK FOR: the event time and the watermark expression, which may use any column. The
+    /// event time is a column's name, or else the path of a nested field, with dots.
     pub watermark: Option<(String, Opaque<Expr>)>,
     /// PRIMARY KEY … NOT ENFORCED columns.
     pub primary_key: Vec<String>,
@@ -112,6 +113,15 @@ impl TableDefinition {
         self.columns.iter().filter(|column| column.kind == ColumnKind::Physical)
     }
 
+    /// Returns the names that lead to the event time: its column, and any nested fields.
+    pub(crate) fn event_time_path(&self) -> Vec<&str> {
+        match &self.watermark {
+            Some((time, _)) if self.columns.iter().any(|column| column.name == *time) => vec![time],
+            Some((time, _)) => time.split('.').collect(),
+            None => Vec::new(),
+        }
+    }
+
     /// Returns the schema of the columns that the connector reads or writes.
     #[must_use]
     pub fn physical_schema(&self) -> SchemaRef {
@@ -170,6 +180,26 @@ impl TableDefinition {
             }
             self.columns.push(undeclared(&name, data_type));
         }
+    }
+
+    /// Returns the table with the columns that order its rows, if its connector supplies them.
+    pub(crate) fn with_positions(&self) -> Option<Self> {
+        let is_plain = !self.options.contains_key(CHANGELOG_MODE);
+        if !is_plain || !supplies_positions(&self.connector) {
+            return None;
+        }
+        let mut table = self.clone();
+        if table.options.insert(POSITIONS.to_owned(), String::new()).is_none() {
+            table.append_order_columns();
+        }
+        Some(table)
+    }
+
+    /// Returns whether two tables differ at most in [their positions](Self::with_positions).
+    pub(crate) fn has_same_rows(&self, other: &Self) -> bool {
+        self == other
+            || (self.name == other.name
+                && self.with_positions().is_some_and(|table| Some(table) == other.with_positions()))
     }
 
     /// Returns whether this is an upsert table, whose lines replace earlier lines with the same

@@ -221,17 +221,12 @@ fn watermark(
     time: &Ident,
     expr: &Expr,
 ) -> Result<(String, Expr), SqlErrors> {
-    let resolved = resolve_expression(context, &Expr::Identifier(time.clone()), schema)?;
-    let Expr::Identifier(column) = resolved else {
-        return Err(SqlError::at(
-            SqlErrorCode::Internal,
-            time.span,
-            "the event time is not a column",
-        )
-        .into());
-    };
-    let data_type = schema.field_with_name(&column.value).map(|field| field.data_type().clone());
-    check_time(data_type.ok(), &format!("column '{}'", column.value), time)?;
+    let (name, data_type) = event_time(context, schema, time)?;
+    if !matches!(data_type, DataType::Timestamp(..)) {
+        let found = type_sql(&data_type);
+        let message = format!("column '{name}' is {found}, but event time must be a TIMESTAMP");
+        return Err(SqlError::at(SqlErrorCode::Type, time.span, message).into());
+    }
     let expr = resolve_expression(context, expr, schema)?;
     let field = expression_type(context, &expr, schema)?;
     if !matches!(field.data_type(), DataType::Timestamp(..)) {
@@ -239,16 +234,32 @@ fn watermark(
             format!("a watermark must be a TIMESTAMP, not {}", type_sql(field.data_type()));
         return Err(SqlError::at(SqlErrorCode::Type, expr.span(), message).into());
     }
-    Ok((column.value, expr))
+    Ok((name, expr))
 }
 
-fn check_time(data_type: Option<DataType>, what: &str, name: &Ident) -> Result<(), SqlErrors> {
-    match data_type {
-        Some(DataType::Timestamp(..)) => Ok(()),
-        other => {
-            let found = other.map_or_else(|| "unknown".to_owned(), |found| type_sql(&found));
-            let message = format!("{what} is {found}, but event time must be a TIMESTAMP");
-            Err(SqlError::at(SqlErrorCode::Type, name.span, message).into())
+/// Returns the declared name and the type of the event time. A name with dots that is no column's
+/// is the path of a nested field.
+fn event_time(
+    context: QueryContext<'_>,
+    schema: &SchemaRef,
+    time: &Ident,
+) -> Result<(String, DataType), SqlErrors> {
+    let is_column = schema.fields().iter().any(|it| it.name().eq_ignore_ascii_case(&time.value));
+    let written = if is_column || !time.value.contains('.') {
+        Expr::Identifier(time.clone())
+    } else {
+        Expr::CompoundIdentifier(
+            time.value.split('.').map(|name| Ident::with_span(time.span, name)).collect(),
+        )
+    };
+    let resolved = resolve_expression(context, &written, schema)?;
+    let data_type = expression_type(context, &resolved, schema)?.data_type().clone();
+    let name = match resolved {
+        Expr::Identifier(column) => column.value,
+        Expr::CompoundIdentifier(path) => {
+            path.into_iter().map(|name| name.value).collect::<Vec<_>>().join(".")
         }
-    }
+        _ => time.value.clone(),
+    };
+    Ok((name, data_type))
 }

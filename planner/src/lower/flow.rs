@@ -5,7 +5,10 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SinkSpec, SourceSpec};
+use rainstorm_engine::graph::{
+    ChangelogMode, ConvertWatermarkSpec, OperatorSpec, SinkSpec, SourceSpec,
+};
+use rainstorm_engine::time::Zone;
 
 /// The index of a node in its [`Flow`]. Inputs have lower indices than their consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,11 +69,37 @@ pub(super) struct Flow {
     pub(super) in_order: bool,
     /// The value of `in_order` when each node was added.
     were_in_order: Vec<bool>,
+    /// The zone whose local time each node's watermark is. It is UTC except in and behind windows
+    /// in a time zone, and is converted only where a node needs another.
+    zones: Vec<Zone>,
 }
 
 impl Flow {
     /// Adds a node, or finds an equal one.
     pub(super) fn add(&mut self, node: FlowNode) -> FlowId {
+        self.add_in(Zone::UTC, node)
+    }
+
+    /// Adds a node that compares the watermark with local times of `zone`.
+    pub(super) fn add_in(&mut self, zone: Zone, mut node: FlowNode) -> FlowId {
+        for input in node.ports.iter_mut().flat_map(|port| &mut port.from) {
+            *input = self.with_watermark_in(zone, *input);
+        }
+        self.insert(node, zone)
+    }
+
+    /// Returns the rows of a node with a watermark in the local time of `zone`.
+    pub(super) fn with_watermark_in(&mut self, zone: Zone, input: FlowId) -> FlowId {
+        let from = self.zones[input.0];
+        if from == zone {
+            return input;
+        }
+        let spec = OperatorSpec::ConvertWatermark(ConvertWatermarkSpec { from, to: zone });
+        let node = self.chained(input, spec, Arc::clone(self.schema(input)), Some);
+        self.insert(node, zone)
+    }
+
+    fn insert(&mut self, node: FlowNode, zone: Zone) -> FlowId {
         let is_equal = |(known, in_order): (&FlowNode, &bool)| {
             *in_order == self.in_order
                 && known.ports == node.ports
@@ -82,6 +111,7 @@ impl Flow {
         }
         self.nodes.push(node);
         self.were_in_order.push(self.in_order);
+        self.zones.push(zone);
         FlowId(self.nodes.len() - 1)
     }
 
@@ -102,20 +132,31 @@ impl Flow {
         schema: SchemaRef,
         place_of: impl Fn(usize) -> Option<usize>,
     ) -> FlowId {
+        let node = self.chained(input, spec, schema, place_of);
+        self.insert(node, self.zones[input.0])
+    }
+
+    fn chained(
+        &self,
+        input: FlowId,
+        spec: OperatorSpec,
+        schema: SchemaRef,
+        place_of: impl Fn(usize) -> Option<usize>,
+    ) -> FlowNode {
         let FlowNode { changelog, parallelism, partitioned, .. } = self.node(input);
         let (changelog, parallelism) = (*changelog, *parallelism);
         let moved = |columns: &Vec<usize>| -> Option<Vec<usize>> {
             columns.iter().map(|column| place_of(*column)).collect()
         };
         let partitioned = partitioned.as_ref().and_then(moved);
-        self.add(FlowNode {
+        FlowNode {
             kind: FlowKind::Operator(spec),
             ports: vec![Port { from: vec![input], distribution: Distribution::Forward }],
             schema,
             changelog,
             parallelism,
             partitioned,
-        })
+        }
     }
 
     pub(super) fn into_nodes(self) -> Vec<FlowNode> {

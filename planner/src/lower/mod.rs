@@ -311,8 +311,10 @@ impl<'a> Lowering<'a> {
                 table.window
             ));
         }
+        let zone = table.zone();
+        let time = time.map(|time| input.local_time(&mut self.flow, time, zone)).transpose()?;
         input.columns.extend(WindowPart::ALL.map(Slot::Window));
-        input.pending = Some(PendingWindow { window: table.window, time });
+        input.pending = Some(PendingWindow { window: table.window, time, zone });
         Ok(input)
     }
 

@@ -3,18 +3,20 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef, TimeUnit};
+use arrow::datatypes::{Field, FieldRef, IntervalMonthDayNano, SchemaRef};
 use datafusion::common::tree_node::TreeNode;
-use datafusion::common::{DFSchema, internal_datafusion_err};
+use datafusion::common::{DFSchema, ScalarValue, internal_datafusion_err, internal_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{Expr, Operator, ident};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{Column, binary, lit};
+use rainstorm_engine::function::at_time_zone;
 use rainstorm_engine::graph::{OperatorSpec, Window, WindowSpec};
+use rainstorm_engine::time::Zone;
 
 use super::expr::{condition, physical, renumber};
 use super::flow::{Flow, FlowId, schema_of};
-use crate::stream::{WINDOW_COLUMNS, WindowPart};
+use crate::stream::{Properties, RowWindow, WindowPart, window_fields};
 
 /// The physical location of a logical column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,8 +31,11 @@ pub(super) enum Slot {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PendingWindow {
     pub(super) window: Window,
-    /// The index of the time column in the nodes, or `None` for processing time.
+    /// The index of the time column in the nodes, or `None` for processing time. In a time zone
+    /// that column holds local times.
     pub(super) time: Option<usize>,
+    /// The zone of windows over instants.
+    pub(super) zone: Option<Zone>,
 }
 
 impl PendingWindow {
@@ -127,8 +132,9 @@ impl Relation {
             .nodes
             .into_iter()
             .map(|node| {
+                let node = flow.with_watermark_in(pending.zone.unwrap_or(Zone::UTC), node);
                 let fields = flow.schema(node).fields().iter().cloned();
-                let schema = schema_of(fields.chain(window_fields()).collect());
+                let schema = schema_of(fields.chain(operator_fields(pending.zone)).collect());
                 flow.chain(node, OperatorSpec::WindowAssign(spec), schema, Some)
             })
             .collect();
@@ -137,7 +143,73 @@ impl Relation {
                 *column = Slot::Node(first + part as usize);
             }
         }
+        self.with_instant(flow, first + WindowPart::Time as usize, pending.zone)
+    }
+
+    /// Returns the column that windows in `zone` go by: the column `time` itself, or a new one with
+    /// its local times.
+    pub(super) fn local_time(
+        &mut self,
+        flow: &mut Flow,
+        time: usize,
+        zone: Option<Zone>,
+    ) -> Result<usize> {
+        let Some(zone) = zone.filter(|zone| *zone != Zone::UTC) else { return Ok(time) };
+        let schema = Arc::clone(self.schema(flow)?);
+        let local = converted(&schema, time, zone)?;
+        let name = format!("local {}", schema.field(time).name());
+        let mut layout = Layout::identity(&schema);
+        let column = layout.add(&local, &field_of(&name, &local, &schema)?);
+        self.nodes = self.project(flow, &layout.outputs);
+        Ok(column)
+    }
+
+    /// Converts the `window_time` of windows in `zone` to an instant, if that column is used.
+    pub(super) fn with_instant(
+        mut self,
+        flow: &mut Flow,
+        time: usize,
+        zone: Option<Zone>,
+    ) -> Result<Self> {
+        let is_used = self.columns.contains(&Slot::Node(time));
+        let Some(zone) = zone.filter(|zone| is_used && *zone != Zone::UTC) else { return Ok(self) };
+        let schema = Arc::clone(self.schema(flow)?);
+        let instant = converted(&schema, time, zone)?;
+        let [.., field] = window_fields(true);
+        let mut layout = Layout::identity(&schema);
+        layout.outputs[time] = (instant, field);
+        self.nodes = self.project(flow, &layout.outputs);
         Ok(self)
+    }
+
+    /// Adds the start and end of an assigned window to a layout, and returns their indices. A bound
+    /// that is missing is computed from another column of the window.
+    pub(super) fn window_bounds(
+        &self,
+        known: &Properties,
+        window: RowWindow,
+        layout: &mut Layout,
+        schema: &SchemaRef,
+    ) -> Result<(usize, usize)> {
+        let find = |part| Some((part, self.node_column(known.window_column(part, window)?)?));
+        let Some(named) = WindowPart::ALL.into_iter().find_map(find) else {
+            return internal_err!("all columns of a window were pruned");
+        };
+        let mut place = |part| match (find(part), window.kind.length_ms()) {
+            (Some((_, column)), _) => Ok(layout.keep(column, schema)),
+            (None, Some(length_ms)) => {
+                let (of, column) = named;
+                let distance_ms = part.after_start_ms(length_ms) - of.after_start_ms(length_ms);
+                let distance = IntervalMonthDayNano::new(0, 0, distance_ms * 1_000_000);
+                let distance = ScalarValue::IntervalMonthDayNano(Some(distance));
+                let column = Column::new(schema.field(column).name(), column);
+                let end = binary(Arc::new(column), Operator::Plus, lit(distance), schema)?;
+                let field = field_of("end of window", &end, schema)?;
+                Ok(layout.add(&end, &field))
+            }
+            (None, None) => internal_err!("a variable-length window lacks its start or end column"),
+        };
+        Ok((place(WindowPart::Start)?, place(WindowPart::End)?))
     }
 
     /// Adds a projection to every node. The caller must update the column mapping.
@@ -193,6 +265,15 @@ pub(super) struct Layout {
 }
 
 impl Layout {
+    /// Creates a layout that keeps all columns.
+    pub(super) fn identity(schema: &SchemaRef) -> Self {
+        let mut layout = Self::default();
+        for index in 0..schema.fields().len() {
+            layout.keep(index, schema);
+        }
+        layout
+    }
+
     /// Keeps an input column and returns its new index.
     pub(super) fn keep(&mut self, index: usize, schema: &SchemaRef) -> usize {
         let field = &schema.fields()[index];
@@ -228,10 +309,16 @@ impl Layout {
     }
 }
 
-/// Returns the columns that windows add.
-pub(super) fn window_fields() -> [FieldRef; 3] {
-    let data_type = DataType::Timestamp(TimeUnit::Millisecond, None);
-    WINDOW_COLUMNS.map(|name| Arc::new(Field::new(name, data_type.clone(), false)))
+/// Returns the columns that a window operator adds. Outside UTC, its `window_time` is a local time.
+pub(super) fn operator_fields(zone: Option<Zone>) -> [FieldRef; 3] {
+    window_fields(zone == Some(Zone::UTC))
+}
+
+/// Converts a column of instants to local times, or the reverse.
+fn converted(schema: &SchemaRef, index: usize, zone: Zone) -> Result<Arc<dyn PhysicalExpr>> {
+    let name = schema.field(index).name();
+    let alone = DFSchema::try_from(schema.project(&[index])?)?;
+    renumber(physical(&at_time_zone(ident(name), zone), &alone)?, |_| Some((name.clone(), index)))
 }
 
 /// Returns the field of a computed column.

@@ -16,7 +16,7 @@ use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
 use crate::inspect::{Measure, enforces, leaf};
 use crate::rewrite::Inlined;
-use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, unaliased};
+use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, reads_watermark, unaliased};
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -83,7 +83,9 @@ impl ScanSite {
             LogicalPlan::Projection(projection) => {
                 let mut site = Self::of(&projection.input)?;
                 let schema = projection.input.schema();
-                if site.repeats_work(&projection.expr, schema)
+                // The source computes a site's columns before it has a watermark.
+                if reads_watermark(plan)
+                    || site.repeats_work(&projection.expr, schema)
                     || projection.expr.iter().any(|expr| site.inlines_too_much(expr, schema))
                 {
                     return None;
@@ -173,7 +175,7 @@ impl ScanSite {
 
     /// Returns whether two sites can share one source.
     fn reads_same_rows(&self, other: &Self) -> bool {
-        self.table == other.table
+        self.table.has_same_rows(&other.table)
             && self.lookups == other.lookups
             && self.filters.len() == other.filters.len()
             && self.filters.iter().all(|filter| other.filters.contains(filter))
@@ -233,6 +235,9 @@ impl ScanSites {
             self.merged.len() - 1
         });
         let known = &mut self.merged[index];
+        if site.table.columns.len() > known.table.columns.len() {
+            known.table = Arc::clone(&site.table);
+        }
         for column in site.source_columns() {
             if !known.columns.contains(&column) {
                 known.columns.push(column);

@@ -2,14 +2,14 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{CastKind, Expr, Ident};
+use sqlparser::ast::{CastKind, Expr};
 use sqlparser::dialect::{Dialect, GenericDialect};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::tree::{call, custom_type};
-use super::{comparison, failures, interval, types};
+use super::{comparison, failures, interval, table_argument, types};
 
 /// The dialect of queries and expressions. Other statements have their own parsers in
 /// [`crate::parse`].
@@ -46,7 +46,7 @@ impl Dialect for RainstormDialect {
         let [first, second] = parser.peek_tokens();
         let Token::Word(word) = first else { return None };
         match (word.keyword, second) {
-            (Keyword::TABLE, Token::Word(_)) => Some(parse_table_argument(parser)),
+            (Keyword::TABLE, Token::Word(_)) => Some(table_argument::parse_table(parser)),
             (Keyword::CAST, Token::LParen) => Some(parse_cast(parser, CastKind::Cast)),
             (Keyword::INTERVAL, Token::SingleQuotedString(_)) => Some(interval::parse(parser)),
             (Keyword::MAP, Token::LBracket) if !is_element(parser) => Some(parse_map(parser)),
@@ -69,6 +69,10 @@ impl Dialect for RainstormDialect {
         }
     }
 
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        table_argument::partitions_subquery(parser).then_some(Ok(u8::MAX))
+    }
+
     /// sqlparser would parse everything after `IS DISTINCT FROM` as its operand, even AND and OR.
     fn parse_infix(
         &self,
@@ -76,6 +80,9 @@ impl Dialect for RainstormDialect {
         expr: &Expr,
         precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
+        if table_argument::partitions_subquery(parser) {
+            return Some(table_argument::parse_partitioned_subquery(parser, expr));
+        }
         if parser.parse_keywords(&[Keyword::IS, Keyword::DISTINCT, Keyword::FROM]) {
             let other = parser.parse_subexpr(precedence);
             return Some(
@@ -146,39 +153,6 @@ impl Dialect for RainstormDialect {
     fn supports_try_convert(&self) -> bool {
         false
     }
-}
-
-/// The prefix that marks `t PARTITION BY key, …` in the first argument of a windowing table
-/// function. The table and its keys follow as a tuple.
-pub(crate) const PARTITION: &str = "PARTITION";
-
-/// Parses `TABLE t`, the first argument of a windowing table function.
-fn parse_table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
-    let prefix = parser.parse_identifier()?;
-    let mut names = vec![parser.parse_identifier()?];
-    while parser.consume_token(&Token::Period) {
-        names.push(parser.parse_identifier()?);
-    }
-    let value = Box::new(match <[Ident; 1]>::try_from(names) {
-        Ok([name]) => Expr::Identifier(name),
-        Err(names) => Expr::CompoundIdentifier(names),
-    });
-    if parser.parse_keywords(&[Keyword::PARTITION, Keyword::BY]) {
-        let is_listed = parser.consume_token(&Token::LParen);
-        let mut parts = vec![*value, Expr::Identifier(parser.parse_identifier()?)];
-        // What follows is a call: DESCRIPTOR(…).
-        while parser.peek_nth_token(2).token != Token::LParen && parser.consume_token(&Token::Comma)
-        {
-            parts.push(Expr::Identifier(parser.parse_identifier()?));
-        }
-        if is_listed {
-            parser.expect_token(&Token::RParen)?;
-        }
-        let value = Box::new(Expr::Tuple(parts));
-        let partitioned = Expr::Prefixed { prefix: Ident::new(PARTITION), value };
-        return Ok(Expr::Prefixed { prefix, value: Box::new(partitioned) });
-    }
-    Ok(Expr::Prefixed { prefix, value })
 }
 
 /// Parses a cast to a Flink type, some of which sqlparser lacks. The type is kept as a string,

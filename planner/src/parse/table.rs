@@ -118,7 +118,13 @@ impl StatementParser<'_> {
     fn parse_watermark(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
         let span = self.parser.next_token().span;
         self.expect("FOR")?;
-        let time = self.parser.parse_identifier()?;
+        let mut time = self.parser.parse_identifier()?;
+        // The path of a nested field becomes one name with dots.
+        while self.parser.consume_token(&Token::Period) {
+            let field = self.parser.parse_identifier()?;
+            let path = format!("{}.{}", time.value, field.value);
+            time = Ident::with_span(time.span.union(&field.span), path);
+        }
         self.expect("AS")?;
         let expr = self.parser.parse_expr()?;
         if elements.watermark.replace((time, expr)).is_some() {

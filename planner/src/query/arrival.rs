@@ -21,12 +21,12 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, WindowFrame,
     ident, lit,
 };
-use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, ORDER_COLUMNS};
+use rainstorm_engine::connector::filesystem::CHANGELOG_MODE;
 
-use crate::bind::counts_copies;
+use crate::bind::{Found, Position, counts_copies, schemas_of};
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::inspect::internal_name;
-use crate::stream::{Pinned, node_of, plan_of, unaliased};
+use crate::stream::{Pinned, node_of, unaliased};
 use crate::visit::Rewrite;
 
 /// Aggregates whose result depends on the order of their input.
@@ -35,8 +35,8 @@ const ORDER_DEPENDENT: [&str; 5] =
 
 /// The names of the internal columns, which no node of the plan has already.
 struct Names {
-    /// The position of a row's line: the values of [`ORDER_COLUMNS`].
-    position: [String; 3],
+    /// The position of a row's line.
+    position: Position,
     weight: String,
     /// The net number of copies of the row.
     copies: String,
@@ -46,25 +46,14 @@ struct Names {
 
 impl Names {
     fn of(plan: &LogicalPlan) -> Self {
-        let (mut schemas, mut nodes) = (Vec::new(), vec![plan]);
-        while let Some(node) = nodes.pop() {
-            schemas.push(node.schema().as_ref());
-            nodes.extend(node.inputs());
-        }
+        let schemas = schemas_of(plan);
         let name = |name: &str| internal_name(name, &schemas);
         Self {
-            position: ["position of the file", "position by name", "position of the line"]
-                .map(name),
+            position: Position::beside(&schemas),
             weight: name("weight of the line"),
             copies: name("copies that stand"),
             later_copies: name("copies from this line on"),
         }
-    }
-
-    /// Returns the position columns of a plan, if it has them.
-    fn position_in(&self, plan: &LogicalPlan) -> Option<Vec<Expr>> {
-        let column = |name: &String| plan.schema().qualified_field_with_unqualified_name(name).ok();
-        self.position.iter().map(|name| column(name).map(Expr::from)).collect()
     }
 }
 
@@ -123,7 +112,7 @@ fn needs_order(expr: &Expr) -> bool {
 fn ordered(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
     let names = Names::of(&aggregate.input);
     let Some(input) = with_position(&aggregate.input, &names)? else { return Ok(None) };
-    let position = names.position_in(&input).into_iter().flatten();
+    let position = names.position.columns_in(&input).into_iter().flatten();
     let order_by: Vec<_> = position.map(|column| column.sort(true, true)).collect();
     // DataFusion refuses two calls that each need the input sorted in their own way.
     let needs_sort = |call: &AggregateFunction| call.func.order_sensitivity().hard_requires();
@@ -143,50 +132,24 @@ fn ordered(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
 }
 
 /// Returns the plan with the position columns added, if each of its rows comes from a line of a
-/// changelog. A join has the position of its first input that has one.
+/// changelog.
 fn with_position(plan: &LogicalPlan, names: &Names) -> Result<Option<LogicalPlan>> {
-    match plan {
-        LogicalPlan::TableScan(scan) => {
-            let table = CatalogTable::definition_of(&scan.source);
-            let has_upserts = table.is_some_and(|table| table.has_upserts());
-            has_upserts.then(|| lines_with_position(plan.clone(), Vec::new(), names)).transpose()
-        }
-        LogicalPlan::Unnest(_) => standing_rows(plan, names),
-        _ if let Some(Pinned { input, semantics }) = node_of(plan) => {
-            let pinned = |input| plan_of(Pinned { input, semantics: *semantics });
-            Ok(with_position(input, names)?.map(pinned))
-        }
-        LogicalPlan::Projection(projection) => {
-            let Some(input) = with_position(&projection.input, names)? else { return Ok(None) };
-            let position = names.position_in(&input).into_iter().flatten();
-            let columns = projection.expr.iter().cloned().chain(position);
-            LogicalPlanBuilder::from(input).project(columns)?.build().map(Some)
-        }
-        LogicalPlan::Filter(_)
-        | LogicalPlan::SubqueryAlias(_)
-        | LogicalPlan::Window(_)
-        | LogicalPlan::Join(_) => {
-            for (index, input) in plan.inputs().into_iter().enumerate() {
-                let Some(input) = with_position(input, names)? else { continue };
-                let mut inputs: Vec<_> = plan.inputs().into_iter().cloned().collect();
-                inputs[index] = input;
-                let plan = plan.with_new_exprs(plan.expressions(), inputs)?;
-                return Ok(names.position_in(&plan).map(|_| plan));
+    names.position.add_to(plan, &|node| {
+        Ok(match node {
+            LogicalPlan::TableScan(scan) => {
+                let table = CatalogTable::definition_of(&scan.source).filter(|it| it.has_upserts());
+                let lines = table.map(|_| names.position.add_to_scan(node.clone(), Vec::new()));
+                Found::Break(lines.transpose()?)
             }
-            Ok(None)
-        }
-        _ => Ok(None),
-    }
-}
-
-/// Adds `more` and the position columns to a scan that ends with the [`ORDER_COLUMNS`].
-fn lines_with_position(scan: LogicalPlan, more: Vec<Expr>, names: &Names) -> Result<LogicalPlan> {
-    let columns: Vec<Expr> = scan.schema().iter().map(Expr::from).collect();
-    let order = &columns[columns.len() - ORDER_COLUMNS.len()..];
-    let position =
-        order.iter().zip(&names.position).map(|(column, name)| column.clone().alias(name));
-    let columns = columns.iter().cloned().chain(more).chain(position);
-    LogicalPlanBuilder::from(scan).project(columns)?.build()
+            LogicalPlan::Unnest(_) => Found::Break(standing_rows(node, names)?),
+            LogicalPlan::Union(_) | LogicalPlan::Extension(_)
+                if node_of::<Pinned>(node).is_none() =>
+            {
+                Found::Break(None)
+            }
+            _ => Found::Continue(()),
+        })
+    })
 }
 
 /// Replaces the plan that repeats each row of a changelog by the sum of its weights. A retraction
@@ -202,14 +165,12 @@ fn standing_rows(copies: &LogicalPlan, names: &Names) -> Result<Option<LogicalPl
     let (Some(weight), Some(table)) = (weight, CatalogTable::definition_of(&scan.source)) else {
         return Ok(None);
     };
-    let lines = lines_with_position(
-        ordered_scan(scan, table)?,
-        vec![weight.clone().alias(&names.weight)],
-        names,
-    )?;
+    let lines = names
+        .position
+        .add_to_scan(ordered_scan(scan, table)?, vec![weight.clone().alias(&names.weight)])?;
     let row = &sum.group_expr;
     let total = Expr::from(WindowFunction::new(sum_udaf(), vec![ident(&names.weight)]));
-    let newest_first = names.position.iter().map(|name| ident(name).sort(false, false)).collect();
+    let newest_first = names.position.unqualified().map(|part| part.sort(false, false)).collect();
     // Each insertion weighs 1, so the running sum counts them.
     let later = total.clone().partition_by(row.clone()).order_by(newest_first);
     let later = later.window_frame(WindowFrame::new(Some(true))).build()?;
@@ -218,12 +179,12 @@ fn standing_rows(copies: &LogicalPlan, names: &Names) -> Result<Option<LogicalPl
         .filter(ident(&names.weight).gt(lit(0_i64)))?
         .window([later.alias(&names.later_copies)])?
         .filter(ident(&names.later_copies).lt_eq(ident(&names.copies)))?
-        .project(row.iter().cloned().chain(names.position.iter().map(ident)))?
+        .project(row.iter().cloned().chain(names.position.unqualified()))?
         .build()
         .map(Some)
 }
 
-/// Scans the lines of a changelog with the [`ORDER_COLUMNS`], which sources supply for upserts.
+/// Scans the lines of a changelog with their order columns, which sources supply for upserts.
 fn ordered_scan(scan: &TableScan, lines: &TableDefinition) -> Result<LogicalPlan> {
     let mut lines = lines.clone();
     lines.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());

@@ -19,7 +19,7 @@ use rainstorm_engine::graph::{BatchQuery, SourceSpec};
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};
-use crate::catalog::CatalogTable;
+use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{enforces, source_options};
 use crate::lower::{free_name, part_name, physical};
@@ -283,13 +283,13 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
 /// Rejects two scans of an input that can be read only once. Streaming shares a source between
 /// scans, but batch does not.
 fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
-    let mut read = Vec::new();
+    let mut read: Vec<Arc<TableDefinition>> = Vec::new();
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = CatalogTable::definition_of(&scan.source)
             && is_read_once(&table.connector, &table.options)
         {
-            if read.contains(table) {
+            if read.iter().any(|known| table.has_same_rows(known)) {
                 let message = format!(
                     "table '{}' can be read only once: reading it twice is not supported in \
                      batch mode",

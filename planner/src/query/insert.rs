@@ -112,7 +112,8 @@ impl BoundInsert {
         let stream = |share| {
             let (bound, first_rows) = limited(bound.clone()).map_err(place)?;
             let plan = assigned(bound, Engine::Streaming)?;
-            let results = results_for(table, first_rows, &plan).map_err(place)?;
+            let results = results_for(table, first_rows, &plan, context.semantics().version)
+                .map_err(place)?;
             let awaited = awaits_watermark(table);
             let plan = rewrite(plan, results, awaited).map_err(place)?;
             let plan = match share {

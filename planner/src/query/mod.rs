@@ -200,7 +200,7 @@ fn select_job(
     let plan = || -> DataFusionResult<_> {
         let output = Output::of(plan)?.updating()?;
         let first_rows = output.first_rows();
-        let results = results_of(&output.plan)?;
+        let results = results_of(&output.plan, context.semantics().version)?;
         let plan = rewrite(output.plan, results, false)?;
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);

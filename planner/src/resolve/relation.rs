@@ -284,6 +284,7 @@ impl Resolver<'_> {
         system::name_argument(table);
         match table {
             Expr::Identifier(name) => return self.relation(name, hints),
+            Expr::Subquery(query) => return self.query(query, None),
             Expr::CompoundIdentifier(_) => self.no_relation(&table.to_string(), table.span()),
             _ => {}
         }

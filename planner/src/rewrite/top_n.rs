@@ -9,17 +9,18 @@
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema, ScalarValue};
+use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, FetchType, Filter, Limit, LogicalPlan, Operator, Projection, SkipType,
-    SortExpr, Window, WindowFunctionDefinition,
+    Expr, FetchType, Filter, Limit, LogicalPlan, Projection, SkipType, SortExpr, Window,
+    WindowFunctionDefinition,
 };
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
 
 use crate::stream::{
-    Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, unaliased,
+    Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, rank_bound,
+    unaliased,
 };
 
 /// Replaces filters on ROW_NUMBER, RANK or DENSE_RANK, and LIMITs over unbounded input, with Top-N
@@ -128,7 +129,7 @@ fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan
     let mut last = u64::MAX;
     let mut rest = Vec::new();
     for condition in split_conjunction_owned(filter.predicate.clone()) {
-        match bound(&condition, &number) {
+        match rank_bound(&condition, &number) {
             Some((bound, is_all)) => {
                 last = last.min(bound);
                 rest.extend((!is_all).then_some(condition));
@@ -179,33 +180,4 @@ fn numbering(window: &Window) -> Option<(Ranking, Column)> {
     };
     let is_plain = call.params.filter.is_none() && !call.params.distinct;
     is_plain.then_some((ranking, window.schema.columns().pop()?))
-}
-
-/// Extracts an upper bound on the rank, and whether the bound implies the whole predicate.
-fn bound(condition: &Expr, number: &Column) -> Option<(u64, bool)> {
-    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
-    let (op, limit) = match (left.as_ref(), right.as_ref()) {
-        (Expr::Column(column), Expr::Literal(limit, _)) if column == number => (*op, limit),
-        (Expr::Literal(limit, _), Expr::Column(column)) if column == number => (op.swap()?, limit),
-        _ => return None,
-    };
-    let limit = whole(limit)?;
-    let (last, is_all) = match op {
-        Operator::LtEq => (limit, true),
-        Operator::Lt => (limit.saturating_sub(1), true),
-        // Ranks begin at 1.
-        Operator::Eq => (limit, limit <= 1),
-        _ => return None,
-    };
-    Some((u64::try_from(last).unwrap_or(0), is_all))
-}
-
-fn whole(value: &ScalarValue) -> Option<i64> {
-    if !value.data_type().is_integer() {
-        return None;
-    }
-    match value.cast_to(&arrow::datatypes::DataType::Int64).ok()? {
-        ScalarValue::Int64(number) => number,
-        _ => None,
-    }
 }

@@ -41,8 +41,9 @@ impl GroupWindow {
             };
             let parts: Vec<Option<WindowPart>> = windows.iter().map(part).collect();
             let has = |part| parts.contains(&Some(part));
-            let named =
-                window.kind.one_part_names_it() || (has(WindowPart::Start) && has(WindowPart::End));
+            let (start, end) = (has(WindowPart::Start), has(WindowPart::End));
+            let named = window.kind.one_part_names_it() || (start && end);
+            let window = if start || end { window } else { window.of_its_time() };
             named.then_some(Self { window, parts })
         })
     }
@@ -135,8 +136,10 @@ pub(super) fn times_of_window(
     input: &Properties,
 ) -> Vec<Option<TimeColumn>> {
     let stays = |time: &TimeColumn| match time {
-        TimeColumn::Window(_, outer) => input.contains(*outer, window.number),
-        TimeColumn::Event | TimeColumn::Processing => false,
+        TimeColumn::Window(_, outer) => {
+            input.contains(*outer, window.number) && time.can_wait_in(window.kind.zone)
+        }
+        TimeColumn::Event | TimeColumn::Processing | TimeColumn::Nested(_) => false,
     };
     times.into_iter().map(|time| time.filter(stays)).collect()
 }

@@ -9,8 +9,8 @@ use sqlparser::tokenizer::Span;
 use super::Derived;
 use super::join::{JoinMethod, as_of};
 use super::nodes::{TemporalTable, WindowTable, describe_shape, node_of};
-use super::property::{OutputWatermark, Properties};
-use super::rules::column_of;
+use super::property::{OutputWatermark, Properties, TimeColumn, TimeDomain};
+use super::rules::{column_of, reads_watermark, time_in, watermarked};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
 /// Checks a plan whose subqueries have been decorrelated.
@@ -20,6 +20,7 @@ use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 pub(crate) fn check(root: &Derived<'_>) -> Result<()> {
     table_as_of(root, false)?;
     each(root, &mut |node| {
+        current_watermark(node)?;
         awaited_watermark(node)?;
         window_time(node)?;
         values_of_updates(node)?;
@@ -53,6 +54,33 @@ fn table_as_of(node: &Derived<'_>, is_looked_up: bool) -> Result<()> {
         let is_right = matches!(node.plan, LogicalPlan::Join(_)) && place == 1;
         let goes_on = is_looked_up && node_of::<TemporalTable>(node.plan).is_none();
         table_as_of(input, (is_right || goes_on) && as_of(input.plan).is_some())?;
+    }
+    Ok(())
+}
+
+/// `CURRENT_WATERMARK` needs an event time, and an operator whose watermark is that of its input.
+fn current_watermark(node: &Derived<'_>) -> Result<()> {
+    if !reads_watermark(node.plan) {
+        return Ok(());
+    }
+    let (LogicalPlan::Projection(_) | LogicalPlan::Filter(_), [input]) =
+        (node.plan, node.inputs.as_slice())
+    else {
+        let message = "CURRENT_WATERMARK in this position is not supported";
+        return refuse(message.to_owned(), "compute it as a column of a subquery");
+    };
+    let is_event_time = |time: &Expr| {
+        let time = time_in(time, input.plan.schema(), &input.properties.times);
+        time.and_then(TimeColumn::assigns_windows) == Some(TimeDomain::Event)
+    };
+    for expr in node.plan.expressions() {
+        if expr.exists(|part| Ok(watermarked(part).is_some_and(|time| !is_event_time(time))))? {
+            let message = "the argument of CURRENT_WATERMARK is not an event time";
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
+            return Err(fail(
+                error.with_help("pass the column of WATERMARK FOR, or a window_time"),
+            ));
+        }
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
 use rainstorm_engine::graph::{ChangelogMode, Horizon};
+use rainstorm_engine::time::Zone;
 
 use super::aggregate::times_of_window;
 use super::interval::{self, Bounds};
@@ -60,7 +61,10 @@ impl JoinMethod {
         );
         Ok(match bounds(join, left, right)?.filter(|_| emits_pairs) {
             Some(bounds) if bounds.horizon().is_none() => Self::Interval(bounds),
-            Some(bounds) if join.join_type == JoinType::Inner => Self::Unbounded(bounds.horizon()),
+            Some(bounds) if join.join_type == JoinType::Inner => {
+                let is_local = left.zone_of(bounds.left_time) != Zone::UTC;
+                Self::Unbounded(bounds.horizon().filter(|_| !is_local))
+            }
             _ => Self::Unbounded(None),
         })
     }
@@ -101,7 +105,8 @@ fn compared(join: &Join, left: &Properties, right: &Properties) -> Vec<Compared>
     let of_columns = |one: &Expr, other: &Expr| {
         let (one_part, one) = left.times[column_of(one, left_schema)?]?.window()?;
         let (other_part, other) = right.times[column_of(other, right_schema)?]?.window()?;
-        let same = one_part == other_part && one.kind.domain == other.kind.domain;
+        let same = one_part == other_part
+            && (one.kind.domain, one.kind.zone) == (other.kind.domain, other.kind.zone);
         same.then_some((one_part, one, other))
     };
     let mut found = Vec::new();
@@ -137,7 +142,10 @@ fn window_pairs(join: &Join, left: &Properties, right: &Properties) -> Option<Wi
             .collect();
         let has = |part| of_these.iter().any(|found| found.part == part);
         let one_part_is_enough = left.kind == right.kind && left.kind.one_part_names_it();
-        let named = one_part_is_enough || (has(WindowPart::Start) && has(WindowPart::End));
+        let (start, end) = (has(WindowPart::Start), has(WindowPart::End));
+        let named = one_part_is_enough || (start && end);
+        let [left, right] =
+            [left, right].map(|it| if start || end { it } else { it.of_its_time() });
         let on = of_these.iter().filter_map(|found| found.on).collect();
         named.then_some(WindowPairs { on, left, right })
     })
@@ -147,7 +155,7 @@ fn bounds(join: &Join, left: &Properties, right: &Properties) -> Result<Option<B
     let both = join.left.schema().join(join.right.schema())?;
     let left_columns = left.times.len();
     let domain = left.watermark.least(right.watermark).domain();
-    Ok(interval::bounds(&conditions(join), &join.on, |column| {
+    let bounds = interval::bounds(&conditions(join), &join.on, |column| {
         let index = both.maybe_index_of_column(column)?;
         let (side, times, column) = match index.checked_sub(left_columns) {
             None => (JoinSide::Left, &left.times, index),
@@ -156,7 +164,9 @@ fn bounds(join: &Join, left: &Properties, right: &Properties) -> Result<Option<B
         let counts = domain.is_some() && times[column]?.above_watermark() == domain;
         let is_fine = interval::is_fine(both.field(index).data_type());
         counts.then_some(interval::Time { side, column, is_fine })
-    }))
+    });
+    // An operator has one watermark for both sides.
+    Ok(bounds.filter(|it| left.zone_of(it.left_time) == right.zone_of(it.right_time)))
 }
 
 /// Derives the properties of a join.

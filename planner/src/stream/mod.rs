@@ -9,6 +9,7 @@
 
 mod aggregate;
 mod check;
+mod deduplication;
 mod interval;
 mod join;
 mod nodes;
@@ -27,18 +28,21 @@ use rainstorm_engine::graph::ChangelogMode;
 
 pub(crate) use aggregate::{GroupWindow, emission};
 pub(crate) use check::check;
+pub(crate) use deduplication::waits_above_deduplication;
 pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
-pub(crate) use nodes::{TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of};
+pub(crate) use nodes::{
+    TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of, window_fields,
+};
 pub(crate) use over::{RunningCalls, goes_by_arrival, is_arrival};
 pub(crate) use pinned::{Pinned, Sealed};
 pub(crate) use property::{
-    OutputWatermark, Properties, Results, State, TimeColumn, TimeDomain, WindowPart,
+    OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowPart,
 };
-pub(crate) use rules::{column_of, unaliased};
+pub(crate) use rules::{column_of, reads_watermark, time_in, unaliased};
 pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
-pub(crate) use top_n::TopN;
+pub(crate) use top_n::{TopN, rank_bound};
 
 /// A plan node with its properties and those of its inputs.
 #[derive(Debug)]

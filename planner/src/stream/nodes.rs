@@ -9,13 +9,14 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 use datafusion::common::{DFSchema, DFSchemaRef, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
-    Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
+    Expr, ExprSchemable, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
 use rainstorm_engine::graph::Window;
+use rainstorm_engine::time::{Zone, instant_type};
 use rainstorm_engine::wording::describe_ms;
 
 use super::pinned::{Pinned, Sealed};
@@ -23,7 +24,7 @@ use super::property::{
     OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
     WindowPart, WindowShape,
 };
-use super::rules::{column_of, only};
+use super::rules::{column_of, nested_time, only};
 use super::session::SessionTable;
 use super::state_ttl::StateTtl;
 use super::top_n::TopN;
@@ -35,7 +36,7 @@ pub(crate) const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "win
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
 pub(crate) struct Watermark {
     pub(crate) input: LogicalPlan,
-    /// The event-time column.
+    /// The event time: a column or a nested field.
     pub(crate) time: Expr,
     /// The expression that computes the watermark from a row.
     pub(crate) expr: Expr,
@@ -49,6 +50,8 @@ pub(crate) struct WindowTable {
     pub(crate) window: Window,
     /// The event-time column, or `None` for processing-time windows.
     pub(crate) time: Option<Expr>,
+    /// The zone that aligns the windows if the time is an instant. Without one, no time is.
+    pub(crate) session_zone: Option<Zone>,
     schema: DFSchemaRef,
 }
 
@@ -122,14 +125,12 @@ pub(super) fn one<T>(mut items: Vec<T>) -> Result<T> {
 impl Node for Watermark {
     fn properties(&self, inputs: &[&Properties], _: Results) -> Result<Properties> {
         let input = only(inputs)?;
-        let time = column_of(&self.time, self.input.schema());
-        let mut times = input.times.clone();
-        for (column, known) in times.iter_mut().enumerate() {
-            if Some(column) == time {
-                *known = Some(TimeColumn::Event);
-            } else if *known != Some(TimeColumn::Processing) {
-                *known = None;
-            }
+        let is_clock = |time: &TimeColumn| *time == TimeColumn::Processing;
+        let mut times: Vec<_> = input.times.iter().map(|time| time.filter(is_clock)).collect();
+        if let Some(column) = column_of(&self.time, self.input.schema()) {
+            times[column] = Some(TimeColumn::Event);
+        } else if let Some((column, nested)) = nested_time(&self.time, self.input.schema()) {
+            times[column] = Some(nested);
         }
         Ok(Properties {
             times,
@@ -180,17 +181,49 @@ impl UserDefinedLogicalNodeCore for Watermark {
 }
 
 impl WindowTable {
-    pub(crate) fn try_new(input: LogicalPlan, window: Window, time: Option<Expr>) -> Result<Self> {
-        let schema = with_window_columns(input.schema())?;
-        Ok(Self { input, window, time, schema })
+    pub(crate) fn try_new(
+        input: LogicalPlan,
+        window: Window,
+        time: Option<Expr>,
+        session_zone: Option<Zone>,
+    ) -> Result<Self> {
+        let zone = zone_of_windows(time.as_ref(), input.schema(), session_zone);
+        let schema = with_window_columns(input.schema(), zone.is_some())?;
+        Ok(Self { input, window, time, session_zone, schema })
+    }
+
+    /// Returns the zone of the windows, or `None` if the time is a plain TIMESTAMP.
+    pub(crate) fn zone(&self) -> Option<Zone> {
+        zone_of_windows(self.time.as_ref(), self.input.schema(), self.session_zone)
     }
 }
 
+/// Returns the session's zone if windows are over instants. Coercion may change the type of the
+/// time column, so this is not decided once.
+pub(super) fn zone_of_windows(
+    time: Option<&Expr>,
+    schema: &DFSchema,
+    session_zone: Option<Zone>,
+) -> Option<Zone> {
+    session_zone.filter(|_| {
+        time.is_none_or(|time| {
+            time.get_type(schema).is_ok_and(|it| matches!(it, DataType::Timestamp(_, Some(_))))
+        })
+    })
+}
+
+/// Returns the columns that windows add. Only `window_time` can be an instant.
+pub(crate) fn window_fields(has_instant: bool) -> [FieldRef; 3] {
+    let local = DataType::Timestamp(TimeUnit::Millisecond, None);
+    let time = if has_instant { instant_type(TimeUnit::Millisecond) } else { local.clone() };
+    let [start_name, end_name, time_name] = WINDOW_COLUMNS;
+    [(start_name, local.clone()), (end_name, local), (time_name, time)]
+        .map(|(name, data_type)| Arc::new(Field::new(name, data_type, false)))
+}
+
 /// Adds the columns of a window to a schema.
-pub(super) fn with_window_columns(schema: &DFSchema) -> Result<DFSchemaRef> {
-    let data_type = DataType::Timestamp(TimeUnit::Millisecond, None);
-    let columns =
-        WINDOW_COLUMNS.map(|name| (None, Arc::new(Field::new(name, data_type.clone(), false))));
+pub(super) fn with_window_columns(schema: &DFSchema, has_instant: bool) -> Result<DFSchemaRef> {
+    let columns = window_fields(has_instant).map(|field| (None, field));
     let fields = schema.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field)));
     let fields = fields.chain(columns).collect();
     Ok(Arc::new(DFSchema::new_with_metadata(fields, schema.metadata().clone())?))
@@ -220,7 +253,8 @@ impl Node for WindowTable {
             TimeDomain::Clock
         };
         let over = time.and_then(TimeColumn::window).map(|(_, window)| window.number);
-        let kind = WindowKind { window: WindowShape::Aligned(self.window), domain };
+        let zone = self.zone().unwrap_or(Zone::UTC);
+        let kind = WindowKind { window: WindowShape::Aligned(self.window), domain, zone };
         let window = RowWindow { kind, number: input.next_window(), over };
         known.times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
         Ok(known)
@@ -257,13 +291,14 @@ impl UserDefinedLogicalNodeCore for WindowTable {
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.window)?;
         match &self.time {
-            Some(time) => write!(f, " of {time}"),
-            None => write!(f, " of processing time"),
+            Some(time) => write!(f, " of {time}")?,
+            None => write!(f, " of processing time")?,
         }
+        write_zone(self.zone(), f)
     }
 
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
-        Self::try_new(one(inputs)?, self.window, exprs.into_iter().next())
+        Self::try_new(one(inputs)?, self.window, exprs.into_iter().next(), self.session_zone)
     }
 
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
@@ -310,6 +345,11 @@ impl UserDefinedLogicalNodeCore for TemporalTable {
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
         Some(vec![output_columns.to_vec()])
     }
+}
+
+/// Names the zone of windows in EXPLAIN, unless it is UTC.
+pub(super) fn write_zone(zone: Option<Zone>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    zone.filter(|zone| *zone != Zone::UTC).map_or(Ok(()), |zone| write!(f, " in {zone}"))
 }
 
 /// Formats a window shape for messages.

@@ -1,6 +1,7 @@
 //! The types that describe the stream properties of a plan node.
 
 use rainstorm_engine::graph::{ChangelogMode, Window};
+use rainstorm_engine::time::Zone;
 
 /// One of the three columns of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub(crate) enum WindowShape {
 pub(crate) struct WindowKind {
     pub(crate) window: WindowShape,
     pub(crate) domain: TimeDomain,
+    /// The zone whose local times the bounds are. It is UTC for windows over a plain TIMESTAMP.
+    pub(crate) zone: Zone,
 }
 
 impl WindowKind {
@@ -78,6 +81,18 @@ pub(crate) struct RowWindow {
     pub(crate) over: Option<usize>,
 }
 
+impl RowWindow {
+    /// Returns the window that `window_time` alone identifies. In a time zone that is its own
+    /// millisecond, because a window that ends in a skipped hour shares it with another.
+    pub(crate) fn of_its_time(self) -> Self {
+        if self.kind.zone == Zone::UTC {
+            return self;
+        }
+        let window = WindowShape::Aligned(Window::Tumble { size_ms: 1, offset_ms: 0 });
+        Self { kind: WindowKind { window, zone: Zone::UTC, ..self.kind }, ..self }
+    }
+}
+
 /// A time attribute. Except for `window_start` and processing time, all future rows have values
 /// above the watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +103,8 @@ pub(crate) enum TimeColumn {
     Processing,
     /// A column of a window that the row belongs to.
     Window(WindowPart, RowWindow),
+    /// A row with an event time among its nested fields, and the hash of that field's path.
+    Nested(u64),
 }
 
 impl TimeColumn {
@@ -96,16 +113,37 @@ impl TimeColumn {
         match self {
             Self::Event => Some(TimeDomain::Event),
             Self::Window(WindowPart::End | WindowPart::Time, window) => Some(window.kind.domain),
-            Self::Window(WindowPart::Start, _) | Self::Processing => None,
+            Self::Window(WindowPart::Start, _) | Self::Processing | Self::Nested(_) => None,
         }
+    }
+
+    /// Returns the time domain if the column can assign windows. Of the window columns only
+    /// `window_time` can; the start and end are plain data.
+    pub(crate) fn assigns_windows(self) -> Option<TimeDomain> {
+        self.above_watermark().filter(|_| !matches!(self, Self::Window(WindowPart::End, _)))
     }
 
     /// Returns the window and the part, if this is a window column.
     pub(crate) fn window(self) -> Option<(WindowPart, RowWindow)> {
         match self {
             Self::Window(part, window) => Some((part, window)),
-            Self::Event | Self::Processing => None,
+            Self::Event | Self::Processing | Self::Nested(_) => None,
         }
+    }
+
+    /// Returns the zone of the watermark that the column is compared with. Only window bounds are
+    /// local times.
+    pub(crate) fn zone(self) -> Zone {
+        match self {
+            Self::Window(WindowPart::Start | WindowPart::End, window) => window.kind.zone,
+            _ => Zone::UTC,
+        }
+    }
+
+    /// Returns whether a window column stays above the watermark while its row waits for the
+    /// watermark of `zone`.
+    pub(super) fn can_wait_in(self, zone: Zone) -> bool {
+        self.zone() == Zone::UTC || self.zone() == zone
     }
 }
 
@@ -207,11 +245,17 @@ impl Properties {
             || (!self.bounded && self.watermark == OutputWatermark::None)
     }
 
-    /// Returns the index of the column that holds this part of a window.
+    /// Returns the [zone](TimeColumn::zone) of a column.
+    pub(crate) fn zone_of(&self, column: usize) -> Zone {
+        self.times[column].map_or(Zone::UTC, TimeColumn::zone)
+    }
+
+    /// Returns the index of the column that holds this part of a window, in the window's zone.
     pub(crate) fn window_column(&self, part: WindowPart, window: RowWindow) -> Option<usize> {
         let wanted = Some((part, window.number));
         self.times.iter().position(|time| {
-            let found = time.and_then(TimeColumn::window);
+            let found =
+                time.filter(|time| time.zone() == window.kind.zone).and_then(TimeColumn::window);
             found.map(|(part, window)| (part, window.number)) == wanted
         })
     }

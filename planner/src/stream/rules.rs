@@ -1,14 +1,19 @@
 //! The rules that derive stream properties, one for each kind of node.
 
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union, Unnest};
-use rainstorm_engine::function::sql_name;
+use datafusion::logical_expr::{
+    Distinct, Expr, ExprSchemable, LogicalPlan, TableScan, Union, Unnest,
+};
+use rainstorm_engine::function::{CURRENT_WATERMARK, sql_name};
+use rainstorm_engine::graph::hash_of;
+use rainstorm_engine::time::without_instants;
 
 use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
 use super::{aggregate, join, nodes, over};
 use crate::catalog::CatalogTable;
-use crate::inspect::describe;
+use crate::inspect::{describe, leaf};
 
 /// Derives a node's properties from those of its inputs. There is deliberately no wildcard arm: a
 /// new kind of node must not compile without a rule.
@@ -25,10 +30,13 @@ pub(super) fn properties(
         LogicalPlan::TableScan(table) => Properties::plain(columns, is_bounded(table)?),
         LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => Properties::plain(columns, true),
         LogicalPlan::Projection(projection) => {
-            projected(&projection.expr, projection.input.schema(), only(inputs)?)
+            let known = projected(&projection.expr, projection.input.schema(), only(inputs)?);
+            Properties { waits: reads_watermark(plan), ..known }
         }
-        LogicalPlan::Filter(_)
-        | LogicalPlan::SubqueryAlias(_)
+        LogicalPlan::Filter(_) => {
+            Properties { waits: reads_watermark(plan), ..only(inputs)?.passed() }
+        }
+        LogicalPlan::SubqueryAlias(_)
         | LogicalPlan::Subquery(_)
         | LogicalPlan::Limit(_)
         | LogicalPlan::Repartition(_) => only(inputs)?.passed(),
@@ -89,10 +97,7 @@ fn held_to_end(input: &Properties) -> Properties {
 /// Time attributes and keys follow the columns that are passed through, even if renamed.
 fn projected(exprs: &[Expr], schema: &DFSchema, input: &Properties) -> Properties {
     let origins: Vec<Option<usize>> = exprs.iter().map(|expr| column_of(expr, schema)).collect();
-    let times = exprs.iter().zip(&origins).map(|(expr, origin)| match origin {
-        Some(column) => input.times[*column],
-        None => is_processing_time(expr).then_some(TimeColumn::Processing),
-    });
+    let times = exprs.iter().map(|expr| time_in(expr, schema, &input.times));
     let place = |column: &usize| origins.iter().position(|origin| *origin == Some(*column));
     let moved = |key: &Vec<usize>| key.iter().map(place).collect::<Option<Vec<usize>>>();
     Properties {
@@ -100,6 +105,35 @@ fn projected(exprs: &[Expr], schema: &DFSchema, input: &Properties) -> Propertie
         upsert_keys: input.upsert_keys.iter().filter_map(moved).collect(),
         ..input.passed()
     }
+}
+
+/// Returns the time attribute that an expression is, given those of a schema's columns.
+pub(crate) fn time_in(
+    expr: &Expr,
+    schema: &DFSchema,
+    times: &[Option<TimeColumn>],
+) -> Option<TimeColumn> {
+    match unaliased(expr) {
+        Expr::Column(column) => times[schema.maybe_index_of_column(column)?],
+        // Only UTC converts between instants and local times with a cast, which keeps the value.
+        Expr::Cast(cast) => {
+            let time = time_in(&cast.expr, schema, times).filter(|it| *it == TimeColumn::Event)?;
+            let (from, to) = (cast.expr.get_type(schema).ok()?, cast.field.data_type());
+            (from != *to && without_instants(&from) == without_instants(to)).then_some(time)
+        }
+        expr if is_processing_time(expr) => Some(TimeColumn::Processing),
+        expr => {
+            let (column, nested) = nested_time(expr, schema)?;
+            (times[column] == Some(nested)).then_some(TimeColumn::Event)
+        }
+    }
+}
+
+/// Returns the column of a nested field, and its attribute if that field is the event time.
+pub(super) fn nested_time(field: &Expr, schema: &DFSchema) -> Option<(usize, TimeColumn)> {
+    let path = leaf(unaliased(field))?;
+    let column = schema.maybe_index_of_column(field.column_refs().into_iter().next()?)?;
+    Some((column, TimeColumn::Nested(hash_of(&path[1..].join("\0"), []))))
 }
 
 /// Returns the index of the column that an expression is, ignoring aliases.
@@ -115,6 +149,24 @@ pub(crate) fn unaliased(expr: &Expr) -> &Expr {
     match expr {
         Expr::Alias(alias) => unaliased(&alias.expr),
         expr => expr,
+    }
+}
+
+/// Returns whether a node calls `CURRENT_WATERMARK`.
+pub(crate) fn reads_watermark(plan: &LogicalPlan) -> bool {
+    let walked = plan.apply_expressions(|expr| {
+        expr.apply(|part| {
+            Ok(watermarked(part).map_or(TreeNodeRecursion::Continue, |_| TreeNodeRecursion::Stop))
+        })
+    });
+    walked.is_ok_and(|walked| walked == TreeNodeRecursion::Stop)
+}
+
+/// Returns the argument if an expression is a call of `CURRENT_WATERMARK`.
+pub(super) fn watermarked(expr: &Expr) -> Option<&Expr> {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == CURRENT_WATERMARK => call.args.first(),
+        _ => None,
     }
 }
 

@@ -10,9 +10,10 @@ use datafusion::common::{DFSchemaRef, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_engine::graph::Window;
+use rainstorm_engine::time::Zone;
 use rainstorm_engine::wording::describe_ms;
 
-use super::nodes::{Node, with_window_columns};
+use super::nodes::{Node, with_window_columns, write_zone, zone_of_windows};
 use super::over::recomputed;
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowKind,
@@ -35,6 +36,8 @@ pub(crate) struct SessionTable {
     pub(crate) gap_ms: i64,
     /// Whether the input is the lines of a changelog, with the row kind as the last column.
     pub(crate) is_of_lines: bool,
+    /// The zone in whose local time gaps are measured if the time is an instant.
+    session_zone: Option<Zone>,
     schema: DFSchemaRef,
 }
 
@@ -44,16 +47,23 @@ impl SessionTable {
         keys: Vec<Expr>,
         time: Expr,
         gap_ms: i64,
+        session_zone: Option<Zone>,
     ) -> Result<Self> {
-        let schema = with_window_columns(input.schema())?;
-        Ok(Self { input, keys, time, gap_ms, is_of_lines: false, schema })
+        let zone = zone_of_windows(Some(&time), input.schema(), session_zone);
+        let schema = with_window_columns(input.schema(), zone.is_some())?;
+        Ok(Self { input, keys, time, gap_ms, is_of_lines: false, session_zone, schema })
+    }
+
+    /// Returns the zone of the sessions, or `None` if the time is a plain TIMESTAMP.
+    pub(crate) fn zone(&self) -> Option<Zone> {
+        zone_of_windows(Some(&self.time), self.input.schema(), self.session_zone)
     }
 
     /// Returns the same sessions, computed from the lines of a changelog instead of its rows.
     pub(crate) fn of_lines(&self, lines: LogicalPlan) -> Result<Self> {
         let name = internal_name(FIRED_AT, &[lines.schema()]);
         let fired_at = Field::new(name, DataType::Timestamp(TimeUnit::Millisecond, None), false);
-        let schema = with_window_columns(lines.schema())?
+        let schema = with_window_columns(lines.schema(), self.zone().is_some())?
             .join(&Schema::new([Arc::new(fired_at)]).try_into()?)?;
         Ok(Self { input: lines, is_of_lines: true, schema: Arc::new(schema), ..self.clone() })
     }
@@ -67,15 +77,19 @@ impl Node for SessionTable {
         }
         let time = column_of(&self.time, self.input.schema()).and_then(|time| input.times[time]);
         let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event);
-        let kind = WindowKind { window: WindowShape::Session { gap_ms: self.gap_ms }, domain };
+        let zone = self.zone().unwrap_or(Zone::UTC);
+        let kind =
+            WindowKind { window: WindowShape::Session { gap_ms: self.gap_ms }, domain, zone };
         let window = RowWindow { kind, number: input.next_window(), over: None };
         // Rows are held until their session closes, so other times fall behind the watermark.
         let mut times = vec![None; input.times.len()];
         if self.is_of_lines {
             // Grouping by it acts like a window that closes after that millisecond.
             let instant = WindowShape::Aligned(Window::Tumble { size_ms: 1, offset_ms: 0 });
-            let instant = RowWindow { kind: WindowKind { window: instant, domain }, ..window };
-            times.extend([None, None, None, Some(TimeColumn::Window(WindowPart::Time, instant))]);
+            let instant = RowWindow { kind: WindowKind { window: instant, ..kind }, ..window };
+            // In a time zone it is a local time, as only a window's bounds are.
+            let part = if zone == Zone::UTC { WindowPart::Time } else { WindowPart::Start };
+            times.extend([None, None, None, Some(TimeColumn::Window(part, instant))]);
         } else {
             times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
         }
@@ -120,6 +134,7 @@ impl UserDefinedLogicalNodeCore for SessionTable {
 
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Session({}) of {}", describe_ms(self.gap_ms), self.time)?;
+        write_zone(self.zone(), f)?;
         let keys: Vec<String> = self.keys.iter().map(ToString::to_string).collect();
         if keys.is_empty() { Ok(()) } else { write!(f, " for each [{}]", keys.join(", ")) }
     }
@@ -134,7 +149,7 @@ impl UserDefinedLogicalNodeCore for SessionTable {
             return plan_err!("a session node needs one input and a time column");
         };
         let time = exprs.remove(0);
-        let table = Self::try_new(input.clone(), exprs, time, self.gap_ms)?;
+        let table = Self::try_new(input.clone(), exprs, time, self.gap_ms, self.session_zone)?;
         if self.is_of_lines { table.of_lines(input) } else { Ok(table) }
     }
 

@@ -5,11 +5,14 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::datatypes::FieldRef;
-use datafusion::common::{Column, DFSchema, DFSchemaRef, plan_err};
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::{Column, DFSchema, DFSchemaRef, ScalarValue, plan_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr, UserDefinedLogicalNodeCore};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, LogicalPlan, Operator, SortExpr, UserDefinedLogicalNodeCore,
+};
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
+use rainstorm_engine::time::Zone;
 
 use super::nodes::Node;
 use super::property::{
@@ -70,6 +73,14 @@ impl TopN {
         })
     }
 
+    /// Returns the zone of the watermark that a window Top-N waits for.
+    pub(crate) fn zone(&self, input: &Properties) -> Zone {
+        let key = self
+            .window(input)
+            .and_then(|(key, ..)| column_of(&self.keys[key], self.input.schema()));
+        key.map_or(Zone::UTC, |column| input.zone_of(column))
+    }
+
     /// Returns the node without its rank column.
     pub(crate) fn without_number(&self) -> Result<Self> {
         let by = (self.keys.clone(), self.order_by.clone());
@@ -91,7 +102,10 @@ impl Node for TopN {
             Some(keys)
         });
         if let Some((.., window)) = self.window(input) {
-            let is_own = |time: &TimeColumn| time.window().is_some_and(|(_, of)| of == window);
+            let zone = self.zone(input);
+            let is_own = |time: &TimeColumn| {
+                time.window().is_some_and(|(_, of)| of == window) && time.can_wait_in(zone)
+            };
             let times =
                 (0..columns).map(|column| input.times.get(column)?.filter(is_own)).collect();
             return Ok(Properties {
@@ -180,5 +194,34 @@ impl UserDefinedLogicalNodeCore for TopN {
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
         let columns = self.input.schema().fields().len();
         Some(vec![output_columns.iter().copied().filter(|column| *column < columns).collect()])
+    }
+}
+
+/// Extracts an upper bound on the rank, and whether the bound implies the whole predicate.
+pub(crate) fn rank_bound(condition: &Expr, number: &Column) -> Option<(u64, bool)> {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
+    let (op, limit) = match (left.as_ref(), right.as_ref()) {
+        (Expr::Column(column), Expr::Literal(limit, _)) if column == number => (*op, limit),
+        (Expr::Literal(limit, _), Expr::Column(column)) if column == number => (op.swap()?, limit),
+        _ => return None,
+    };
+    let limit = whole(limit)?;
+    let (last, is_all) = match op {
+        Operator::LtEq => (limit, true),
+        Operator::Lt => (limit.saturating_sub(1), true),
+        // Ranks begin at 1.
+        Operator::Eq => (limit, limit <= 1),
+        _ => return None,
+    };
+    Some((u64::try_from(last).unwrap_or(0), is_all))
+}
+
+fn whole(value: &ScalarValue) -> Option<i64> {
+    if !value.data_type().is_integer() {
+        return None;
+    }
+    match value.cast_to(&DataType::Int64).ok()? {
+        ScalarValue::Int64(number) => number,
+        _ => None,
     }
 }

@@ -9,7 +9,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
-use super::kind;
+use super::{Names, kind};
 use crate::bind::window_table::{PROCTIME, ROWTIME};
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::parse::interval::length_ms;
@@ -20,11 +20,12 @@ pub(super) struct WindowColumns<'a> {
     window: Option<&'a Function>,
     /// The kinds of time (ROWTIME or PROCTIME) that the query asks for, with their positions.
     pub(super) asked: Vec<Ident>,
+    names: Names,
 }
 
 impl<'a> WindowColumns<'a> {
-    pub(super) fn of(window: Option<&'a Function>) -> Self {
-        Self { window, asked: Vec::new() }
+    pub(super) fn of(window: Option<&'a Function>, names: Names) -> Self {
+        Self { window, asked: Vec::new(), names }
     }
 }
 
@@ -38,12 +39,12 @@ impl VisitorMut for WindowColumns<'_> {
             if let Err(error) = self.check(call, function) {
                 return ControlFlow::Break(fail(error));
             }
-            let (column, asked) = part.column();
+            let (column, asked) = part.column(self.names);
             self.asked.extend(asked.map(|asked| Ident::with_span(span, asked)));
             *expr = Expr::Identifier(Ident::new(column));
         } else if self.window.is_some_and(|window| kind(call) == kind(window) && same(call, window))
         {
-            *expr = whole_window(call);
+            *expr = whole_window(call, self.names);
         }
         ControlFlow::Continue(())
     }
@@ -81,12 +82,12 @@ enum Part {
 
 impl Part {
     /// Returns the window column, and the kind of time attribute that the call requires.
-    fn column(self) -> (&'static str, Option<&'static str>) {
+    fn column(self, [start, end, time]: Names) -> (&'static str, Option<&'static str>) {
         match self {
-            Self::Start => ("window_start", None),
-            Self::End => ("window_end", None),
-            Self::RowTime => ("window_time", Some(ROWTIME)),
-            Self::ProcTime => ("window_time", Some(PROCTIME)),
+            Self::Start => (start, None),
+            Self::End => (end, None),
+            Self::RowTime => (time, Some(ROWTIME)),
+            Self::ProcTime => (time, Some(PROCTIME)),
         }
     }
 }
@@ -152,12 +153,12 @@ fn arguments(call: &Function) -> Option<(Option<String>, Vec<Length>)> {
 }
 
 /// Returns the window itself, `tumble(…)` in a SELECT list, as a row of its start and end.
-fn whole_window(call: &Function) -> Expr {
+fn whole_window(call: &Function, [start, end, _]: Names) -> Expr {
     let text = |text: &str| {
         Expr::Value(Value::SingleQuotedString(text.to_owned()).with_span(Span::empty()))
     };
     let column = |name: &str| Expr::Identifier(Ident::new(name));
-    let parts = [text("start"), column("window_start"), text("end"), column("window_end")];
+    let parts = [text("start"), column(start), text("end"), column(end)];
     let mut row = call.clone();
     row.name = vec![Ident::with_span(call.name.span(), "named_struct")].into();
     if let FunctionArguments::List(list) = &mut row.args {

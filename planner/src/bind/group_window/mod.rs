@@ -21,41 +21,44 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use self::auxiliary::WindowColumns;
-use super::window_table::{GROUPED, KEYS, UNSELECTED, argument_names};
+use super::window_table::{GROUPED, KEYS, RENAMED, RENAMED_COLUMNS, UNSELECTED, argument_names};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::hint;
 use crate::parse::snippet;
 use crate::visit::visit_mut;
 
-/// Rewrites every SELECT of a query.
-pub(super) fn rewrite(query: &mut Query) -> Result<()> {
-    match visit_mut(query, &mut GroupWindows) {
+/// Rewrites every SELECT of a query. `names` are those of the window columns.
+pub(super) fn rewrite(query: &mut Query, names: Names) -> Result<()> {
+    match visit_mut(query, &mut GroupWindows(names)) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
 }
 
-struct GroupWindows;
+/// The names of a window's start, end and time.
+pub(super) type Names = [&'static str; 3];
+
+struct GroupWindows(Names);
 
 impl VisitorMut for GroupWindows {
     type Break = DataFusionError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<Self::Break> {
-        let window = match rewrite_body(&mut query.body) {
+        let window = match rewrite_body(&mut query.body, self.0) {
             Err(error) => return ControlFlow::Break(error),
             Ok(window) => window,
         };
-        visit_mut(&mut query.order_by, &mut WindowColumns::of(window.as_ref()))
+        visit_mut(&mut query.order_by, &mut WindowColumns::of(window.as_ref(), self.0))
     }
 }
 
 /// Rewrites the SELECTs of a query's body. Returns the window if the body is a single SELECT.
-fn rewrite_body(body: &mut SetExpr) -> Result<Option<Function>> {
+fn rewrite_body(body: &mut SetExpr, names: Names) -> Result<Option<Function>> {
     match body {
-        SetExpr::Select(select) => rewrite_select(select),
+        SetExpr::Select(select) => rewrite_select(select, names),
         SetExpr::SetOperation { left, right, .. } => {
-            rewrite_body(left)?;
-            rewrite_body(right)?;
+            rewrite_body(left, names)?;
+            rewrite_body(right, names)?;
             Ok(None)
         }
         // Nested queries are visited separately.
@@ -63,14 +66,14 @@ fn rewrite_body(body: &mut SetExpr) -> Result<Option<Function>> {
     }
 }
 
-fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
+fn rewrite_select(select: &mut Select, names: Names) -> Result<Option<Function>> {
     let window = take_window(select)?;
-    let mut columns = WindowColumns::of(window.as_ref());
+    let mut columns = WindowColumns::of(window.as_ref(), names);
     break_with(visit_mut(&mut select.projection, &mut columns))?;
     break_with(visit_mut(&mut select.having, &mut columns))?;
     let mut asked = columns.asked;
     // Auxiliary functions in any other clause belong to no window.
-    break_with(visit_mut(select, &mut WindowColumns::of(None)))?;
+    break_with(visit_mut(select, &mut WindowColumns::of(None, names)))?;
     let Some(call) = window else { return Ok(None) };
     let count = if asked.is_empty() { 2 } else { 3 };
     let keys = match &select.group_by {
@@ -83,9 +86,9 @@ fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
         select.from = vec![TableWithJoins { relation: take_rows(select), joins: Vec::new() }];
         asked.push(Ident::new(UNSELECTED));
     }
+    asked.extend((names == RENAMED_COLUMNS).then(|| Ident::new(RENAMED)));
     wrap(&mut select.from[0].relation, &call, asked, keys)?;
     if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
-        let names = ["window_start", "window_end", "window_time"];
         keys.extend(names.into_iter().take(count).map(|name| Expr::Identifier(Ident::new(name))));
     }
     Ok(Some(call))

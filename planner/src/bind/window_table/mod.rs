@@ -1,36 +1,37 @@
 //! Plans the windowing table functions, such as
 //! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))`.
 
+mod rows;
 mod session;
+mod time;
 
-use arrow::datatypes::DataType;
-use datafusion::common::tree_node::TreeNode;
-use datafusion::common::{Column, DFSchema, ExprSchema, TableReference};
-use datafusion::error::Result;
+use datafusion::common::{Column, DFSchema, TableReference};
+use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use rainstorm_engine::graph::Window;
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::time::Zone;
 use sqlparser::ast::{
-    Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
-    Spanned, TableAlias, TableFactor,
+    Expr as SqlExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Spanned,
+    TableAlias, TableFactor,
 };
 use sqlparser::tokenizer::Span;
 
+use self::rows::Rows;
+use self::time::Time;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::hint;
 use crate::interval::interval_ms;
 use crate::parse::PARTITION;
-use crate::stream::{
-    TimeColumn, TimeDomain, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable, is_updated,
-    node_of, plan_of, time_of, times_of, unaliased,
-};
+use crate::stream::{TimeDomain, WINDOW_COLUMNS, WindowTable, plan_of};
 
 /// Plans windowing table functions. `TABLE(…)` around the call is optional, and so are `TABLE` and
 /// `DESCRIPTOR` inside it, as in RisingWave.
 #[derive(Debug)]
-pub(super) struct WindowTablePlanner;
+pub(super) struct WindowTablePlanner(pub(super) Semantics);
 
 /// The windowing table functions with the names of their arguments.
 const FUNCTIONS: &[(&str, &[&str])] = &[
@@ -47,6 +48,7 @@ struct Call {
     alias: Option<TableAlias>,
     /// The position of the function's name.
     span: Span,
+    semantics: Semantics,
 }
 
 /// Marks a call that was a group window. Users cannot write this or the following argument names.
@@ -61,6 +63,24 @@ pub(super) const KEYS: &str = "its keys";
 /// Marks a subquery of which only FROM and WHERE are used, so that its tables keep their names.
 pub(super) const UNSELECTED: &str = "its FROM";
 
+/// Makes a group window call its columns [`RENAMED_COLUMNS`].
+pub(super) const RENAMED: &str = "its own names";
+/// The names of a group window's columns if its table has a column such as `window_start`.
+pub(super) const RENAMED_COLUMNS: [&str; 3] =
+    ["start of the window", "end of the window", "time of the window"];
+
+/// The error of a group window that must be planned again with [`RENAMED`].
+#[derive(Debug, thiserror::Error)]
+#[error("the table of a group window already has window columns")]
+pub(super) struct NamesTaken;
+
+impl NamesTaken {
+    /// Returns whether this is the cause of an error.
+    pub(super) fn caused(error: &DataFusionError) -> bool {
+        matches!(error.find_root(), DataFusionError::External(cause) if cause.is::<Self>())
+    }
+}
+
 /// Returns the names of a windowing function's arguments.
 pub(super) fn argument_names(function: &str) -> &'static [&'static str] {
     FUNCTIONS.iter().find(|(known, _)| *known == function).map_or(&[], |(_, names)| *names)
@@ -72,7 +92,7 @@ impl RelationPlanner for WindowTablePlanner {
         relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
-        let Some(call) = call_of(&relation) else {
+        let Some(call) = call_of(&relation, self.0) else {
             if let TableFactor::TableFunction { expr, .. } = &relation {
                 let message = format!("table function {expr} is not supported");
                 return Err(fail(unsupported(expr.span(), message)));
@@ -85,7 +105,7 @@ impl RelationPlanner for WindowTablePlanner {
     }
 }
 
-fn call_of(relation: &TableFactor) -> Option<Call> {
+fn call_of(relation: &TableFactor, semantics: Semantics) -> Option<Call> {
     let (name, args, alias, span) = match relation {
         TableFactor::TableFunction { expr: SqlExpr::Function(call), alias } => {
             let FunctionArguments::List(list) = &call.args else { return None };
@@ -99,13 +119,13 @@ fn call_of(relation: &TableFactor) -> Option<Call> {
     };
     let wanted = name.to_string().to_uppercase();
     let (function, names) = FUNCTIONS.iter().copied().find(|(known, _)| *known == wanted)?;
-    Some(Call { function, names, args: args.clone(), alias: alias.clone(), span })
+    Some(Call { function, names, args: args.clone(), alias: alias.clone(), span, semantics })
 }
 
 impl Call {
     fn plan(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
-        let (time, domain) = self.time(&input)?;
+        let (time, domain) = self.time(&input, context)?;
         self.check_kind(domain == TimeDomain::Event)?;
         let length = |name, context: &mut dyn RelationPlannerContext| match self.argument(name)? {
             Some(expr) => milliseconds(expr, context),
@@ -123,7 +143,26 @@ impl Call {
         };
         self.check(&window)?;
         self.check_names(&input)?;
-        Ok(plan_of(WindowTable::try_new(input, window, time.map(Expr::Column))?))
+        let zone = self.zone_of(&time);
+        let (mut rows, mut time) = Rows::of(input, time)?;
+        if time.is_none() && zone.is_some_and(|zone| zone != Zone::UTC) {
+            // Only a column can be converted to local time.
+            time = Some(rows.append_arrival(zone)?);
+        }
+        let windows = WindowTable::try_new(rows.plan.clone(), window, time, zone)?;
+        rows.restore(plan_of(windows), self.column_names())
+    }
+
+    /// Returns the session's zone, unless the time is known not to be an instant.
+    fn zone_of(&self, time: &Time) -> Option<Zone> {
+        let has_instants = self.semantics.version >= SemanticsVersion::V2;
+        let is_plain = matches!(time, Time::Arrival { is_instant: false });
+        (has_instants && !is_plain).then_some(self.semantics.zone)
+    }
+
+    /// Returns the names of the columns that the call adds.
+    fn column_names(&self) -> [&'static str; 3] {
+        if self.asked(RENAMED).is_some() { RENAMED_COLUMNS } else { WINDOW_COLUMNS }
     }
 
     /// Returns the partition keys: those of PARTITION BY, or the other keys of GROUP BY.
@@ -180,16 +219,19 @@ impl Call {
     /// Rejects a table that already has a window column.
     fn check_names(&self, input: &LogicalPlan) -> Result<()> {
         let is_taken = |name: &&str| input.schema().fields().iter().any(|it| it.name() == *name);
-        let Some(name) = WINDOW_COLUMNS.iter().copied().find(|name| is_taken(name)) else {
+        let Some(name) = self.column_names().into_iter().find(is_taken) else {
             return Ok(());
         };
+        if self.is_grouped() && self.asked(RENAMED).is_none() {
+            return Err(DataFusionError::External(Box::new(NamesTaken)));
+        }
         let message =
             format!("{} adds the column '{name}', which the table already has", self.function);
         let error = SqlError::at(SqlErrorCode::Ambiguous, self.span, message);
         Err(fail(error.with_help(format!("rename it in a subquery: {name} AS first_{name}"))))
     }
 
-    fn wrong(&self, message: String) -> datafusion::error::DataFusionError {
+    fn wrong(&self, message: String) -> DataFusionError {
         let names = if self.is_grouped() { &self.names[1..] } else { self.names };
         let forms = format!("{}({})", self.function, names.join(", "));
         fail(
@@ -297,123 +339,12 @@ impl Call {
             _ => Err(self.wrong(format!("{} needs a table", self.function))),
         }
     }
-
-    /// Returns the time column, or `None` for processing time, and the time domain.
-    fn time(&self, input: &LogicalPlan) -> Result<(Option<Column>, TimeDomain)> {
-        let Some(argument) = self.argument("TIMECOL")? else {
-            let length = if self.function == "SESSION" { "GAP" } else { "SIZE" };
-            if self.is_grouped() && self.argument(length)?.is_some() {
-                return Ok((Some(self.only_event_time(input)?), TimeDomain::Event));
-            }
-            return Err(self.wrong(format!("{} requires a time column", self.function)));
-        };
-        let (names, span) = match argument {
-            SqlExpr::Function(call) => (descriptor(call), call.span()),
-            SqlExpr::Identifier(name) => (Some(vec![name.clone()]), name.span),
-            SqlExpr::CompoundIdentifier(names) => (Some(names.clone()), argument.span()),
-            other => (None, other.span()),
-        };
-        let Some(names) = names else {
-            return Err(self.wrong(format!("{} needs DESCRIPTOR(column)", self.function)));
-        };
-        let column = resolve(input.schema(), &names)?;
-        let time = time_of(input, &column)?;
-        if time == Some(TimeColumn::Processing) {
-            return Ok((None, TimeDomain::Clock));
-        }
-        let is_timestamp = matches!(input.schema().data_type(&column)?, DataType::Timestamp(..));
-        match time.and_then(cut_by) {
-            Some(domain) => Ok((Some(column), domain)),
-            // Windows over updating input do not wait for a watermark.
-            None if is_timestamp && is_updated(input)? => Ok((Some(column), TimeDomain::Event)),
-            None => Err(fail(
-                SqlError::at(
-                    SqlErrorCode::InvalidStatement,
-                    span,
-                    format!(
-                        "{} over '{}', which is not a time attribute",
-                        self.function, column.name
-                    ),
-                )
-                .with_help(no_time(input, &column.name)),
-            )),
-        }
-    }
-}
-
-impl Call {
-    /// Returns a table's only event-time column, which Arroyo's `GROUP BY tumble(interval …)` uses
-    /// implicitly.
-    fn only_event_time(&self, input: &LogicalPlan) -> Result<Column> {
-        let times = times_of(input)?;
-        let columns = input.schema().columns().into_iter().zip(times);
-        let columns: Vec<Column> = columns
-            .filter(|(_, time)| time.and_then(cut_by) == Some(TimeDomain::Event))
-            .map(|(column, _)| column)
-            .collect();
-        let [time] = columns.as_slice() else {
-            let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-            let found = match names.as_slice() {
-                [] => "has no event time".to_owned(),
-                names => format!("has several event times: {}", names.join(", ")),
-            };
-            return Err(self.wrong(format!("{} over a table that {found}", self.function)));
-        };
-        Ok(time.clone())
-    }
-}
-
-/// Returns a hint on how to make a column a time attribute, or on why it no longer is one.
-fn no_time(input: &LogicalPlan, column: &str) -> String {
-    let is_its = |plan: &LogicalPlan| {
-        let watermark = node_of::<Watermark>(plan);
-        Ok(watermark
-            .is_some_and(|watermark| unaliased(&watermark.time).qualified_name().1 == column))
-    };
-    if input.exists(is_its).unwrap_or(false) {
-        return "it is a time attribute of its table, but not after an aggregation, or on \
-            the lookup side or nullable side of a join"
-            .to_owned();
-    }
-    let is_joined = input.exists(|plan| Ok(matches!(plan, LogicalPlan::Join(_)))).unwrap_or(false);
-    let but = if is_joined {
-        "; a column on the lookup side or nullable side of a join is not a time attribute"
-    } else {
-        ""
-    };
-    format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME(){but}")
-}
-
-/// Returns the time domain if a column can assign windows. Of the window columns only `window_time`
-/// can; the start and end are plain data.
-fn cut_by(time: TimeColumn) -> Option<TimeDomain> {
-    match time {
-        TimeColumn::Event => Some(TimeDomain::Event),
-        TimeColumn::Window(WindowPart::Time, window) => Some(window.kind.domain),
-        TimeColumn::Window(..) | TimeColumn::Processing => None,
-    }
 }
 
 fn parts(value: &SqlExpr) -> &[SqlExpr] {
     match value {
         SqlExpr::Tuple(parts) => parts,
         _ => &[],
-    }
-}
-
-fn descriptor(call: &Function) -> Option<Vec<Ident>> {
-    let FunctionArguments::List(list) = &call.args else { return None };
-    if !call.name.to_string().eq_ignore_ascii_case("descriptor") {
-        return None;
-    }
-    match list.args.as_slice() {
-        [FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Identifier(name)))] => {
-            Some(vec![name.clone()])
-        }
-        [FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::CompoundIdentifier(names)))] => {
-            Some(names.clone())
-        }
-        _ => None,
     }
 }
 

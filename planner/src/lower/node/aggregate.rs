@@ -3,23 +3,24 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{FieldRef, IntervalMonthDayNano, SchemaRef};
-use datafusion::common::{DFSchemaRef, ScalarValue, internal_err};
+use arrow::datatypes::{FieldRef, SchemaRef};
+use datafusion::common::{DFSchemaRef, internal_err};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
-use datafusion::logical_expr::{Aggregate, Expr, Operator};
-use datafusion::physical_expr::expressions::{Column, binary, lit};
+use datafusion::logical_expr::{Aggregate, Expr};
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use rainstorm_engine::function::{CHANGE_WEIGHT, aggregate_name};
 use rainstorm_engine::graph::{
     AggregateCall, ChangelogMode, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec, WindowSpec,
 };
+use rainstorm_engine::time::{Zone, is_instant};
 use rainstorm_engine::wording::with_sql_types;
 
 use crate::lower::expr::{columns_of, renumber};
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use crate::lower::relation::{Layout, Relation, Slot, field_of, window_fields};
+use crate::lower::relation::{Layout, Relation, Slot, field_of, operator_fields};
 use crate::lower::{Coverage, Lowering};
 use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
@@ -55,10 +56,12 @@ impl Lowering<'_> {
             }
         }
         let is_pending = |window: &GroupWindow| {
-            WindowPart::ALL.into_iter().any(|part| {
-                let column = below.properties.window_column(part, window.window);
-                column.is_some_and(|column| input.node_column(column).is_none())
-            })
+            let zone = input.pending.and_then(|pending| pending.zone).unwrap_or(Zone::UTC);
+            zone == window.window.kind.zone
+                && WindowPart::ALL.into_iter().any(|part| {
+                    let column = below.properties.window_column(part, window.window);
+                    column.is_some_and(|column| input.node_column(column).is_none())
+                })
         };
         if !window.as_ref().is_some_and(is_pending) {
             input = input.assign_windows(&mut self.flow)?;
@@ -67,7 +70,7 @@ impl Lowering<'_> {
         let prepared =
             self.prepare(aggregate, input, &below.properties, &groups, window.as_ref())?;
         match window {
-            Some(window) => self.window_aggregate(&window, prepared),
+            Some(window) => self.window_aggregate(aggregate, &window, prepared),
             None => self.group_aggregate(prepared, node, below),
         }
     }
@@ -191,7 +194,12 @@ impl Lowering<'_> {
         })
     }
 
-    fn window_aggregate(&mut self, window: &GroupWindow, prepared: Prepared) -> Result<Relation> {
+    fn window_aggregate(
+        &mut self,
+        aggregate: &Aggregate,
+        window: &GroupWindow,
+        prepared: Prepared,
+    ) -> Result<Relation> {
         let Prepared { input, keys, calls, window: spec } = prepared;
         let Some(spec) = spec else { return internal_err!("a window aggregate without window") };
         let (key_count, first) = (keys.len(), keys.len() + calls.len());
@@ -207,9 +215,21 @@ impl Lowering<'_> {
             keys: keys.clone(),
             aggregates: calls.clone(),
         });
-        let node =
-            self.keyed(&input, spec, keys, &calls, &window_fields(), ChangelogMode::AppendOnly)?;
-        Ok(Relation { nodes: vec![node], columns, pending: None })
+        let time = window.parts.iter().position(|part| *part == Some(WindowPart::Time));
+        let has_instant =
+            time.is_some_and(|key| is_instant(aggregate.schema.field(key).data_type()));
+        let zone = has_instant.then_some(window.window.kind.zone);
+        let node = self.keyed(
+            &input,
+            spec,
+            keys,
+            &calls,
+            &operator_fields(zone),
+            ChangelogMode::AppendOnly,
+        )?;
+        let nodes = vec![self.flow.add_in(window.window.kind.zone, node)];
+        let windows = Relation { nodes, columns, pending: None };
+        windows.with_instant(&mut self.flow, first + WindowPart::Time as usize, zone)
     }
 
     fn group_aggregate(
@@ -247,20 +267,20 @@ impl Lowering<'_> {
             weights,
         });
         let node = self.keyed(&input, spec, keys, &calls, &[], node.properties.changes)?;
-        Ok(Relation::of_node(node, columns))
+        Ok(Relation::of_node(self.flow.add(node), columns))
     }
 
-    /// Adds an operator with keyed state. Its output columns are the keys, the calls' results, and
+    /// Builds an operator with keyed state. Its output columns are the keys, the calls' results, and
     /// then `more`.
     fn keyed(
-        &mut self,
+        &self,
         input: &Relation,
         spec: OperatorSpec,
         keys: Vec<usize>,
         calls: &[AggregateCall],
         more: &[FieldRef],
         changelog: ChangelogMode,
-    ) -> Result<crate::lower::FlowId> {
+    ) -> Result<FlowNode> {
         let schema = input.schema(&self.flow)?;
         let key_fields = keys.iter().map(|key| Arc::clone(&schema.fields()[*key]));
         let call_fields = calls.iter().map(|call| Arc::clone(&call.output));
@@ -270,14 +290,14 @@ impl Lowering<'_> {
         let parallelism = self.tasks_for(&keys);
         let distribution =
             if keys.is_empty() { Distribution::Single } else { Distribution::Keys(keys) };
-        Ok(self.flow.add(FlowNode {
+        Ok(FlowNode {
             kind: FlowKind::Operator(spec),
             ports: vec![Port { from: input.nodes.clone(), distribution }],
             schema: schema_of(fields),
             changelog,
             parallelism,
             partitioned,
-        }))
+        })
     }
 }
 
@@ -335,26 +355,6 @@ fn window_spec(
     if let Some(pending) = input.pending {
         return Ok(pending.spec(pending.time.map(|time| layout.keep(time, schema))));
     }
-    let find = |part| {
-        let column = known.window_column(part, group.window)?;
-        Some((part, input.node_column(column)?))
-    };
-    let Some(named) = WindowPart::ALL.into_iter().find_map(find) else {
-        return internal_err!("all columns of a window were pruned");
-    };
-    let mut place = |part| match (find(part), group.window.kind.length_ms()) {
-        (Some((_, column)), _) => Ok(layout.keep(column, schema)),
-        (None, Some(length_ms)) => {
-            let (of, column) = named;
-            let distance_ms = part.after_start_ms(length_ms) - of.after_start_ms(length_ms);
-            let distance = IntervalMonthDayNano::new(0, 0, distance_ms * 1_000_000);
-            let distance = ScalarValue::IntervalMonthDayNano(Some(distance));
-            let column = Column::new(schema.field(column).name(), column);
-            let end = binary(Arc::new(column), Operator::Plus, lit(distance), schema)?;
-            let field = field_of("end of window", &end, schema)?;
-            Ok(layout.add(&end, &field))
-        }
-        (None, None) => internal_err!("a variable-length window lacks its start or end column"),
-    };
-    Ok(WindowSpec::Attached { start: place(WindowPart::Start)?, end: place(WindowPart::End)? })
+    let (start, end) = input.window_bounds(known, group.window, layout, schema)?;
+    Ok(WindowSpec::Attached { start, end })
 }

@@ -12,15 +12,16 @@ use rainstorm_engine::graph::{
     ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, LookupJoinSpec, OperatorSpec,
     WindowJoinSpec,
 };
+use rainstorm_engine::time::Zone;
 use rainstorm_engine::wording::with_sql_types;
 
 use super::join_names::join_sql;
 use crate::lower::expr::renumber;
 use crate::lower::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
-use crate::lower::relation::{Relation, Slot, field_of};
+use crate::lower::relation::{Layout, Relation, Slot, field_of};
 use crate::lower::{Coverage, Lowering};
 use crate::stream::{
-    Bounds, Derived, JoinMethod, StateTtl, WindowPairs, WindowPart, conditions, unaliased,
+    Bounds, Derived, JoinMethod, RowWindow, StateTtl, WindowPairs, conditions, unaliased,
 };
 
 /// Both sides of a join, projected to the columns that it needs.
@@ -54,7 +55,10 @@ impl Lowering<'_> {
         let inputs = (self.lower(left)?, self.lower(right)?);
         match method {
             JoinMethod::Window(pairs) => self.window_join(join, [left, right], inputs, &pairs),
-            JoinMethod::Interval(bounds) => self.interval_join(join, inputs, bounds),
+            JoinMethod::Interval(bounds) => {
+                let zone = left.properties.zone_of(bounds.left_time);
+                self.interval_join(join, inputs, bounds, zone)
+            }
             JoinMethod::Unbounded(horizon) => {
                 self.changelog_join(join, node, [left, right], inputs, horizon)
             }
@@ -164,21 +168,9 @@ impl Lowering<'_> {
         (left, right): (Relation, Relation),
         pairs: &WindowPairs,
     ) -> Result<Relation> {
-        let sides = self.sides(join, left, right, &pairs.on)?;
-        let window_of = |side: &Relation, known: &Derived<'_>, window| {
-            let find = |part| side.node_column(known.properties.window_column(part, window)?);
-            Some((find(WindowPart::Start)?, find(WindowPart::End)?))
-        };
-        let windows = (
-            window_of(&sides.left, known[0], pairs.left),
-            window_of(&sides.right, known[1], pairs.right),
-        );
-        let (Some(left_window), Some(right_window)) = windows else {
-            return self.unsupported(
-                "a window join on only one window bound",
-                "select window_start and window_end of both sides and compare both",
-            );
-        };
+        let mut sides = self.sides(join, left, right, &pairs.on)?;
+        let left_window = self.with_bounds(&mut sides.left, known[0], pairs.left)?;
+        let right_window = self.with_bounds(&mut sides.right, known[1], pairs.right)?;
         let filter = self.condition(join, &sides, conditions(join))?;
         let spec = OperatorSpec::WindowJoin(WindowJoinSpec {
             join_type: join.join_type,
@@ -187,7 +179,23 @@ impl Lowering<'_> {
             right_window,
             filter,
         });
-        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly)
+        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly, pairs.left.kind.zone)
+    }
+
+    /// Returns the columns with the start and end of a side's window, and adds any that is missing.
+    fn with_bounds(
+        &mut self,
+        side: &mut Relation,
+        known: &Derived<'_>,
+        window: RowWindow,
+    ) -> Result<(usize, usize)> {
+        let schema = Arc::clone(side.schema(&self.flow)?);
+        let mut layout = Layout::identity(&schema);
+        let bounds = side.window_bounds(&known.properties, window, &mut layout, &schema)?;
+        if !layout.is_identity(&schema) {
+            side.nodes = side.project(&mut self.flow, &layout.outputs);
+        }
+        Ok(bounds)
     }
 
     fn interval_join(
@@ -195,6 +203,7 @@ impl Lowering<'_> {
         join: &Join,
         (left, right): (Relation, Relation),
         bounds: Bounds,
+        zone: Zone,
     ) -> Result<Relation> {
         let Bounds { left_time, right_time, lower_ms, upper_ms, rest } = bounds;
         let sides = self.sides(join, left, right, &[])?;
@@ -209,7 +218,7 @@ impl Lowering<'_> {
             upper_ms,
             filter,
         });
-        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly)
+        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly, zone)
     }
 
     fn changelog_join(
@@ -243,6 +252,7 @@ impl Lowering<'_> {
             join.join_type,
             &sides,
             node.properties.changes,
+            Zone::UTC,
         )
     }
 
@@ -344,6 +354,7 @@ impl Lowering<'_> {
         join_type: JoinType,
         sides: &Sides,
         changelog: ChangelogMode,
+        zone: Zone,
     ) -> Result<Relation> {
         let Sides { left, right, on } = sides;
         let (left_keys, right_keys): (Vec<_>, Vec<_>) = on.iter().copied().unzip();
@@ -367,7 +378,7 @@ impl Lowering<'_> {
             partitioned: (keyed && keeps_keys).then_some(left_keys),
         };
         let columns = joined_columns(sides, join_type, &self.flow)?;
-        Ok(Relation { nodes: vec![self.flow.add(node)], columns, pending: None })
+        Ok(Relation { nodes: vec![self.flow.add_in(zone, node)], columns, pending: None })
     }
 }
 

@@ -4,6 +4,7 @@ use arrow::datatypes::FieldRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, SortExpr};
 use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SortKey};
+use rainstorm_engine::time::Zone;
 
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
@@ -60,19 +61,36 @@ impl Lowering<'_> {
         added: &[FieldRef],
         changelog: ChangelogMode,
     ) -> Result<Relation> {
+        self.append_in(Zone::UTC, input, keys, spec, added, changelog)
+    }
+
+    /// Like [`append_by_keys`](Self::append_by_keys), for an operator that compares the watermark
+    /// with local times of `zone`.
+    pub(in crate::lower) fn append_in(
+        &mut self,
+        zone: Zone,
+        input: Relation,
+        keys: &[usize],
+        spec: OperatorSpec,
+        added: &[FieldRef],
+        changelog: ChangelogMode,
+    ) -> Result<Relation> {
         let fields = [&input.schema(&self.flow)?.fields()[..], added].concat();
         let mut columns = input.columns;
         columns.extend((fields.len() - added.len()..fields.len()).map(Slot::Node));
         let partitioned = (!keys.is_empty()).then(|| keys.to_vec());
         let distribution = partitioned.clone().map_or(Distribution::Single, Distribution::Keys);
-        let node = self.flow.add(FlowNode {
-            kind: FlowKind::Operator(spec),
-            ports: vec![Port { from: input.nodes, distribution }],
-            schema: schema_of(fields),
-            changelog,
-            parallelism: self.tasks_for(keys),
-            partitioned,
-        });
+        let node = self.flow.add_in(
+            zone,
+            FlowNode {
+                kind: FlowKind::Operator(spec),
+                ports: vec![Port { from: input.nodes, distribution }],
+                schema: schema_of(fields),
+                changelog,
+                parallelism: self.tasks_for(keys),
+                partitioned,
+            },
+        );
         Ok(Relation { nodes: vec![node], columns, pending: None })
     }
 }

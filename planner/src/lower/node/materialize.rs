@@ -10,6 +10,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
+use rainstorm_engine::time::Zone;
 
 use crate::inspect::internal_name;
 use crate::lower::Lowering;
@@ -52,6 +53,15 @@ impl Lowering<'_> {
         below: &Derived<'_>,
     ) -> Result<(Relation, Arc<LogicalPlan>)> {
         let (mut input, mut schema) = (self.lower(below)?, DFSchemaRef::clone(below.plan.schema()));
+        if exprs.iter().any(Expr::is_volatile) {
+            // CURRENT_WATERMARK must not see the local time of a window below.
+            if input.pending.is_some_and(|it| it.zone.is_some_and(|zone| zone != Zone::UTC)) {
+                input = input.assign_windows(&mut self.flow)?;
+            }
+            for node in &mut input.nodes {
+                *node = self.flow.with_watermark_in(Zone::UTC, *node);
+            }
+        }
         if below.properties.changes == ChangelogMode::Retract && exprs.iter().any(Expr::is_volatile)
         {
             input = input.compact(&mut self.flow, &[])?.0;

@@ -11,12 +11,13 @@ use rainstorm_engine::graph::{
     ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, RunningAggregateSpec,
     RunningCall,
 };
+use rainstorm_engine::time::Zone;
 use rainstorm_engine::wording::with_sql_types;
 
 use super::keyed::Ordered;
 use crate::lower::relation::Relation;
 use crate::lower::{Coverage, Lowering};
-use crate::stream::{Derived, RunningCalls, goes_by_arrival, unaliased};
+use crate::stream::{Derived, RunningCalls, column_of, goes_by_arrival, unaliased};
 
 impl Lowering<'_> {
     pub(in crate::lower) fn over(
@@ -76,6 +77,8 @@ impl Lowering<'_> {
                 'table.exec.state.ttl' to expire idle keys";
             self.warn(warning.to_owned());
         }
+        let time = running.order_by.first().and_then(|it| column_of(&it.expr, below.plan.schema()));
+        let zone = time.map_or(Zone::UTC, |time| below.properties.zone_of(time));
         let Ordered { input, keys, order_by } = self.ordered(below, keys, &running.order_by)?;
         let calls =
             running.calls.into_iter().zip(outputs).map(|((call, frame, default), output)| {
@@ -89,7 +92,8 @@ impl Lowering<'_> {
             order_by,
             calls: calls.collect::<Result<_>>()?,
         };
-        self.append_by_keys(
+        self.append_in(
+            zone,
             input,
             &keys,
             OperatorSpec::RunningAggregate(spec),

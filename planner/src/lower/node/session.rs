@@ -11,11 +11,12 @@ use rainstorm_engine::graph::{
     ChangelogMode, ChangelogSessionSpec, Emit, OperatorSpec, OverAggregateSpec, OverCall,
     SessionAssignSpec,
 };
+use rainstorm_engine::time::Zone;
 
 use super::keyed::Ordered;
 use crate::lower::Lowering;
-use crate::lower::relation::{Relation, window_fields};
-use crate::stream::{Derived, SessionTable};
+use crate::lower::relation::{Relation, operator_fields};
+use crate::stream::{Derived, SessionTable, WindowPart};
 
 impl Lowering<'_> {
     pub(in crate::lower) fn session(
@@ -28,12 +29,15 @@ impl Lowering<'_> {
             return self.sessions_of_lines(session, below);
         }
         let by_time = [session.time.clone().sort(true, true)];
-        let Ordered { mut input, keys, order_by } = self.ordered(below, &session.keys, &by_time)?;
+        let Ordered { mut input, keys, mut order_by } =
+            self.ordered(below, &session.keys, &by_time)?;
+        order_by[0].column =
+            input.local_time(&mut self.flow, order_by[0].column, session.zone())?;
         let (time, gap_ms, changes) = (order_by[0].column, session.gap_ms, node.properties.changes);
         if !below.properties.keeps_windows_open() {
             let spec =
                 OperatorSpec::SessionAssign(SessionAssignSpec { keys: keys.clone(), time, gap_ms });
-            return self.append_by_keys(input, &keys, spec, &window_fields(), changes);
+            return self.append_sessions(session, input, &keys, spec, changes);
         }
         // No session is ever final: an insertion may merge two, and a retraction may split one.
         let schema = Arc::clone(input.schema(&self.flow)?);
@@ -48,11 +52,31 @@ impl Lowering<'_> {
         let spec = OperatorSpec::OverAggregate(OverAggregateSpec {
             keys: keys.clone(),
             order_by,
-            calls: window_columns(&time, gap_ms),
+            calls: window_columns(&time, gap_ms, session.zone()),
             input: below.properties.changes,
             emit: if changes == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
         });
-        self.append_by_keys(input, &keys, spec, &window_fields(), changes)
+        self.append_sessions(session, input, &keys, spec, changes)
+    }
+
+    /// Adds the operator that appends the columns of sessions.
+    fn append_sessions(
+        &mut self,
+        session: &SessionTable,
+        input: Relation,
+        keys: &[usize],
+        spec: OperatorSpec,
+        changes: ChangelogMode,
+    ) -> Result<Relation> {
+        let zone = session.zone();
+        let time = input.schema(&self.flow)?.fields().len() + WindowPart::Time as usize;
+        let fired_at = session.schema().fields().last().filter(|_| session.is_of_lines);
+        let added: Vec<_> = operator_fields(zone).into_iter().chain(fired_at.cloned()).collect();
+        self.append_in(zone.unwrap_or(Zone::UTC), input, keys, spec, &added, changes)?.with_instant(
+            &mut self.flow,
+            time,
+            zone,
+        )
     }
 
     fn sessions_of_lines(
@@ -65,27 +89,26 @@ impl Lowering<'_> {
             .chain(kind)
             .map(|it| it.sort(true, true))
             .collect();
-        let Ordered { input, keys, order_by } = self.ordered(below, &session.keys, &wanted)?;
+        let Ordered { mut input, keys, order_by } = self.ordered(below, &session.keys, &wanted)?;
         let sessions = SessionAssignSpec {
             keys: keys.clone(),
-            time: order_by[0].column,
+            time: input.local_time(&mut self.flow, order_by[0].column, session.zone())?,
             gap_ms: session.gap_ms,
         };
         let spec = ChangelogSessionSpec { sessions, kind: order_by[1].column };
-        let added = &session.schema().fields()[below.plan.schema().fields().len()..];
-        self.append_by_keys(
+        self.append_sessions(
+            session,
             input,
             &keys,
             OperatorSpec::ChangelogSession(spec),
-            added,
             ChangelogMode::AppendOnly,
         )
     }
 }
 
-fn window_columns(time: &PhysicalExprRef, gap_ms: i64) -> Vec<OverCall> {
+fn window_columns(time: &PhysicalExprRef, gap_ms: i64, zone: Option<Zone>) -> Vec<OverCall> {
     let calls =
-        session_parts().into_iter().zip(window_fields()).map(|(function, output)| OverCall {
+        session_parts().into_iter().zip(operator_fields(zone)).map(|(function, output)| OverCall {
             function: function.into(),
             args: vec![Arc::clone(time), lit(gap_ms)],
             filter: None,

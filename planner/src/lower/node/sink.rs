@@ -12,6 +12,7 @@ use rainstorm_engine::connector::filesystem::OverwriteClause;
 use rainstorm_engine::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
 };
+use rainstorm_engine::semantics::SemanticsVersion;
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
@@ -19,7 +20,7 @@ use crate::inspect::describe;
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::Relation;
-use crate::stream::{Properties, Results};
+use crate::stream::{Properties, Results, waits_above_deduplication};
 
 impl Lowering<'_> {
     /// Lowers an INSERT. The plan's columns are the table's physical columns.
@@ -258,15 +259,19 @@ pub(crate) fn results_for(
     table: &TableDefinition,
     first_rows: Option<LimitSpec>,
     plan: &LogicalPlan,
+    version: SemanticsVersion,
 ) -> Result<Results> {
     let is_insert = takes(table)? == Some(SinkMode::Insert);
     let is_final = is_insert || first_rows.is_some();
-    if is_final { Ok(Results::Final) } else { results_of(plan) }
+    if is_final { Ok(Results::Final) } else { results_of(plan, version) }
 }
 
 /// Returns the kind of output that a query needs. It is final rows if the plan has a sort or a
-/// limit, because those cannot handle retractions.
-pub(crate) fn results_of(plan: &LogicalPlan) -> Result<Results> {
+/// limit, because those cannot handle retractions. The same holds for a window over a deduplication.
+pub(crate) fn results_of(plan: &LogicalPlan, version: SemanticsVersion) -> Result<Results> {
+    if version >= SemanticsVersion::V2 && waits_above_deduplication(plan)? {
+        return Ok(Results::Final);
+    }
     let mut picks = false;
     plan.apply_with_subqueries(|node| {
         picks |= matches!(node, LogicalPlan::Sort(_) | LogicalPlan::Limit(_));

@@ -38,7 +38,8 @@ impl Lowering<'_> {
             ttl: self.longer_ttl,
         };
         self.warn_of_rows(&spec, node, &input)?;
-        self.append_by_keys(
+        self.append_in(
+            top.zone(&below.properties),
             input,
             &keys,
             OperatorSpec::TopN(spec),
