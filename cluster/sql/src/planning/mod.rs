@@ -189,14 +189,7 @@ impl ScriptPlanner {
             base_directory: request.base_directory.clone(),
             variables: request.variables.clone().into_iter().collect(),
         };
-        // Sorted, so that the same error is reported if several settings are invalid.
-        let given: BTreeMap<_, _> = request.settings.iter().collect();
-        for (key, value) in given {
-            session
-                .settings
-                .set(key, value)
-                .map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
-        }
+        apply_settings(&mut session, request)?;
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             // A setting that this release no longer knows is ignored.
@@ -255,6 +248,16 @@ impl ScriptPlanner {
             replan_inputs,
         })
     }
+}
+
+/// Applies the settings of a request to its session.
+fn apply_settings(session: &mut Session, request: &ExecuteRequest) -> Result<(), SqlErrors> {
+    // Sorted, so that the same error is reported if several settings are invalid.
+    let given: BTreeMap<_, _> = request.settings.iter().collect();
+    for (key, value) in given {
+        session.settings.set(key, value).map_err(SqlError::from)?;
+    }
+    Ok(())
 }
 
 /// Returns the name of the script's first named job that takes checkpoints, or else of its first

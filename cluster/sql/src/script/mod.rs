@@ -20,7 +20,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_jobs::record::{DesiredState, Submission};
@@ -45,9 +45,6 @@ use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 use crate::statements::Statements;
 
-/// The warning about a restored job that is planned with an earlier version of SQL semantics.
-const OLD_SEMANTICS: &str = "was started by an earlier release and keeps that release's types and \
-    results, some of which have been corrected since; start it with --fresh to adopt the corrections";
 /// The interval between progress events.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a job waits for workers before its client is warned.
@@ -100,10 +97,7 @@ impl Scripts {
         let steps = planned.steps;
         script.is_resumed = resumed_submission.is_some();
         script.admit(&steps).await?;
-        if script.semantics.iter().any(|it| it.version < SemanticsVersion::CURRENT) {
-            tracing::warn!(job_id = script.name, "the job {OLD_SEMANTICS}");
-            send(events, Event::Warning(format!("job {} {OLD_SEMANTICS}", script.name))).await?;
-        }
+        script.warn_of_old_semantics(events).await?;
         if request.detached {
             let submission = resumed_submission.unwrap_or_else(|| unique_id().to_string());
             script.submission = script.named.then_some(submission);

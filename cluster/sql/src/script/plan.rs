@@ -2,11 +2,13 @@
 
 use std::sync::atomic::AtomicU64;
 
+use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_jobs::JobState;
 use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::execute_event::Event;
 
-use super::Scripts;
-use crate::events::{Events, Stop};
+use super::{ScriptRun, Scripts};
+use crate::events::{Events, Stop, send};
 use crate::planning::{JOB_NAME, Planned};
 use crate::statements::{LISTING_DELAY, Listing};
 
@@ -37,5 +39,21 @@ impl Scripts {
                 return Ok(planned);
             }
         }
+    }
+}
+
+impl ScriptRun {
+    /// Warns if the script was planned with an earlier version of SQL semantics.
+    pub(super) async fn warn_of_old_semantics(&self, events: &Events) -> Result<(), Stop> {
+        if self.semantics.iter().all(|it| it.version == SemanticsVersion::CURRENT) {
+            return Ok(());
+        }
+        let text = format!(
+            "job {} was started by an earlier release and keeps that release's types and results, \
+             some of which have been corrected since; start it with --fresh to adopt the corrections",
+            self.name
+        );
+        tracing::warn!(job_id = self.name, "{text}");
+        send(events, Event::Warning(text)).await
     }
 }
