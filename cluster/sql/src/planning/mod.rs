@@ -184,11 +184,7 @@ impl ScriptPlanner {
         times_out: bool,
     ) -> Result<Planned, Stop> {
         let before = session.clone();
-        let script = Script {
-            text: request.text.clone(),
-            base_directory: request.base_directory.clone(),
-            variables: request.variables.clone().into_iter().collect(),
-        };
+        let script = script_of(request);
         apply_settings(&mut session, request)?;
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
@@ -247,6 +243,14 @@ impl ScriptPlanner {
             settings,
             replan_inputs,
         })
+    }
+}
+
+fn script_of(request: &ExecuteRequest) -> Script {
+    Script {
+        text: request.text.clone(),
+        base_directory: request.base_directory.clone(),
+        variables: request.variables.clone().into_iter().collect(),
     }
 }
 

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
+use futures::TryStreamExt as _;
+use rainstorm_engine::{JobId, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_proto::client::Job;
 
@@ -16,6 +17,18 @@ use crate::events::Stop;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ScriptRun {
+    /// Deletes the checkpoints of a finished job of an unnamed script, which can never be restored.
+    pub(super) async fn forget(&self, number: usize, id: &JobId) {
+        if self.named {
+            return;
+        }
+        let store = &self.scripts.node.files;
+        let files = store.list(Some(&self.directory(number))).map_ok(|file| file.location);
+        if let Err(error) = store.delete_stream(Box::pin(files)).try_collect::<Vec<_>>().await {
+            tracing::warn!(job_id = %id, %error, "cannot delete the checkpoints of a finished job");
+        }
+    }
+
     /// Records how a script without a client has stopped.
     pub(crate) async fn conclude(&self, result: Result<(), Stop>) {
         let (jobs, name) = (&self.scripts.jobs, self.name.as_str());

@@ -479,18 +479,6 @@ impl ScriptRun {
     pub(crate) fn directory(&self, number: usize) -> Path {
         Path::from("jobs").join(self.name.as_str()).join("steps").join(number.to_string())
     }
-
-    /// Deletes the checkpoints of a finished job of an unnamed script, which can never be restored.
-    async fn forget(&self, number: usize, id: &JobId) {
-        if self.named {
-            return;
-        }
-        let store = &self.scripts.node.files;
-        let files = store.list(Some(&self.directory(number))).map_ok(|file| file.location);
-        if let Err(error) = store.delete_stream(Box::pin(files)).try_collect::<Vec<_>>().await {
-            tracing::warn!(job_id = %id, %error, "cannot delete the checkpoints of a finished job");
-        }
-    }
 }
 
 /// A step's running job.
