@@ -17,6 +17,7 @@ use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
+use crate::parse::pin::Pin;
 use crate::statement::{ObjectKind, TableOption};
 
 /// Flink's name for the only catalog.
@@ -261,6 +262,13 @@ pub struct ViewDefinition {
     pub comment: Option<String>,
 }
 
+impl ViewDefinition {
+    /// Returns the dialect and the time zone that it was created with.
+    pub(crate) fn pin(&self) -> Pin {
+        Pin::of_query(&self.query).unwrap_or(Pin::IMPLICIT)
+    }
+}
+
 /// The definition of a SQL function, which is inlined at each call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FunctionDefinition {
@@ -276,6 +284,13 @@ pub struct FunctionDefinition {
     pub body: Opaque<Expr>,
     /// Whether the function is dropped when its session ends.
     pub temporary: bool,
+}
+
+impl FunctionDefinition {
+    /// Returns the dialect and the time zone that it was created with, and its body without them.
+    pub(crate) fn pinned_body(&self) -> (Pin, &Expr) {
+        Pin::of_expr(&self.body).unwrap_or((Pin::IMPLICIT, &self.body))
+    }
 }
 
 /// A table or a view. They share one namespace.

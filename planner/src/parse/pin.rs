@@ -21,7 +21,6 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::call;
-use crate::catalog::{FunctionDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::TableOption;
 use crate::visit::visit_expressions;
@@ -117,20 +116,6 @@ impl Pin {
             _ => return None,
         };
         Some((Self { dialect: Some(Dialect::named(text_of(dialect)?)?), zone }, inner))
-    }
-}
-
-impl ViewDefinition {
-    /// Returns the dialect and the time zone that it was created with.
-    pub(crate) fn pin(&self) -> Pin {
-        Pin::of_query(&self.query).unwrap_or(Pin::IMPLICIT)
-    }
-}
-
-impl FunctionDefinition {
-    /// Returns the dialect and the time zone that it was created with, and its body without them.
-    pub(crate) fn pinned_body(&self) -> (Pin, &Expr) {
-        Pin::of_expr(&self.body).unwrap_or((Pin::IMPLICIT, &self.body))
     }
 }
 
