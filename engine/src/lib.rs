@@ -12,6 +12,7 @@
 //! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
 //! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
 //! - [`operator`], [`function`]: the operators, and the SQL functions that they evaluate
+//! - `json`: validation, paths and output of JSON text, for its format and its functions
 //! - [`state`], [`memory`], [`migration`]: operator state, its budget, and older checkpoints
 //! - [`batch_query`]: queries over bounded tables, run by DataFusion's batch engine
 //! - [`wording`], [`escape`]: types, expressions, errors and values as users see them
@@ -62,6 +63,7 @@ pub mod function;
 pub mod graph;
 pub mod hash;
 mod ids;
+mod json;
 pub mod memory;
 pub mod migration;
 mod opaque;
