@@ -9,9 +9,7 @@ use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, SchemaRef};
 
 use crate::format::field::parse_column;
-
-/// The maximum nesting depth of skipped objects and arrays.
-const DEPTH_MAX: usize = 32;
+use crate::json::scan::skip_value;
 
 /// Decodes the lines that end at the offsets `ends`. Returns `None` if a column is nested, a
 /// requested string has escapes, or a value is invalid.
@@ -56,14 +54,18 @@ enum Kind {
     Text,
     /// A string that may have leading or trailing whitespace, which parsing would ignore.
     PaddedText,
-    /// A string with escapes, an array or an object.
-    Compound,
+    /// A string with escapes.
+    EscapedText,
+    /// An array or an object.
+    Nested,
 }
 
 /// Returns the kinds of JSON values that can be parsed like CSV fields for a column type.
 fn kinds_of(data_type: &DataType) -> Option<&'static [Kind]> {
     Some(match data_type {
-        DataType::Utf8View => &[Kind::Text, Kind::PaddedText, Kind::Number, Kind::Boolean],
+        DataType::Utf8View => {
+            &[Kind::Text, Kind::PaddedText, Kind::Number, Kind::Boolean, Kind::Nested]
+        }
         DataType::Boolean => &[Kind::Boolean],
         DataType::Date32 | DataType::Timestamp(..) => &[Kind::Text],
         number if number.is_numeric() => &[Kind::Number],
@@ -103,7 +105,7 @@ impl<'a> Scanner<'a> {
     ) -> Option<()> {
         for (before, column) in layout {
             self.at += self.rest().starts_with(before.as_bytes()).then_some(before.len())?;
-            let (kind, value) = self.value(0)?;
+            let (kind, value) = self.value()?;
             if let Some(column) = column {
                 columns[*column].set(row, kind, value)?;
             }
@@ -126,7 +128,7 @@ impl<'a> Scanner<'a> {
             let key = this.key()?;
             let column = columns.iter().position(|column| column.name == key);
             layout.push((this.text.get(end..this.at)?, column));
-            let (kind, value) = this.value(0)?;
+            let (kind, value) = this.value()?;
             end = this.at;
             column.map_or(Some(()), |column| columns[column].set(row, kind, value))
         })
@@ -168,12 +170,12 @@ impl<'a> Scanner<'a> {
     }
 
     fn key(&mut self) -> Option<&'a str> {
-        let (_, key) = self.string().filter(|(kind, _)| *kind != Kind::Compound)?;
+        let (_, key) = self.string().filter(|(kind, _)| *kind != Kind::EscapedText)?;
         self.take(b':').map(|()| key)
     }
 
     #[inline]
-    fn value(&mut self, depth: usize) -> Option<(Kind, &'a str)> {
+    fn value(&mut self) -> Option<(Kind, &'a str)> {
         let (first, rest) = (self.peek()?, self.rest());
         let is_of_number =
             |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
@@ -183,18 +185,10 @@ impl<'a> Scanner<'a> {
             _ if rest.starts_with(b"null") => (Kind::Null, 4),
             _ if rest.starts_with(b"true") => (Kind::Boolean, 4),
             _ if rest.starts_with(b"false") => (Kind::Boolean, 5),
-            _ => return self.nested(depth + 1).map(|()| (Kind::Compound, "")),
+            _ => (Kind::Nested, nested_length(rest)?),
         };
         self.at += length;
         Some((kind, self.text.get(self.at - length..self.at)?))
-    }
-
-    #[inline(never)]
-    fn nested(&mut self, depth: usize) -> Option<()> {
-        match self.peek().filter(|_| depth < DEPTH_MAX)? {
-            b'{' => self.list(*b"{}", |this| this.key().and_then(|_| this.value(depth)).map(drop)),
-            _ => self.list(*b"[]", |this| this.value(depth).map(drop)),
-        }
     }
 
     #[inline]
@@ -206,7 +200,7 @@ impl<'a> Scanner<'a> {
             match self.rest() {
                 [b'"', ..] => break,
                 [_, escaped, ..] if b"\"\\/bfnrt".contains(escaped) => {
-                    (self.at, kind) = (self.at + 2, Kind::Compound);
+                    (self.at, kind) = (self.at + 2, Kind::EscapedText);
                 }
                 _ => return None,
             }
@@ -218,6 +212,15 @@ impl<'a> Scanner<'a> {
             && !(is_plain(text.as_bytes().first()) && is_plain(text.as_bytes().last()));
         Some((if is_padded { Kind::PaddedText } else { kind }, text))
     }
+}
+
+/// Returns the length of an array or object. Surrogate escapes are left to Arrow, which rejects
+/// unpaired ones.
+#[inline(never)]
+fn nested_length(bytes: &[u8]) -> Option<usize> {
+    let value = &bytes[..skip_value(bytes, 0, 1)?];
+    let is_surrogate = |at: usize| matches!(value[at..], [_, b'u', b'd' | b'D', ..]);
+    (!memchr::memchr_iter(b'\\', value).any(is_surrogate)).then_some(value.len())
 }
 
 /// Scans eight bytes at a time: most strings are too short for `memchr` to pay off.

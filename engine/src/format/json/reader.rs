@@ -13,6 +13,7 @@ use arrow::json::ReaderBuilder;
 use arrow::json::reader::Decoder;
 
 use super::flat;
+use super::nested_text::quote_nested;
 use super::values::bytes_of;
 use crate::batch::map_entries::{has_maps, last_entries};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
@@ -23,7 +24,7 @@ use crate::wording::{tidy, with_sql_types};
 use crate::{Error, Result};
 
 /// Decodes a file with one JSON object per line. Unknown keys are ignored, and missing keys are
-/// NULL. Numbers and booleans in string columns are read as strings.
+/// NULL. Any other value than a string keeps its text in a string column.
 pub(crate) struct JsonDecoder {
     schema: SchemaRef,
     /// The schema that Arrow decodes. Decimals, integers and bytes are strings in it, so that
@@ -95,6 +96,13 @@ impl JsonDecoder {
     }
 
     fn decode(&self, lines: &[u8], count: usize) -> Result<RecordBatch, ArrowError> {
+        self.decode_with_arrow(lines, count).or_else(|error| {
+            let quoted = quote_nested(lines, self.decoded.fields()).ok_or(error)?;
+            self.decode_with_arrow(&quoted, count)
+        })
+    }
+
+    fn decode_with_arrow(&self, lines: &[u8], count: usize) -> Result<RecordBatch, ArrowError> {
         let mut decoder = ReaderBuilder::new(Arc::clone(&self.decoded))
             .with_batch_size(count.max(1))
             .with_coerce_primitive(true)
@@ -415,6 +423,19 @@ mod tests {
     fn numbers_may_be_text() {
         let content = "{\"s\":1.50}\n{\"s\":true}\n";
         assert_eq!(decode(content, "s STRING").0, ["1.50", "true"]);
+    }
+
+    #[test]
+    fn objects_and_arrays_keep_their_text() {
+        let content = r#"{"s":{"b": [1.50, "\u00e9"],"a":{}}}
+            {"s":[ ]}
+            {"s":[01]}"#;
+        let (rows, malformed) = decode(content, "s STRING");
+        assert_eq!(rows, [r#"{"b": [1.50, "\u00e9"],"a":{}}"#, "[ ]"]);
+        assert_eq!(malformed.len(), 1);
+        assert_eq!(decode(r#"{"r":{"y":["\""],"x":1}}"#, "r ROW").0, [r#"{x: 1, y: ["\""]}"#]);
+        let (_, malformed) = decode(r#"{"a":{"b":1,"c":2}}"#, "a INT");
+        assert_eq!(malformed, [r#"1: field 'a': expected INT, found '{"b":1,"c":2}'"#]);
     }
 
     #[test]
