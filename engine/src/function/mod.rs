@@ -133,6 +133,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(scalar::current_watermark::functions());
     functions.extend(ordinality::functions());
     functions.extend(regexp::functions());
+    functions.extend(scalar::json::functions());
     functions.extend(rename_fields::functions());
     functions.extend(assign::functions());
     functions.extend(internal::cast::functions());

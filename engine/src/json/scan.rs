@@ -170,7 +170,6 @@ fn skip_escaped(bytes: &[u8], mut at: usize) -> Option<usize> {
 }
 
 /// Finds the next quote, backslash or control character. It tests eight bytes at a time.
-#[expect(clippy::inline_always, reason = "as for `skip_value`")]
 #[inline(always)]
 pub(super) fn next_special(bytes: &[u8], mut at: usize) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; 8]);

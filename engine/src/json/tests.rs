@@ -50,6 +50,11 @@ fn places() -> impl Strategy<Value = Vec<Vec<Child>>> {
     vec(vec(prop_oneof![key, (0..3_usize).prop_map(Child::Index)], 0..3), 1..6)
 }
 
+fn path_parts() -> impl Strategy<Value = Vec<&'static str>> {
+    let parts = r#"$ . .. [ ] * a é ' " \ \u - 1 : , # length()"#;
+    vec(select(parts.split(' ').collect::<Vec<_>>()), 0..8)
+}
+
 fn parse(text: &str) -> Option<Value> {
     serde_json::from_str(text).ok()
 }
@@ -101,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn no_path_panics(parts in vec(select(r##"$ . .. [ ] * a é ' " \ \u - 1 : , # length()"##.split(' ').collect::<Vec<_>>()), 0..8), value in values()) {
+    fn paths_give_valid_json_or_an_error(parts in path_parts(), value in values()) {
         if let Ok(path) = Path::parse(&parts.concat()) {
             let (text, mut selector) = (value.to_string(), Selector::default());
             prop_assert!(selector.select(&path, Some(&text)).is_none_or(|it| parse(it).is_some()));

@@ -4,6 +4,7 @@
 mod causes;
 pub(crate) mod function_names;
 mod jargon;
+pub mod json;
 mod literal;
 mod operators;
 #[cfg(test)]
@@ -185,6 +186,9 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
         return Some(format!("STAGED({description}; {})", arguments.join(", ")));
     }
     let args: Vec<String> = call.args().iter().map(expression_sql).collect();
+    if let Some(sql) = json::call_sql(call.name(), &args, call.return_type()) {
+        return Some(sql);
+    }
     if call.name() == CHECKED_CONCAT {
         return Some(args.join(" || "));
     }

@@ -66,7 +66,7 @@ use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
 use crate::parse::pin::needs_no_pin;
-use crate::resolve::{check_expanded_size, resolve_query};
+use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
 use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::stream::{Pinned, Results, WINDOW_COLUMNS, derive, plan_of};
@@ -192,6 +192,7 @@ impl<'a> Binder<'a> {
             check_expanded_size(self.context.session, query).map_err(fail)?;
         }
         let mut query = query.clone();
+        rewrite_json(self.context, &mut query);
         row_star::expand(&mut query, &self.probes, &|query| self.expanded_query(query))?;
         self.expanded_query(query)
     }
@@ -231,6 +232,7 @@ impl<'a> Binder<'a> {
 
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
         let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
+        rewrite_json(self.context, &mut expr);
         self.pinned.extract(self.context, &mut expr);
         strings::rewrite(&mut expr, self.context);
         dates::declare_precisions(&mut expr, self.context.semantics());

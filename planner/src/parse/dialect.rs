@@ -9,7 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::tree::{call, custom_type};
-use super::{comparison, failures, interval, table_argument, types};
+use super::{comparison, failures, interval, json, table_argument, types};
 
 /// The dialect of queries and expressions. Other statements have their own parsers in
 /// [`crate::parse`].
@@ -41,6 +41,9 @@ impl Dialect for RainstormDialect {
             return Some(literal);
         }
         if let Some(call) = super::strings::parse(parser, self) {
+            return Some(call);
+        }
+        if let Some(call) = json::parse_prefix(parser) {
             return Some(call);
         }
         let [first, second] = parser.peek_tokens();
@@ -95,7 +98,11 @@ impl Dialect for RainstormDialect {
                 other.map(|other| Expr::IsNotDistinctFrom(Box::new(expr.clone()), Box::new(other))),
             );
         }
-        comparison::parse_between(parser, expr)
+        comparison::parse_between(parser, expr).or_else(|| json::parse_infix(parser, expr))
+    }
+
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        json::precedence(parser).map(Ok)
     }
 
     fn supports_select_expr_star(&self) -> bool {

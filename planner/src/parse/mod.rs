@@ -11,6 +11,7 @@ mod failures;
 mod hint;
 mod instant_literal;
 pub(crate) mod interval;
+pub(crate) mod json;
 pub(crate) mod pin;
 mod query;
 mod show;
@@ -40,8 +41,8 @@ pub(crate) use source::Source;
 pub(crate) use split::is_complete;
 pub(crate) use table_argument::PARTITION;
 pub(crate) use template::Template;
-pub(crate) use tree::{call, named_type};
-pub(crate) use types::FlinkTypePlanner;
+pub(crate) use tree::{call, custom_type, named_type};
+pub(crate) use types::{FlinkTypePlanner, type_from_text};
 
 /// Parses a script.
 ///

@@ -33,6 +33,6 @@ pub(crate) fn named_type(data_type: &arrow::datatypes::DataType) -> SqlType {
 }
 
 /// Wraps the name of a type as a custom sqlparser type.
-pub(super) fn custom_type(text: String) -> SqlType {
+pub(crate) fn custom_type(text: String) -> SqlType {
     SqlType::Custom(ObjectName::from(vec![Ident::new(text)]), Vec::new())
 }

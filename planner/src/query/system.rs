@@ -15,7 +15,7 @@ use super::recent::with_present_bounds;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
 use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
-use crate::resolve::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
+use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
 use crate::visit::Rewrite as _;
@@ -143,7 +143,7 @@ pub(crate) fn functions(session: &Session, registry: &Registry) -> BTreeMap<Stri
     };
     let mut all = BTreeMap::new();
     all.extend(registry.names().into_iter().map(|name| (name.to_uppercase(), kind(name))));
-    let others = rewritten.chain(RENAMED_FUNCTIONS.iter().copied());
+    let others = rewritten.chain(RENAMED_FUNCTIONS.iter().chain(JSON_CONSTRUCTORS).copied());
     all.extend(others.map(|(name, own)| (name.to_uppercase(), kind(own))));
     all.extend(session.functions().map(|function| (function.name.clone(), "user-defined")));
     all

@@ -25,7 +25,7 @@ use super::desugar::functions::{
 };
 use super::desugar::like::rewrite_escape;
 use super::desugar::literal::rewrite_literal;
-use super::desugar::{frame, tuples};
+use super::desugar::{frame, json, tuples};
 use super::flink_functions::refuse_function;
 use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
@@ -98,6 +98,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         if matches!(expr, Expr::Identifier(name) if !self.fields.contains(&place(name.span))) {
             rewrite_constant(expr, self.scope);
         }
+        self.resolver.errors.extend(json::resolve(self.resolver.context, expr).err());
         match expr {
             Expr::Identifier(name) if !self.fields.contains(&place(name.span)) => {
                 self.resolver.identifier(name, self.scope);
@@ -350,7 +351,7 @@ impl Resolver<'_> {
 /// Functions that the registry does not have.
 fn special_functions<'a>() -> impl Iterator<Item = &'a str> {
     let rewritten = REWRITTEN_FUNCTIONS.iter().map(|(name, _)| *name);
-    let renamed = RENAMED_FUNCTIONS.iter().map(|(name, _)| *name);
+    let renamed = RENAMED_FUNCTIONS.iter().chain(json::JSON_CONSTRUCTORS).map(|(name, _)| *name);
     WINDOW_FUNCTIONS.iter().chain(SPECIAL_FUNCTIONS).copied().chain(rewritten).chain(renamed)
 }
 

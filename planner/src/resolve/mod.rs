@@ -26,6 +26,7 @@ use sqlparser::ast::{
 
 pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
+pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
 use self::desugar::{frame, using, window};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::session::QueryContext;

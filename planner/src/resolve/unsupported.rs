@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Span;
 
 use super::flink_functions::refuse_table_function;
 use crate::error::{SqlError, SqlErrorCode};
+use crate::parse::json::as_keywords;
 use crate::visit::visit;
 
 /// Returns an error for each unsupported construct in a statement.
@@ -198,7 +199,9 @@ impl Visitor for Refusals {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         let (what, span, help) = match expr {
-            Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => {
+            Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span })
+                if as_keywords(expr).is_none() =>
+            {
                 ("a parameter", *span, "write the value, or ${NAME} and -D NAME=value")
             }
             Expr::Substring { expr, substring_from: None, substring_for: None, .. } => (

@@ -8,6 +8,7 @@ pub(crate) mod datetime;
 pub(crate) mod digest;
 pub(crate) mod element;
 pub(crate) mod interval_arithmetic;
+pub(crate) mod json;
 pub(crate) mod math;
 pub(crate) mod regexp;
 pub(crate) mod string;

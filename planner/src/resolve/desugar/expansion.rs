@@ -12,6 +12,7 @@ use sqlparser::ast::{
 };
 
 use super::dates::rewrite_rounding;
+use super::json::rewrite_json;
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, unsupported};
 use crate::parse::named_type;
@@ -68,7 +69,10 @@ pub(crate) fn expansion(context: QueryContext<'_>, expr: &Expr) -> Option<Expr> 
     let Expr::Function(call) = expr else {
         return rewrite_rounding(expr, context.semantics().dialect);
     };
-    Some(expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?, false))
+    let mut body =
+        expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?, false);
+    rewrite_json(context, &mut body);
+    Some(body)
 }
 
 pub(in crate::resolve) fn definition_of<'a>(

@@ -1,0 +1,135 @@
+//! JSON_VALUE: `json_value(document, path [, on_empty, default, on_error, default])`. The defaults
+//! have the type of the result.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, BooleanArray, StringViewBuilder};
+use arrow::compute::cast;
+use arrow::compute::kernels::zip::zip;
+use arrow::datatypes::DataType;
+use datafusion::common::exec_err;
+use datafusion::error::Result;
+use datafusion::logical_expr::{ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
+
+use super::lookup::{Absence, check_path, for_each_value};
+use super::{GenericUdf, TEXT, as_text, clause};
+use crate::format::shortened;
+use crate::json::number::{is_normalized, write_normalized, write_plain};
+use crate::json::scan::Kind;
+use crate::json::string::unquoted;
+use crate::wording::type_sql;
+
+const ON_EMPTY: usize = 2;
+const ON_ERROR: usize = 4;
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![GenericUdf::udf("json_value", coerce, returns, json_value)]
+}
+
+fn coerce(found: &[DataType]) -> Option<Vec<DataType>> {
+    match found {
+        [_, _] => found.iter().map(as_text).collect(),
+        [document, path, _, result, _, _] => {
+            let result = as_text(result).unwrap_or_else(|| result.clone());
+            Some(vec![as_text(document)?, as_text(path)?, TEXT, result.clone(), TEXT, result])
+        }
+        _ => None,
+    }
+}
+
+fn returns(args: &ReturnFieldArgs) -> Result<DataType> {
+    if let Some(Some(literal)) = args.scalar_arguments.get(1)
+        && let Some(Some(path)) = literal.try_as_str()
+    {
+        check_path(path, args.arg_fields)?;
+    }
+    let default = args.arg_fields.get(ON_EMPTY + 1).map(|field| field.data_type());
+    Ok(default.filter(|it| as_text(it).is_none()).cloned().unwrap_or(TEXT))
+}
+
+fn json_value(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let (rows, wanted) = (args.number_rows, args.return_type());
+    let fails_on_empty = clause(args, ON_EMPTY, "NULL")? == "ERROR";
+    let fails_on_error = clause(args, ON_ERROR, "NULL")? == "ERROR";
+    let (mut is_empty, mut is_error) = (vec![false; rows], vec![false; rows]);
+    let (mut texts, mut buffer) = (StringViewBuilder::with_capacity(rows), String::new());
+    for_each_value(args, |row, value, is_lax| {
+        let text = value.map(|value| scalar_text(value?, is_lax, wanted, &mut buffer));
+        match text {
+            Some(Err(it @ Absence::Empty)) if fails_on_empty => return Err(it.failure(args, row)),
+            Some(Err(it @ Absence::Error(_))) if fails_on_error => {
+                return Err(it.failure(args, row));
+            }
+            Some(Err(Absence::Empty)) => is_empty[row] = true,
+            Some(Err(Absence::Error(_))) => is_error[row] = true,
+            Some(Ok(_)) | None => {}
+        }
+        texts.append_option(text.and_then(Result::ok));
+        Ok(())
+    })?;
+    let texts = texts.finish();
+    let values = cast(&texts, wanted)?;
+    if values.null_count() > texts.null_count() {
+        for row in (0..rows).filter(|row| values.is_null(*row) && texts.is_valid(*row)) {
+            if fails_on_error {
+                let text = shortened(texts.value(row));
+                return exec_err!("the JSON value '{text}' is not a valid {}", type_sql(wanted));
+            }
+            is_error[row] = true;
+        }
+    }
+    with_default(args, ON_ERROR, is_error, with_default(args, ON_EMPTY, is_empty, values)?)
+}
+
+/// Returns the text of a scalar, in a form that Arrow can cast to the type `wanted`.
+#[inline]
+fn scalar_text<'a>(
+    value: &'a str,
+    is_lax: bool,
+    wanted: &DataType,
+    buffer: &'a mut String,
+) -> Result<&'a str, Absence> {
+    const MISMATCH: Absence = Absence::Error("has a value of another type at the path");
+    match Kind::of(value) {
+        Kind::Array | Kind::Object => {
+            Err(Absence::by_mode(is_lax, "has an array or object at the path"))
+        }
+        // Arrow takes a string without digits for a decimal zero.
+        Kind::String if wanted.is_decimal() => Some(unquoted(value, buffer))
+            .filter(|text| text.bytes().any(|byte| byte.is_ascii_digit()))
+            .ok_or(MISMATCH),
+        Kind::String => Ok(unquoted(value, buffer)),
+        Kind::Number if wanted.is_temporal() => Err(MISMATCH),
+        Kind::Number if !wanted.is_floating() => Ok(number_text(value, wanted, buffer)),
+        Kind::Number | Kind::Boolean | Kind::Null => Ok(value),
+    }
+}
+
+fn number_text<'a>(number: &'a str, wanted: &DataType, buffer: &'a mut String) -> &'a str {
+    let mut text = number;
+    if !is_normalized(number) {
+        buffer.clear();
+        let write = if wanted.is_numeric() { write_plain } else { write_normalized };
+        write(number, buffer);
+        text = buffer;
+    }
+    // `1.0` is an integer too.
+    if wanted.is_integer() && text.ends_with('0') {
+        return text.trim_end_matches('0').strip_suffix('.').unwrap_or(text);
+    }
+    text
+}
+
+/// Applies the DEFAULT of the clause at `index` to some rows.
+fn with_default(
+    args: &ScalarFunctionArgs,
+    index: usize,
+    applies: Vec<bool>,
+    values: ArrayRef,
+) -> Result<ArrayRef> {
+    if clause(args, index, "NULL")? != "DEFAULT" || !applies.contains(&true) {
+        return Ok(values);
+    }
+    let defaults = args.args[index + 1].to_array(args.number_rows)?;
+    Ok(zip(&BooleanArray::from(applies), &defaults, &values)?)
+}
