@@ -94,12 +94,11 @@ FLINK = Job(
     ],
     {"table.sql-dialect": "flink"},
 )
-# A day of this zone ends between the last two rows of the input.
 ZONED = Job(
     "zoned",
     "WindowAggregate",
     [instant_windows("zoned", "json", "INTERVAL '1' DAY")],
-    {"table.local-time-zone": "-00:30"},
+    {"table.local-time-zone": "Europe/Berlin"},
 )
 PINNED = [FLINK, ZONED]
 

@@ -53,7 +53,10 @@ impl ScriptRun {
              some of which have been corrected since; start it with --fresh to adopt the corrections",
             self.name
         );
-        tracing::warn!(job_id = self.name, "{text}");
+        if self.is_resumed {
+            // No client receives the events.
+            tracing::warn!(job_id = self.name, "{text}");
+        }
         send(events, Event::Warning(text)).await
     }
 }
