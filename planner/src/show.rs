@@ -14,13 +14,12 @@ use rainstorm_engine::function::Registry;
 use rainstorm_engine::semantics::{Dialect, Semantics};
 
 use crate::catalog::{
-    Catalog, Column, ColumnKind, DEFAULT_CATALOG, DEFAULT_DATABASE, FunctionDefinition, Relation,
-    TableDefinition, ViewDefinition,
+    Catalog, Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
 };
 use crate::parse::pin::{Pin, has_pin};
 use crate::query;
 use crate::session::Session;
-use crate::statement::{NameFilter, Show};
+use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
 use crate::types::{identifier_sql, type_sql};
 
 /// The newest version of the stored catalog's format. Version 2 adds dialects and time zones.

@@ -4,6 +4,11 @@ use arrow::datatypes::DataType;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
+/// Flink's name for the only catalog.
+pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
+/// Flink's name for the only database.
+pub(crate) const DEFAULT_DATABASE: &str = "default_database";
+
 /// A parsed statement. Its names are spelled as in the script.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Statement {

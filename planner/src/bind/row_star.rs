@@ -104,10 +104,9 @@ impl VisitorMut for Stars<'_> {
             for field in &mut fields {
                 if let SelectItem::ExprWithAlias { alias, .. } = field {
                     let is_taken = |name: &str| items.iter().any(|it| name_of(it) == Some(name));
-                    alias.value = match is_taken(&alias.value) {
-                        true => free_name(format!("{}0", alias.value), is_taken),
-                        false => alias.value.clone(),
-                    };
+                    if is_taken(&alias.value) {
+                        alias.value = free_name(format!("{}0", alias.value), is_taken);
+                    }
                 }
             }
             let count = fields.len();

@@ -20,11 +20,6 @@ pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
 use crate::statement::{ObjectKind, TableOption};
 
-/// Flink's name for the only catalog.
-pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
-/// Flink's name for the only database.
-pub(crate) const DEFAULT_DATABASE: &str = "default_database";
-
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TableDefinition {

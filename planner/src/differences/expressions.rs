@@ -11,7 +11,8 @@ use datafusion::logical_expr::ExprSchemable;
 use rainstorm_engine::semantics::{Dialect, Semantics};
 use rainstorm_engine::time::Zone;
 use sqlparser::ast::{
-    Expr, Function, Ident, Spanned, TableFactor, VisitMut, VisitorMut, WindowSpec, WindowType,
+    AccessExpr, Expr, Function, Ident, Spanned, TableFactor, VisitMut, VisitorMut, WindowSpec,
+    WindowType,
 };
 use sqlparser::tokenizer::Span;
 
@@ -35,6 +36,9 @@ fn is_site(context: QueryContext<'_>, expr: &Expr) -> bool {
             let name = call.name.to_string().to_uppercase();
             context.session.function(&name).is_none()
                 && !SPECIAL_CALLS.iter().any(|special| name.starts_with(special))
+        }
+        Expr::CompoundFieldAccess { access_chain, .. } => {
+            access_chain.iter().all(|access| matches!(access, AccessExpr::Subscript(_)))
         }
         Expr::BinaryOp { .. }
         | Expr::UnaryOp { .. }

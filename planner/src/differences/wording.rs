@@ -21,6 +21,9 @@ pub(super) struct Site<'a> {
     pub(super) is_utc: bool,
 }
 
+/// The starts of the names of constructs that match a string against a pattern.
+const WITH_PATTERN: &[&str] = &["REGEXP", "SIMILAR", "TO_DATE", "TO_TIMESTAMP", "UNIX_TIMESTAMP"];
+
 type Planned = Result<Outcome, SqlErrors>;
 
 /// Builds the message for a construct that does one thing by default and another in Flink.
@@ -55,11 +58,9 @@ pub(super) fn describe(site: &Site<'_>, default: &Planned, flink: &Planned) -> O
     let message = match found {
         Search::Differ { arguments, results: [default, flink] } => {
             let given = if arguments.is_empty() { "" } else { " for " };
-            let [default, flink] = match is_retyped(types) {
-                true => [(default, types[0]), (flink, types[1])]
-                    .map(|(value, data_type)| format!("{value} ({})", type_sql(data_type))),
-                false => [default, flink],
-            };
+            let [default, flink] = [(default, types[0]), (flink, types[1])].map(|(value, of)| {
+                if is_retyped(types) { format!("{value} ({})", type_sql(of)) } else { value }
+            });
             let subject = format!("{subject}{given}{}", arguments.join(", "));
             contrast(&subject, &format!("gives {default}"), &flink)
         }
@@ -113,25 +114,25 @@ fn is_statistic(site: &Site<'_>) -> bool {
 /// samples may match no pattern, or miss the days on which the clocks change.
 fn are_samples_enough(site: &Site<'_>) -> bool {
     let has = |is: fn(&DataType) -> bool| site.schema.fields().iter().any(|it| is(it.data_type()));
-    let texts = texts(site.expr);
+    let name = subject(site);
     let has_pattern = match site.expr {
-        Expr::Like { .. } | Expr::ILike { .. } => texts.iter().any(|text| text.contains('\\')),
-        Expr::Function(_) if is_called(site.expr, &["CONCAT", "CONCAT_WS"]) => false,
-        Expr::Function(_) | Expr::SimilarTo { .. } => !texts.is_empty(),
-        _ => false,
+        Expr::Like { .. } | Expr::ILike { .. } => {
+            texts(site.expr).iter().any(|it| it.contains('\\'))
+        }
+        _ => WITH_PATTERN.iter().any(|start| name.starts_with(start)),
     };
     let follows_zone = !site.is_utc && has(|it| matches!(it, DataType::Timestamp(_, Some(_))));
     !(follows_zone || has_pattern && has(DataType::is_string))
 }
 
-/// Returns the string literals of an expression.
+/// Returns the string literals of an expression, and strings that contain them several times.
 fn texts(expr: &Expr) -> Vec<String> {
     let mut texts = Vec::new();
     let _ = visit_expressions(expr, |part| {
         if let Expr::Value(literal) = part
             && let Value::SingleQuotedString(text) = &literal.value
         {
-            texts.push(text.clone());
+            texts.extend([text.clone(), format!("{text}1{text}{text}2")]);
         }
         ControlFlow::<()>::Continue(())
     });
@@ -151,6 +152,7 @@ fn subject(site: &Site<'_>) -> String {
         Expr::ILike { .. } => "ILIKE".to_owned(),
         Expr::SimilarTo { .. } => "SIMILAR TO".to_owned(),
         Expr::AtTimeZone { .. } => "AT TIME ZONE".to_owned(),
+        Expr::CompoundFieldAccess { .. } => "a subscript".to_owned(),
         // The others begin with their keyword.
         other => other.to_string().chars().take_while(char::is_ascii_alphabetic).collect(),
     }

@@ -4,9 +4,8 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use super::StatementParser;
-use crate::catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 use crate::error::{SqlError, unsupported};
-use crate::statement::{NameFilter, Show, Statement};
+use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{Planner, ScriptPlanner};
-use crate::catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
@@ -14,7 +13,7 @@ use crate::parse::{self, ParseAttempt, Template};
 use crate::query;
 use crate::script::{JobPlan, Script, Step};
 use crate::session::Session;
-use crate::statement::{ParsedStatement, Statement};
+use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, ParsedStatement, Statement};
 
 impl Planner {
     /// Returns the errors and warnings of a script, in source order.

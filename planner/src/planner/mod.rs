@@ -11,7 +11,7 @@ use rainstorm_engine::time::ClockRef;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{Catalog, DEFAULT_DATABASE, Relation};
+use crate::catalog::{Catalog, Relation};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::{self, Template};
@@ -22,7 +22,9 @@ use crate::script::{Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
-use crate::statement::{Insert, NameFilter, ObjectKind, ParsedStatement, Show, Statement};
+use crate::statement::{
+    DEFAULT_DATABASE, Insert, NameFilter, ObjectKind, ParsedStatement, Show, Statement,
+};
 use crate::visit::{CancelScope, check_cancelled};
 
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own

@@ -110,9 +110,8 @@ impl Resolver<'_> {
                 (None, columns, alias)
             }
             TableFactor::UNNEST { array_exprs, alias, .. } => {
-                let types: Vec<_> =
-                    array_exprs.iter_mut().map(|it| self.typed_expression(it, scope)).collect();
-                name_elements(&types, alias);
+                let types = array_exprs.iter_mut().map(|it| self.typed_expression(it, scope));
+                name_elements(&types.collect::<Vec<_>>(), alias);
                 (None, Columns::open(), alias)
             }
             TableFactor::MatchRecognize { table, alias, .. }

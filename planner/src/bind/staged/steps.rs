@@ -7,6 +7,7 @@ use datafusion::logical_expr::Volatility;
 use rainstorm_engine::function::{argument_column, is_non_deterministic, step_column};
 use sqlparser::ast::{Expr, FunctionArguments, Ident, Value, VisitorMut};
 
+use crate::bind::probe::Probes;
 use crate::resolve::{expansion, is_unexpanded};
 use crate::session::QueryContext;
 use crate::visit::visit_mut;
@@ -49,7 +50,7 @@ pub(super) struct Split {
 }
 
 /// Returns whether the query around an expression has to compute it: a column, an aggregate, a
-/// subquery or a non-deterministic value.
+/// subquery, a non-deterministic value or a probe.
 pub(super) fn is_argument(context: QueryContext<'_>, expr: &Expr) -> bool {
     match expr {
         Expr::Identifier(_)
@@ -63,6 +64,7 @@ pub(super) fn is_argument(context: QueryContext<'_>, expr: &Expr) -> bool {
         Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } => {
             matches!(**right, Expr::Subquery(_))
         }
+        Expr::CompoundFieldAccess { .. } => Probes::number_of(expr).is_some(),
         Expr::Function(call) if call.over.is_some() => true,
         Expr::Function(_) if is_unexpanded(context, expr) => false,
         Expr::Function(call) => {

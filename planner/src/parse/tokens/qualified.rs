@@ -3,8 +3,8 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::is_word;
-use crate::catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 use crate::error::{SqlError, unsupported};
+use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 
 /// Removes the qualifiers from the tokens of a statement.
 ///

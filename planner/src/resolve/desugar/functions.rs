@@ -12,11 +12,11 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::dates::timestamp_add;
-use crate::catalog::DEFAULT_DATABASE;
 use crate::error::{SqlError, SqlErrorCode, counted};
 use crate::parse::call;
 use crate::parse::snippet;
 use crate::resolve::expression::plain_arguments;
+use crate::statement::DEFAULT_DATABASE;
 
 /// The functions that are rewritten to other expressions, each with its number of arguments.
 pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
