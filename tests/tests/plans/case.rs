@@ -9,6 +9,7 @@ use super::random::Random;
 use super::table::{LOOKUP, Table};
 use super::text::{Dialect, query};
 use super::tree::Node;
+use super::types::Types;
 use super::value::Value;
 use super::{batch, generate};
 
@@ -77,8 +78,41 @@ impl Case {
         }
     }
 
+    /// Makes a case of either kind with decimals, nested types or instants.
+    pub(crate) fn with_other_types(random: &mut Random) -> Self {
+        let (types, of_updates) = (Types::random(random), random.percent(50));
+        let mut tables = Table::all(random);
+        if of_updates {
+            tables[..LOOKUP].iter_mut().for_each(|table| table.bounded = false);
+            tables.extend([Table::changelog(random), Table::upserts(random)]);
+        }
+        for table in &mut tables {
+            table.types = types;
+        }
+        Self {
+            root: generate::query_for_any_types(random, of_updates),
+            tables,
+            asks_batch: false,
+            ttl_seconds: 0,
+            restored_after: 1 + random.below(6) as u64,
+        }
+    }
+
+    /// Converts the local times among emitted rows, such as the bounds of windows, to instants.
+    fn in_utc(&self, mut changes: Changes) -> Changes {
+        for value in changes.iter_mut().flat_map(|(row, _)| row) {
+            match value {
+                Value::Time(micros) => *micros -= self.tables[0].types.offset_micros(),
+                Value::Instant(micros) => *value = Value::Time(*micros),
+                _ => {}
+            }
+        }
+        changes
+    }
+
     pub(crate) fn script(&self) -> String {
         let mut script = format!("SET 'table.exec.state.ttl' = '{} s';\n", self.ttl_seconds);
+        script += &self.tables[0].types.settings();
         for (index, table) in self.tables.iter().enumerate() {
             script += &table.definition(index);
         }
@@ -118,6 +152,7 @@ impl Case {
                 detail,
             })?;
             let Emitted { before_end, at_end } = emitted;
+            let (before_end, at_end) = (self.in_utc(before_end), self.in_utc(at_end));
             if let Some(rows) = &before {
                 compare(&format!("before the end{how}"), rows, &before_end)?;
             }

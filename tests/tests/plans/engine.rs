@@ -139,12 +139,20 @@ fn changes(batch: &Batch) -> Changes {
     (0..batch.num_rows()).map(|index| (row(index), weight(index))).collect()
 }
 
-/// Returns the values of an array.
+/// Returns the values of an array. A list or a row stands for the one value in it.
 pub(crate) fn values(array: &ArrayRef) -> Vec<Value> {
+    let unwrapped = |inner: &dyn Fn(usize) -> ArrayRef| {
+        let value =
+            |row| if array.is_null(row) { Value::Null } else { values(&inner(row)).remove(0) };
+        (0..array.len()).map(value).collect()
+    };
     let of = match array.data_type() {
+        DataType::List(_) => return unwrapped(&|row| array.as_list::<i32>().value(row)),
+        DataType::Struct(_) => return unwrapped(&|row| array.as_struct().column(0).slice(row, 1)),
+        DataType::Decimal128(..) => DataType::Float64,
         DataType::Boolean => DataType::Boolean,
         DataType::Float64 | DataType::Float32 => DataType::Float64,
-        DataType::Timestamp(..) => DataType::Timestamp(TimeUnit::Microsecond, None),
+        DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Microsecond, zone.clone()),
         DataType::Utf8 | DataType::Utf8View | DataType::LargeUtf8 => DataType::Utf8,
         _ => DataType::Int64,
     };
@@ -155,6 +163,9 @@ pub(crate) fn values(array: &ArrayRef) -> Vec<Value> {
         DataType::Float64 => Value::Float(array.as_primitive::<Float64Type>().value(row)),
         DataType::Utf8 => Value::Text(array.as_string::<i32>().value(row).to_owned()),
         DataType::Int64 => Value::Int(array.as_primitive::<Int64Type>().value(row)),
+        DataType::Timestamp(_, Some(_)) => {
+            Value::Instant(array.as_primitive::<TimestampMicrosecondType>().value(row))
+        }
         _ => Value::Time(array.as_primitive::<TimestampMicrosecondType>().value(row)),
     };
     (0..array.len()).map(value).collect()

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use super::types::Types;
 use super::value::{Type, Value};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -26,14 +27,14 @@ pub(crate) enum Expr {
 }
 
 impl Expr {
-    pub(crate) fn sql(&self, name: &impl Fn(usize) -> String) -> String {
+    pub(crate) fn sql(&self, types: Types, name: &impl Fn(usize) -> String) -> String {
         let two = |between: &str, a: &Self, b: &Self| {
-            format!("({} {between} {})", a.sql(name), b.sql(name))
+            format!("({} {between} {})", a.sql(types, name), b.sql(types, name))
         };
         let not = |negated: &bool| if *negated { "NOT " } else { "" };
         match self {
             Self::Column(index) => name(*index),
-            Self::Literal(value, of) => value.sql(*of),
+            Self::Literal(value, of) => types.literal(value, *of),
             Self::Arithmetic(sign, a, b) => two(&sign.to_string(), a, b),
             Self::Compare(sign, a, b) => two(sign, a, b),
             Self::Distinct(negated, a, b) => {
@@ -41,18 +42,21 @@ impl Expr {
             }
             Self::And(a, b) => two("AND", a, b),
             Self::Or(a, b) => two("OR", a, b),
-            Self::Not(a) => format!("(NOT {})", a.sql(name)),
-            Self::IsNull(negated, a) => format!("({} IS {}NULL)", a.sql(name), not(negated)),
+            Self::Not(a) => format!("(NOT {})", a.sql(types, name)),
+            Self::IsNull(negated, a) => format!("({} IS {}NULL)", a.sql(types, name), not(negated)),
             Self::Case(when, then, otherwise) => {
                 let otherwise =
-                    otherwise.as_ref().map(|other| format!(" ELSE {}", other.sql(name)));
-                let (when, then) = (when.sql(name), then.sql(name));
+                    otherwise.as_ref().map(|other| format!(" ELSE {}", other.sql(types, name)));
+                let (when, then) = (when.sql(types, name), then.sql(types, name));
                 format!("CASE WHEN {when} THEN {then}{} END", otherwise.unwrap_or_default())
             }
-            Self::Coalesce(a, b) => format!("COALESCE({}, {})", a.sql(name), b.sql(name)),
+            Self::Coalesce(a, b) => {
+                format!("COALESCE({}, {})", a.sql(types, name), b.sql(types, name))
+            }
             Self::InList(negated, a, list) => {
-                let list = list.iter().map(|(value, of)| value.sql(*of)).collect::<Vec<_>>();
-                format!("({} {}IN ({}))", a.sql(name), not(negated), list.join(", "))
+                let list =
+                    list.iter().map(|(value, of)| types.literal(value, *of)).collect::<Vec<_>>();
+                format!("({} {}IN ({}))", a.sql(types, name), not(negated), list.join(", "))
             }
         }
     }

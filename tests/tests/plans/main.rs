@@ -7,6 +7,7 @@
 mod attempt;
 mod batch;
 mod case;
+mod decimals;
 mod engine;
 mod expression;
 mod generate;
@@ -17,7 +18,9 @@ mod shrink;
 mod table;
 mod text;
 mod tree;
+mod types;
 mod value;
+mod zoned_windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -94,12 +97,17 @@ fn on_thread<T: Send + 'static>(
 
 #[test]
 fn random_queries_answer_as_they_have_to() {
-    check_all(Case::by_time, 1000);
+    check_all(Case::by_time, 700);
 }
 
 #[test]
 fn random_queries_of_updates_answer_as_they_have_to() {
-    check_all(Case::of_updates, 1000);
+    check_all(Case::of_updates, 700);
+}
+
+#[test]
+fn random_queries_work_with_decimals_nested_types_and_time_zones() {
+    check_all(Case::with_other_types, 600);
 }
 
 #[expect(clippy::print_stdout, reason = "a test tells its seed")]

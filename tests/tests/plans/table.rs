@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::random::Random;
 use super::tree::{Column, Role};
+use super::types::Types;
 use super::value::{START_MS, Type, Value};
 
 /// Time between two batches of a table.
@@ -27,6 +28,8 @@ pub(crate) struct Table {
     pub(crate) bound_ms: i64,
     /// Whether the planner is told that it ends.
     pub(crate) bounded: bool,
+    /// The same for all tables of a case.
+    pub(crate) types: Types,
     first_ms: i64,
 }
 
@@ -41,6 +44,7 @@ impl Table {
                 precision,
                 bound_ms: random.between(0, 4) * 1000,
                 bounded: random.percent(50),
+                types: Types::default(),
                 first_ms: 250 + 400 * index as i64,
             };
             for batch in 0..random.between(0, 6) {
@@ -53,7 +57,15 @@ impl Table {
         let rows = (0..random.between(0, 5))
             .map(|_| vec![integer(random, 0, 4), integer(random, -5, 20), text(random)]);
         let batches = vec![rows.collect()];
-        all.push(Self { name: "d", batches, precision, bound_ms: 0, bounded: true, first_ms: 0 });
+        all.push(Self {
+            name: "d",
+            batches,
+            precision,
+            bound_ms: 0,
+            bounded: true,
+            types: Types::default(),
+            first_ms: 0,
+        });
         all
     }
 
@@ -68,7 +80,15 @@ impl Table {
                 lines.push([&random.pick(&rows)[..], &[kind]].concat());
             }
         }
-        Self { name: "c", batches, precision: 3, bound_ms: 0, bounded: false, first_ms: 450 }
+        Self {
+            name: "c",
+            batches,
+            precision: 3,
+            bound_ms: 0,
+            bounded: false,
+            types: Types::default(),
+            first_ms: 450,
+        }
     }
 
     pub(crate) fn upserts(random: &mut Random) -> Self {
@@ -127,15 +147,14 @@ impl Table {
         for column in Self::columns(index) {
             // Writing into a string does not fail.
             let _ = match column.role {
-                Role::Event => write!(columns, "ts TIMESTAMP({precision}), "),
+                Role::Event => write!(columns, "ts {}({precision}), ", self.types.timestamp()),
                 Role::Processing => write!(columns, "pt AS PROCTIME(), "),
-                _ => write!(columns, "{} {}, ", column.name, column.of.sql()),
+                _ => write!(columns, "{} {}, ", column.name, self.types.name(column.of)),
             };
         }
-        let batches = self
-            .batches
-            .iter()
-            .map(|rows| rows.iter().map(|row| json(index, row)).collect::<Vec<_>>().join("\n"));
+        let batches = self.batches.iter().map(|rows| {
+            rows.iter().map(|row| json(self.types, index, row)).collect::<Vec<_>>().join("\n")
+        });
         let rows = batches.collect::<Vec<_>>().join("\n\n");
         let name = self.name;
         if index == LOOKUP {
@@ -163,9 +182,11 @@ impl Table {
     }
 }
 
-fn json(index: usize, row: &[Value]) -> String {
+fn json(types: Types, index: usize, row: &[Value]) -> String {
     let names = Table::columns(index).into_iter().map(|it| it.name).chain(["op".to_owned()]);
-    let fields = names.zip(row).map(|(name, value)| format!("\"{name}\": {}", value.json()));
+    let fields = names.zip(row).map(|(name, value)| {
+        format!("\"{name}\": {}", if name == "op" { value.json() } else { types.json(value) })
+    });
     format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
 }
 

@@ -5,6 +5,7 @@ use super::tree::{
     Aggregate, Bound, Call, Cut, Function, Interval, Join, JoinKind, Node, Op, Over, OverCall,
     Question, Semi, Set, Subquery,
 };
+use super::types::Types;
 
 /// The engine that the SQL is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub(crate) enum Dialect {
 
 /// Writes a query.
 pub(crate) fn query(root: &Node, tables: &[Table], dialect: Dialect) -> String {
-    let mut text = Text { tables, dialect, with: Vec::new() };
+    let mut text = Text { tables, types: tables[0].types, dialect, with: Vec::new() };
     let body = text.select(root);
     if text.with.is_empty() {
         return body;
@@ -26,6 +27,7 @@ pub(crate) fn query(root: &Node, tables: &[Table], dialect: Dialect) -> String {
 
 struct Text<'a> {
     tables: &'a [Table],
+    types: Types,
     dialect: Dialect,
     /// What stands in WITH.
     with: Vec<String>,
@@ -73,10 +75,12 @@ impl Text<'_> {
             Op::Scan(_) | Op::Window { .. } => format!("SELECT * FROM {}", self.relation(node)),
             Op::Select { input, items, filter } => {
                 let name = |index: usize| name(input, index);
-                let items = items.iter().map(|item| item.sql(&name));
+                let items = items.iter().map(|item| item.sql(self.types, &name));
                 let head = head(node, items);
                 let from = self.relation(input);
-                let filter = filter.as_ref().map(|filter| format!(" WHERE {}", filter.sql(&name)));
+                let filter = filter
+                    .as_ref()
+                    .map(|filter| format!(" WHERE {}", filter.sql(self.types, &name)));
                 format!("SELECT {head} FROM {from}{}", filter.unwrap_or_default())
             }
             Op::Distinct { input, items } => {
@@ -129,7 +133,7 @@ impl Text<'_> {
             Question::In(l, r) => {
                 format!("CAST({} IN (SELECT {} {rest}) AS BIGINT)", name(left, *l), name(right, *r))
             }
-            Question::Scalar(call) => format!("(SELECT {} {rest})", call_text(call, right)),
+            Question::Scalar(call) => format!("(SELECT {} {rest})", self.call(call, right)),
         };
         format!("SELECT {} FROM {}", head(node, names(left).chain([answer])), self.relation(left))
     }
@@ -156,9 +160,9 @@ impl Text<'_> {
                 let function = if *by < 0 { "LAG" } else { "LEAD" };
                 format!("{function}({}, {}) OVER ({window})", name(input, *column), by.abs())
             }
-            OverCall::Range(call) => format!("{} OVER ({window})", call_text(call, input)),
+            OverCall::Range(call) => format!("{} OVER ({window})", self.call(call, input)),
             OverCall::Rows(call, back) => {
-                format!("{} OVER ({window} ROWS {back} PRECEDING)", call_text(call, input))
+                format!("{} OVER ({window} ROWS {back} PRECEDING)", self.call(call, input))
             }
         };
         let qualify = at_most.map(|most| format!(" QUALIFY {call} <= {most}")).unwrap_or_default();
@@ -182,13 +186,13 @@ impl Text<'_> {
         let Aggregate { input, filter, keys, rollup, calls, having } = aggregate;
         let of_input = |index: usize| name(input, index);
         let outputs = keys.iter().map(|key| of_input(*key));
-        let outputs = outputs.chain(calls.iter().map(|call| call_text(call, input)));
+        let outputs = outputs.chain(calls.iter().map(|call| self.call(call, input)));
         let outputs = outputs.collect::<Vec<_>>();
         let from = self.relation(input);
         let mut text = format!("SELECT {} FROM {from}", head(node, outputs.iter().cloned()));
         if let Some(filter) = filter {
             text += " WHERE ";
-            text += &filter.sql(&of_input);
+            text += &filter.sql(self.types, &of_input);
         }
         if !keys.is_empty() {
             let keys = outputs[..keys.len()].join(", ");
@@ -198,7 +202,7 @@ impl Text<'_> {
         }
         if let Some(having) = having {
             text += " HAVING ";
-            text += &having.sql(&|index| outputs[index].clone());
+            text += &having.sql(self.types, &|index| outputs[index].clone());
         }
         text
     }
@@ -218,7 +222,7 @@ impl Text<'_> {
             Bound::Interval(interval) => on.push(within(interval, left, right)),
             Bound::Lookup(_) | Bound::None => {}
         }
-        on.extend(condition.as_ref().map(|condition| condition.sql(&of_both)));
+        on.extend(condition.as_ref().map(|condition| condition.sql(self.types, &of_both)));
         let kind = match kind {
             JoinKind::Inner => "JOIN",
             JoinKind::Left => "LEFT JOIN",
@@ -253,6 +257,32 @@ impl Text<'_> {
         format!(
             "SELECT {head} FROM {left_text} WHERE {before} (SELECT {item} FROM {right_text}{conditions})"
         )
+    }
+
+    fn call(&self, call: &Call, input: &Node) -> String {
+        let column = name(input, call.column);
+        let text = match call.function {
+            Function::Rows => "COUNT(*)".to_owned(),
+            Function::Count => format!("COUNT({column})"),
+            Function::CountDistinct => format!("COUNT(DISTINCT {column})"),
+            Function::Sum => format!("SUM({column})"),
+            Function::Min => format!("MIN({column})"),
+            Function::Max => format!("MAX({column})"),
+            Function::Average => format!("AVG({column})"),
+            Function::Variance => format!("VAR_POP({column})"),
+            Function::ListAgg => format!("LISTAGG({column}, '/' ORDER BY {column})"),
+            Function::First => format!("FIRST_VALUE({column} ORDER BY {column} NULLS LAST)"),
+            Function::Last => format!("LAST_VALUE({column} ORDER BY {column} NULLS FIRST)"),
+        };
+        match &call.filter {
+            None => text,
+            Some(filter) => {
+                format!(
+                    "{text} FILTER (WHERE {})",
+                    filter.sql(self.types, &|index| name(input, index))
+                )
+            }
+        }
     }
 }
 
@@ -297,28 +327,5 @@ fn within(interval: &Interval, left: &Node, right: &Node) -> String {
         format!("{left} > {lower} AND {left} < {upper}")
     } else {
         format!("{left} BETWEEN {lower} AND {upper}")
-    }
-}
-
-fn call_text(call: &Call, input: &Node) -> String {
-    let column = name(input, call.column);
-    let text = match call.function {
-        Function::Rows => "COUNT(*)".to_owned(),
-        Function::Count => format!("COUNT({column})"),
-        Function::CountDistinct => format!("COUNT(DISTINCT {column})"),
-        Function::Sum => format!("SUM({column})"),
-        Function::Min => format!("MIN({column})"),
-        Function::Max => format!("MAX({column})"),
-        Function::Average => format!("AVG({column})"),
-        Function::Variance => format!("VAR_POP({column})"),
-        Function::ListAgg => format!("LISTAGG({column}, '/' ORDER BY {column})"),
-        Function::First => format!("FIRST_VALUE({column} ORDER BY {column} NULLS LAST)"),
-        Function::Last => format!("LAST_VALUE({column} ORDER BY {column} NULLS FIRST)"),
-    };
-    match &call.filter {
-        None => text,
-        Some(filter) => {
-            format!("{text} FILTER (WHERE {})", filter.sql(&|index| name(input, index)))
-        }
     }
 }

@@ -16,6 +16,28 @@ pub(crate) enum Cut {
     Cumulate(i64, i64),
 }
 
+impl Cut {
+    /// Returns the start and end of each window that contains a time.
+    pub(crate) fn windows(self, ms: i64) -> Vec<(i64, i64)> {
+        match self {
+            Self::Tumble(size) => {
+                let start = ms.div_euclid(size) * size;
+                vec![(start, start + size)]
+            }
+            Self::Hop(slide, size) => {
+                let last = ms.div_euclid(slide) * slide;
+                let starts = (0..size / slide).map(|back| last - back * slide);
+                starts.map(|start| (start, start + size)).collect()
+            }
+            Self::Cumulate(step, size) => {
+                let start = ms.div_euclid(size) * size;
+                let ends = (1..=size / step).map(|steps| start + steps * step);
+                ends.filter(|end| ms < *end).map(|end| (start, end)).collect()
+            }
+        }
+    }
+}
+
 /// A window shape and its time attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Window {

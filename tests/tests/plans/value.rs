@@ -16,18 +16,6 @@ pub(crate) enum Type {
     Time,
 }
 
-impl Type {
-    pub(crate) fn sql(self) -> &'static str {
-        match self {
-            Self::Int => "BIGINT",
-            Self::Float => "DOUBLE",
-            Self::Text => "STRING",
-            Self::Bool => "BOOLEAN",
-            Self::Time => "TIMESTAMP(6)",
-        }
-    }
-}
-
 #[derive(Debug, Clone)]
 pub(crate) enum Value {
     Null,
@@ -36,6 +24,8 @@ pub(crate) enum Value {
     Text(String),
     Bool(bool),
     Time(i64),
+    /// A `TIMESTAMP_LTZ` that the engine emitted. The interpreter has only times in UTC.
+    Instant(i64),
 }
 
 impl PartialEq for Value {
@@ -88,16 +78,6 @@ impl Value {
         }
     }
 
-    pub(crate) fn sql(&self, of: Type) -> String {
-        match self {
-            Self::Null => format!("CAST(NULL AS {})", of.sql()),
-            Self::Float(number) => format!("CAST({number:.1} AS DOUBLE)"),
-            Self::Text(text) => format!("'{text}'"),
-            Self::Time(_) => format!("TIMESTAMP '{self}'"),
-            _ => self.to_string(),
-        }
-    }
-
     pub(crate) fn json(&self) -> String {
         match self {
             Self::Null => "null".to_owned(),
@@ -119,7 +99,7 @@ impl Display for Value {
             Self::Float(_) => write!(f, "{:.6}", self.number() + 1.234e-8),
             Self::Text(text) => f.write_str(text),
             Self::Bool(truth) => f.write_str(if *truth { "TRUE" } else { "FALSE" }),
-            Self::Time(micros) => {
+            Self::Time(micros) | Self::Instant(micros) => {
                 let day = if *micros < START_MS * 1000 { "2023-12-31" } else { "2024-01-01" };
                 let rest = micros.rem_euclid(86_400_000_000);
                 let (seconds, fraction) = (rest / 1_000_000, rest % 1_000_000);

@@ -29,7 +29,6 @@ pub(crate) fn query(random: &mut Random) -> Node {
 /// Makes a query of changelogs, joins without a bound, subqueries, set operations, UNNEST, ROLLUP, Top-N, LIMIT,
 /// RAND, OVER and sessions.
 pub(crate) fn query_of_updates(random: &mut Random) -> Node {
-    let depth = 1 + random.below(3);
     let more_functions = &[
         Function::Average,
         Function::Variance,
@@ -37,12 +36,15 @@ pub(crate) fn query_of_updates(random: &mut Random) -> Node {
         Function::First,
         Function::Last,
     ];
+    Generator { random, named: 0, more_functions }.root_of_updates()
+}
+
+/// Makes either kind of query, without the aggregates that need a DOUBLE or a STRING.
+pub(crate) fn query_for_any_types(random: &mut Random, of_updates: bool) -> Node {
+    let more_functions = if of_updates { &[Function::First, Function::Last][..] } else { &[] };
     let mut generator = Generator { random, named: 0, more_functions };
-    if generator.random.percent(20) {
-        generator.in_order_of_time()
-    } else {
-        generator.updated(depth)
-    }
+    let root = if of_updates { generator.root_of_updates() } else { generator.root() };
+    finished(root, &mut generator.named)
 }
 
 /// Makes sure that a query is a SELECT of columns that have a value of their own.
@@ -88,6 +90,11 @@ impl Generator<'_> {
                 self.distinct(rows)
             }
         }
+    }
+
+    fn root_of_updates(&mut self) -> Node {
+        let depth = 1 + self.random.below(3);
+        if self.random.percent(20) { self.in_order_of_time() } else { self.updated(depth) }
     }
 
     /// Makes rows without regard to their time.

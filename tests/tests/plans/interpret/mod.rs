@@ -11,7 +11,7 @@ mod updated;
 use std::cell::Cell;
 
 use super::table::{CHANGELOG, LOOKUP, Table, UPSERTS};
-use super::tree::{Bound, Cut, Join, Node, Op, Window};
+use super::tree::{Bound, Join, Node, Op, Window};
 use super::value::Value;
 
 /// A row of some node.
@@ -147,26 +147,10 @@ fn scan_mark(table: &Table, before_ms: Option<i64>) -> i64 {
 /// Returns a row once for each of its windows, with their start, end and time.
 fn windows_of(row: &Row, window: Window, time: usize) -> Vec<Row> {
     let Some(ms) = row.values[time].ms() else { return Vec::new() };
-    let windows = match window.cut {
-        Cut::Tumble(size) => {
-            let start = ms.div_euclid(size) * size;
-            vec![(start, start + size)]
-        }
-        Cut::Hop(slide, size) => {
-            let last = ms.div_euclid(slide) * slide;
-            let starts = (0..size / slide).map(|back| last - back * slide);
-            starts.map(|start| (start, start + size)).collect()
-        }
-        Cut::Cumulate(step, size) => {
-            let start = ms.div_euclid(size) * size;
-            let ends = (1..=size / step).map(|steps| start + steps * step);
-            ends.filter(|end| ms < *end).map(|end| (start, end)).collect()
-        }
-    };
     let with = |(start, end): (i64, i64)| {
         let added = [start, end, end - 1].map(|ms| Value::Time(ms * 1000));
         let values = row.values.iter().cloned().chain(added).collect();
         Row { values, ..*row }
     };
-    windows.into_iter().map(with).collect()
+    window.cut.windows(ms).into_iter().map(with).collect()
 }
