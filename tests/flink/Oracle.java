@@ -17,15 +17,18 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMap
 import org.apache.flink.table.api.EnvironmentSettings;
 import org.apache.flink.table.api.Table;
 import org.apache.flink.table.api.TableEnvironment;
+import org.apache.flink.table.api.TableResult;
 import org.apache.flink.table.planner.codegen.ExpressionReducer;
 import org.apache.flink.table.planner.operations.PlannerQueryOperation;
 import org.apache.flink.types.Row;
 import org.apache.flink.types.RowKind;
 import org.apache.flink.util.CloseableIterator;
+import org.codehaus.commons.compiler.CompileException;
 
 /**
  * Evaluates queries of one STRING column in Flink. Each line of input is a JSON object with "zone"
- * and "query". Each line of output is one with "rows" or with "error".
+ * and "query". Each line of output is one with "rows" or with "error". An error is also
+ * "refused" if Flink cannot plan or compile the query.
  */
 public class Oracle {
     private final TableEnvironment flink =
@@ -45,13 +48,16 @@ public class Oracle {
 
     private Map<String, Object> answer(JsonNode question) {
         var answer = new LinkedHashMap<String, Object>();
+        boolean started = false;
         try {
             flink.getConfig().setLocalTimeZone(ZoneId.of(question.get("zone").asText()));
             Table table = flink.sqlQuery(question.get("query").asText());
             RexLiteral constant = fold(table);
             var rows = new ArrayList<String>();
             if (constant == null) {
-                run(table, rows);
+                TableResult job = table.execute();
+                started = true;
+                collect(job, rows);
             } else {
                 rows.add(constant.getValueAs(String.class));
             }
@@ -62,6 +68,9 @@ public class Oracle {
                 cause = cause.getCause();
             }
             answer.put("error", String.valueOf(cause).lines().findFirst().orElse(""));
+            if (!started || cause instanceof CompileException) {
+                answer.put("refused", true);
+            }
         }
         return answer;
     }
@@ -88,9 +97,9 @@ public class Oracle {
         return folded.get(0) instanceof RexLiteral literal ? literal : null;
     }
 
-    /** Runs a streaming job and applies its changes to the rows. */
-    private static void run(Table table, List<String> rows) throws Exception {
-        try (CloseableIterator<Row> changes = table.execute().collect()) {
+    /** Applies the changes that a streaming job emits to the rows. */
+    private static void collect(TableResult job, List<String> rows) throws Exception {
+        try (CloseableIterator<Row> changes = job.collect()) {
             while (changes.hasNext()) {
                 Row change = changes.next();
                 String value = (String) change.getField(0);

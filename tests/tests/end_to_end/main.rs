@@ -8,6 +8,7 @@ mod before_end;
 mod chaos;
 mod command_line;
 mod examples;
+mod flink;
 mod four_way;
 mod killed;
 mod late_failures;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
     trials.extend(examples::trials());
     trials.extend(manual::trials());
     trials.extend(scripts::trials());
+    trials.extend(flink::trials());
     trials.extend(late_failures::trials());
     trials.extend(nexmark::trials());
     trials.extend(four_way::trials());
