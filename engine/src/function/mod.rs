@@ -94,7 +94,7 @@ pub use time_zone::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
     WITH_TIME_ZONE, ZONE_FUNCTIONS, at_time_zone, shown_in_zone,
 };
-pub use variant::{Applies, Variant, function_for, sql_name, variants, with_sql_names};
+pub use variant::{Applies, Variant, function_for, sql_name, variants};
 pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
 

@@ -92,26 +92,3 @@ pub fn sql_name(function: &str) -> &str {
     let form = || FORMS.iter().find(|(known, _)| *known == function).map(|(_, name)| *name);
     variant.and_then(|variant| variant.sql_names.first().copied()).or_else(form).unwrap_or(function)
 }
-
-/// Replaces the registered names of the calls in a plan or a message with their names in SQL.
-#[must_use]
-pub fn with_sql_names(text: &str) -> String {
-    let is_of_name = |character: char| character.is_alphanumeric() || character == '_';
-    let mut out = String::with_capacity(text.len());
-    for piece in text.split_inclusive('(') {
-        let Some(call) = piece.strip_suffix('(') else {
-            out.push_str(piece);
-            break;
-        };
-        let (before, written) = call.split_at(call.trim_end_matches(is_of_name).len());
-        let function = written.to_lowercase();
-        out.push_str(before);
-        match sql_name(&function) {
-            name if name == function => out.push_str(written),
-            name if written == function => out.push_str(name),
-            name => out.push_str(&name.to_uppercase()),
-        }
-        out.push('(');
-    }
-    out
-}

@@ -9,6 +9,7 @@ mod literal;
 mod operators;
 #[cfg(test)]
 mod tests;
+mod variant_names;
 
 pub mod sentence;
 
@@ -28,6 +29,8 @@ use self::function_names::{
     RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
+pub(crate) use self::variant_names::use_sql_names;
+use self::variant_names::{sql_name, with_sql_names};
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::{in_plain_words, is_foreign};
 
@@ -198,7 +201,7 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
     if let (TO_COARSER, [value, _]) = (call.name(), args.as_slice()) {
         return Some(format!("CAST({value} AS {})", type_sql(call.return_type())));
     }
-    Some(format!("{}({})", call.name().to_uppercase(), args.join(", ")))
+    Some(format!("{}({})", sql_name(call.name()).to_uppercase(), args.join(", ")))
 }
 
 /// Returns the name of a column that is an expression.
@@ -254,7 +257,7 @@ pub fn aggregate_sql(function: &str, arguments: &[Arc<dyn PhysicalExpr>]) -> Str
         // DataFusion rewrites DISTINCT to a GROUP BY whose key has this name.
         name.is_some_and(|name| name.contains('(') || name == "alias1")
     };
-    let function = aggregate_name(function).to_uppercase();
+    let function = sql_name(aggregate_name(function)).to_uppercase();
     if arguments.iter().any(is_made) {
         return format!("{function}(…)");
     }
@@ -367,11 +370,12 @@ const PREFIXES: &[&str] = &[
     "Invalid argument error: ",
 ];
 
-/// Replaces Arrow type names in a message with SQL type names.
+/// Replaces Arrow type names and the names of variants in a message with their names in SQL.
 #[must_use]
 pub fn with_sql_types(message: &str) -> String {
+    let message = with_sql_names(message);
     let mut out = String::with_capacity(message.len());
-    let mut rest = message;
+    let mut rest = message.as_str();
     while !rest.is_empty() {
         let end = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
         if let Some((text, length)) = in_parentheses(rest, end) {

@@ -7,7 +7,6 @@ mod words;
 
 use datafusion::common::Diagnostic;
 use datafusion::error::DataFusionError;
-use rainstorm_engine::function::with_sql_names;
 use rainstorm_engine::wording::tidy;
 use sqlparser::ast::{Query, Spanned, Visit};
 use sqlparser::tokenizer::Span;
@@ -128,7 +127,7 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
             let span = diagnostic.and_then(|diagnostic| diagnostic.span);
             let span = span.filter(|_| place == Place::Expression);
             let span = span.as_ref().map_or_else(Span::empty, span_from);
-            let mut sql_error = SqlError::at(code, span, with_sql_names(&message));
+            let mut sql_error = SqlError::at(code, span, message);
             sql_error.help = help.or_else(|| {
                 let help = diagnostic.and_then(|diagnostic| diagnostic.helps.first());
                 help.map(|help| tidy(&help.message))

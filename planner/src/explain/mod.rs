@@ -6,7 +6,6 @@ use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
-use rainstorm_engine::function::with_sql_names;
 use rainstorm_engine::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
@@ -95,7 +94,7 @@ fn properties_text(node: &Derived<'_>) -> String {
 /// DataFusion turns COUNT(*) into COUNT(1), and keeps the original spelling in an alias.
 fn in_sql(text: &str) -> String {
     let named = "count(*) AS count(*)";
-    with_sql_types(&with_sql_names(text))
+    with_sql_types(text)
         .replace("count(1)", "count(*)")
         .replace(named, "count(*)")
         .replace(named, "count(*)")

@@ -31,6 +31,7 @@ use super::{
 };
 use crate::time::ClockRef;
 use crate::wording::function_names::{DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN};
+use crate::wording::use_sql_names;
 
 /// All functions, by name and alias. Lookup is case-insensitive.
 ///
@@ -48,6 +49,7 @@ pub struct Registry {
 /// Functions of the current time read `clock`.
 #[must_use]
 pub fn registry(clock: &ClockRef) -> Registry {
+    use_sql_names(super::sql_name);
     let mut expr_planners = SessionStateDefaults::default_expr_planners();
     expr_planners.push(Arc::new(LongQuotients));
     expr_planners.push(Arc::new(Links));

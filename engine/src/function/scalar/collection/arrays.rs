@@ -87,16 +87,19 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         overloaded(array_sort_udf(), sort, |types| types.get(1) == Some(&Boolean)),
         overloaded(array_prepend_udf(), Arc::clone(&prepend), has_array_first),
         prepend,
-        Derived::new("array_remove_v2", array_remove_all_udf(), remove).udf(),
+        Derived::new("array_remove_v2", array_remove_all_udf(), |_, args| remove(&args)).udf(),
         Derived::new("flink_array_append", array_append_udf(), null_on_null_array).udf(),
         Derived::new("flink_array_concat", array_concat_udf(), null_on_null).udf(),
         Derived::new("flink_array_join", array_to_string_udf(), null_on_null).udf(),
-        Derived::new("flink_array_intersect", array_intersect_udf(), intersect).udf(),
+        Derived::new("flink_array_intersect", array_intersect_udf(), |_, args| intersect(&args))
+            .udf(),
         Derived::new("flink_array_element", array_element_udf(), element).udf(),
-        Derived::new("flink_array_position", array_positions_udf(), position)
+        Derived::new("flink_array_position", array_positions_udf(), |_, args| position(&args))
             .returning(Int32)
             .udf(),
-        Derived::new("flink_cardinality", cardinality_udf(), cardinality).returning(Int32).udf(),
+        Derived::new("flink_cardinality", cardinality_udf(), |_, args| cardinality(&args))
+            .returning(Int32)
+            .udf(),
         SimpleUdf::coercing(FLINK_ARRAY_SLICE, |it| array_with(it, &DataType::Int64), same, slice)
             .udf(),
     ]
@@ -172,18 +175,18 @@ fn against_needles(args: &ScalarFunctionArgs, arrays: &ListArray) -> Result<DynC
     Ok(make_comparator(arrays.values(), &needles, SortOptions::default())?)
 }
 
-fn remove(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
-    let Some(arrays) = arrays_of(&args, 0)? else { return Ok(all_null(&args)) };
-    let compare = against_needles(&args, &arrays)?;
-    picked(&args, &arrays, |row, elements, kept| {
+fn remove(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let Some(arrays) = arrays_of(args, 0)? else { return Ok(all_null(args)) };
+    let compare = against_needles(args, &arrays)?;
+    picked(args, &arrays, |row, elements, kept| {
         kept.extend(elements.filter(|element| compare(*element, row).is_ne()));
         Some(())
     })
 }
 
-fn position(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
-    let Some(arrays) = arrays_of(&args, 0)? else { return Ok(all_null(&args)) };
-    let compare = against_needles(&args, &arrays)?;
+fn position(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let Some(arrays) = arrays_of(args, 0)? else { return Ok(all_null(args)) };
+    let compare = against_needles(args, &arrays)?;
     let of_row = |row| {
         let found = elements(&arrays, row)?.position(|element| compare(element, row).is_eq());
         Some(found.map_or(0, |index| index as i32 + 1))
@@ -192,14 +195,14 @@ fn position(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
     with_nulls(Arc::new(positions), nulls_of(&args.args, args.number_rows))
 }
 
-fn intersect(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
-    let Some((arrays, others)) = arrays_of(&args, 0)?.zip(arrays_of(&args, 1)?) else {
-        return Ok(all_null(&args));
+fn intersect(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let Some((arrays, others)) = arrays_of(args, 0)?.zip(arrays_of(args, 1)?) else {
+        return Ok(all_null(args));
     };
     let own = comparable(arrays.values())?;
     let other = comparable(&cast(others.values(), &arrays.value_type())?)?;
     let mut wanted = HashSet::new();
-    picked(&args, &arrays, |row, candidates, kept| {
+    picked(args, &arrays, |row, candidates, kept| {
         wanted.clear();
         wanted.extend(elements(&others, row)?.map(|element| other.row(element).data()));
         kept.extend(candidates.filter(|element| wanted.remove(own.row(*element).data())));
@@ -207,7 +210,7 @@ fn intersect(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
     })
 }
 
-fn cardinality(_: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
+fn cardinality(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let values = args.args[0].to_array(args.number_rows)?;
     let (arrays, maps) = (values.as_list_opt::<i32>(), values.as_map_opt());
     let of_row = |row| arrays.map_or_else(|| entries(maps?, row), |arrays| elements(arrays, row));

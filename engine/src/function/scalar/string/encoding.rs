@@ -100,13 +100,14 @@ pub fn is_charset(name: &str) -> bool {
 
 impl Charset {
     fn named(name: &str) -> Result<Self> {
-        match CHARSETS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
-            Some((_, charset)) => Ok(*charset),
-            None => exec_err!(
+        let found = CHARSETS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+        let Some((_, charset)) = found else {
+            return exec_err!(
                 "the character set '{name}' is not supported; use UTF-8, UTF-16, UTF-16BE, \
                  UTF-16LE, ISO-8859-1 or US-ASCII"
-            ),
-        }
+            );
+        };
+        Ok(*charset)
     }
 
     /// Writes `?` for a character that the set lacks.

@@ -7,7 +7,7 @@ use std::fmt::{Arguments, Write as _};
 #[derive(Default)]
 pub(super) struct Digits {
     /// ASCII digits without leading zeros. Zero has none.
-    digits: Vec<u8>,
+    ascii: Vec<u8>,
     point: isize,
     text: String,
 }
@@ -20,30 +20,29 @@ impl Digits {
         let _ = self.text.write_fmt(number);
         let (mantissa, exponent) = self.text.split_once('e').unwrap_or((&self.text, "0"));
         let fraction = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-        self.digits.clear();
-        self.digits
-            .extend(mantissa.bytes().filter(u8::is_ascii_digit).skip_while(|it| *it == b'0'));
+        self.ascii.clear();
+        self.ascii.extend(mantissa.bytes().filter(u8::is_ascii_digit).skip_while(|it| *it == b'0'));
         let shift = exponent.parse::<isize>().unwrap_or(0) - fraction as isize;
-        self.point = if self.digits.is_empty() { 1 } else { self.digits.len() as isize + shift };
+        self.point = if self.ascii.is_empty() { 1 } else { self.ascii.len() as isize + shift };
         self
     }
 
     fn at(&self, index: isize) -> char {
-        let digit = usize::try_from(index).ok().and_then(|index| self.digits.get(index));
+        let digit = usize::try_from(index).ok().and_then(|index| self.ascii.get(index));
         digit.map_or('0', |digit| char::from(*digit))
     }
 
     fn round(&mut self, kept: isize) {
         let carries = self.at(kept) >= '5';
-        self.digits.truncate(usize::try_from(kept).unwrap_or(0));
+        self.ascii.truncate(usize::try_from(kept).unwrap_or(0));
         if !carries {
             return;
         }
-        while self.digits.pop_if(|digit| *digit == b'9').is_some() {}
-        if let Some(last) = self.digits.last_mut() {
+        while self.ascii.pop_if(|digit| *digit == b'9').is_some() {}
+        if let Some(last) = self.ascii.last_mut() {
             *last += 1;
         } else {
-            self.digits.push(b'1');
+            self.ascii.push(b'1');
             self.point += 1;
         }
     }
@@ -84,7 +83,7 @@ impl Digits {
 
     /// Writes all digits, as `Double.toString` does.
     pub(super) fn shortest(&mut self, out: &mut String) {
-        let count = self.digits.len() as isize;
+        let count = self.ascii.len() as isize;
         if (-2..=7).contains(&self.point) {
             return self.fixed((count - self.point).max(1), false, out);
         }
