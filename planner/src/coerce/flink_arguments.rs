@@ -1,20 +1,19 @@
 //! Widens the arguments of functions whose results have wider types in the Flink dialect.
 
-use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
+use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
 use rainstorm_engine::function::aggregate_name;
 use rainstorm_engine::semantics::Semantics;
 
+use crate::normalize::composite_calls::SUMMED_PRECISION;
+
 /// Functions that DataFusion computes as FLOAT if their arguments are, and Flink always as DOUBLE.
 const OF_DOUBLES: &[&str] = &[
     "acos", "asin", "atan", "atan2", "cos", "cosh", "cot", "degrees", "exp", "ln", "log10",
     "radians", "sin", "sinh", "tan", "tanh",
 ];
-
-/// The precision of a decimal whose SUM has the maximum precision.
-pub(crate) const SUMMED_PRECISION: u8 = DECIMAL128_MAX_PRECISION - 10;
 
 /// Casts the FLOAT arguments of mathematical functions to DOUBLE, and the decimal argument of SUM
 /// so that the sum has 38 digits.

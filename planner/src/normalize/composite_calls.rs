@@ -22,10 +22,11 @@ use rainstorm_engine::function::{Composite, DecimalRules, Registry};
 use rainstorm_engine::semantics::Dialect;
 
 use crate::check::constants::constant_value;
-use crate::coerce::flink_arguments::SUMMED_PRECISION;
 use crate::inspect::internal_name;
 use crate::stream::unaliased;
 
+/// The precision of a decimal whose SUM has the maximum precision.
+pub(crate) const SUMMED_PRECISION: u8 = 28;
 /// The places to which a variance is rounded before its fraction is dropped, so that a rounding
 /// error does not turn 2 into 1.
 const SPREAD_PLACES: i32 = 7;

@@ -111,8 +111,8 @@ impl KeepingType {
 impl ScalarUDFImpl for KeepingType {
     fn name(&self) -> &'static str {
         match self.operation {
-            Operation::Ceil => "flink_ceil",
-            Operation::Floor => "flink_floor",
+            Operation::Ceil => "flink_ceil_number",
+            Operation::Floor => "flink_floor_number",
             Operation::Round => "flink_round",
             Operation::Truncate => "flink_truncate",
             Operation::Sign => "flink_sign",

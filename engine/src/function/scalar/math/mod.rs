@@ -28,8 +28,16 @@ pub(crate) const VARIANTS: &[Variant] = &[
         "is computed as LN(x) / LN(2), which may change the last digit",
     ),
     in_flink(&["power", "pow"], "flink_power", "always returns a DOUBLE, and never fails"),
-    in_flink(&["ceil"], "flink_ceil", "keeps an integer type, and gives a DECIMAL the scale 0"),
-    in_flink(&["floor"], "flink_floor", "keeps an integer type, and gives a DECIMAL the scale 0"),
+    in_flink(
+        &["ceil"],
+        "flink_ceil_number",
+        "keeps an integer type, and gives a DECIMAL the scale 0",
+    ),
+    in_flink(
+        &["floor"],
+        "flink_floor_number",
+        "keeps an integer type, and gives a DECIMAL the scale 0",
+    ),
     in_flink(
         &["round"],
         "flink_round",
