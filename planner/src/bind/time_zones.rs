@@ -1,14 +1,16 @@
-//! Rewrites AT TIME ZONE, and the functions that read the clock in the session's time zone.
+//! Rewrites AT TIME ZONE, literals of instants, and the functions that read the local clock.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::error::Result;
 use rainstorm_engine::function::{AS_INSTANT, AT_TIME_ZONE, WITH_TIME_ZONE};
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
-use rainstorm_engine::time::Zone;
-use sqlparser::ast::{CastKind, Expr, Function, FunctionArguments, Spanned, Value, VisitMut};
+use rainstorm_engine::time::{Zone, instant_type};
+use sqlparser::ast::{
+    CastKind, Expr, Function, FunctionArguments, Spanned, TypedString, Value, VisitMut,
+};
 
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::parse::{call, named_type};
+use crate::parse::{call, is_instant_literal, named_type};
 use crate::visit::change_expressions;
 
 /// Rewrites the expressions in a part of a statement.
@@ -27,6 +29,9 @@ pub(super) fn rewrite(node: &mut impl VisitMut, semantics: Semantics) -> Result<
             Some(Err(error)) => result = Err(fail(error)),
             None => {}
         },
+        Expr::TypedString(literal) if is_instant_literal(literal) => {
+            *expr = instant_literal(literal, semantics);
+        }
         Expr::Function(function) if semantics.zone != Zone::UTC => {
             if let Some(local) = local_clock(function) {
                 *expr = local;
@@ -79,11 +84,28 @@ fn local_clock(function: &Function) -> Option<Expr> {
     };
     let has_arguments =
         matches!(&function.args, FunctionArguments::List(list) if !list.args.is_empty());
-    (!has_arguments).then(|| Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(call("now", Vec::new(), function.name.span())),
-        data_type: named_type(&data_type),
-        array: false,
-        format: None,
-    })
+    (!has_arguments).then(|| cast(call("now", Vec::new(), function.name.span()), &data_type))
+}
+
+/// Gives a literal the precision that it is written with, at least milliseconds. Without an offset
+/// it is local time, or UTC in the Flink dialect.
+fn instant_literal(literal: &TypedString, semantics: Semantics) -> Expr {
+    let text = literal.value.to_string();
+    let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
+    let unit = match fraction.bytes().take_while(u8::is_ascii_digit).count() {
+        0..=3 => TimeUnit::Millisecond,
+        4..=6 => TimeUnit::Microsecond,
+        _ => TimeUnit::Nanosecond,
+    };
+    let value = Expr::Value(literal.value.clone());
+    if !semantics.is_flink() {
+        return cast(value, &instant_type(unit));
+    }
+    let utc = Expr::value(Value::SingleQuotedString(Zone::UTC.to_string()));
+    call(AT_TIME_ZONE, vec![cast(value, &DataType::Timestamp(unit, None)), utc], literal.value.span)
+}
+
+fn cast(value: Expr, to: &DataType) -> Expr {
+    let (expr, data_type) = (Box::new(value), named_type(to));
+    Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None }
 }

@@ -97,10 +97,10 @@ fn functions_of_time_give_what_flink_gives() {
 #[test]
 fn the_current_time_is_the_clocks() {
     check(&[
-        ("PROCTIME()", "2024-02-09T17:05:03.500"),
-        ("CURRENT_TIMESTAMP", "2024-02-09T17:05:03.500"),
+        ("PROCTIME()", "2024-02-09T17:05:03.500Z"),
+        ("CURRENT_TIMESTAMP", "2024-02-09T17:05:03.500Z"),
         ("LOCALTIMESTAMP", "2024-02-09T17:05:03.500"),
-        ("NOW()", "2024-02-09T17:05:03.500"),
+        ("NOW()", "2024-02-09T17:05:03.500Z"),
         ("CURRENT_DATE", "2024-02-09"),
         ("CURRENT_TIMESTAMP > ts", "true"),
     ]);

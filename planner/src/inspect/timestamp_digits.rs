@@ -5,7 +5,7 @@
 
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
-use rainstorm_engine::function::{AS_WRITTEN, sql_name};
+use rainstorm_engine::function::{AS_WRITTEN, ZONE_FUNCTIONS, sql_name};
 
 use super::Measure;
 
@@ -22,6 +22,7 @@ impl Measure for TimestampDigits {
         let of_call = |name: &str, args: &[Expr]| match (sql_name(name), args) {
             ("date_bin", [width, time, ..]) => digits_of_width(width).unwrap_or_else(|| of(time)),
             ("date_trunc" | "flink_floor" | "flink_ceil", [_, time, ..]) => of(time),
+            (name, [time, ..]) if ZONE_FUNCTIONS.contains(&name) => of(time),
             ("coalesce" | "nvl" | "ifnull" | "greatest" | "least" | "make_array", _) => {
                 args.iter().map(of).fold(Self::default(), Self::either)
             }

@@ -31,6 +31,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
+pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::settings::PARALLELISM_MAX;

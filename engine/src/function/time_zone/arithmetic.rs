@@ -39,7 +39,7 @@ pub(super) fn add(
     cast(&sums, instants.data_type())
 }
 
-/// Converts local times to instants. A repeated local time takes the offset of the instant in
+/// Converts rounded local times to instants. A repeated local time takes the offset of the instant in
 /// `near`, so that rounding within a repeated hour stays in the same pass through it.
 pub(super) fn instants_near(
     local: &ArrayRef,
@@ -51,10 +51,11 @@ pub(super) fn instants_near(
     let instant = |local: i64, near: i64| {
         let offset = zone.offset_at(near.div_euclid(per_second));
         let alike = local.checked_sub(i64::from(offset) * per_second)?;
-        if zone.offset_at(alike.div_euclid(per_second)) == offset {
+        if alike >= near || zone.offset_at(alike.div_euclid(per_second)) == offset {
             return Some(alike);
         }
-        zone.to_instant(local, per_second)
+        // A skipped time moves forward, but rounding down must not.
+        zone.to_instant(local, per_second).map(|time| if time > near { alike } else { time })
     };
     let instants: Int64Array = try_binary(&local, &numbers(near)?, |local, near| {
         instant(local, near).ok_or_else(out_of_range)

@@ -12,7 +12,9 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::{ScalarFunction, WindowFunction};
-use datafusion::logical_expr::{BinaryExpr, Cast, Expr, ExprSchemable, Operator, lit};
+use datafusion::logical_expr::{
+    BinaryExpr, Cast, Expr, ExprSchemable, Operator, WindowFrameBound, WindowFrameUnits, lit,
+};
 use rainstorm_engine::function::{
     ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, is_of_days, sql_name,
 };
@@ -41,7 +43,10 @@ impl Calendar<'_> {
         let rewritten = match &expr {
             Expr::ScalarFunction(call) => self.call(call, schema)?,
             Expr::BinaryExpr(operation) => self.sum(operation, schema)?,
-            Expr::WindowFunction(call) => with_typed_default(call, schema),
+            Expr::WindowFunction(call) => {
+                refuse_range_of_months(call, schema)?;
+                with_typed_default(call, schema)
+            }
             _ => None,
         };
         Ok(rewritten.map_or(Transformed::no(expr), Transformed::yes))
@@ -61,10 +66,12 @@ impl Calendar<'_> {
                 }
             }
             "timestampdiff" | "flink_timestampdiff" if is_of_instants() => {
-                let has_fixed_length = is(UNIVERSAL_UNITS)
-                    || is(CLOCK_UNITS)
-                    || (self.semantics.is_flink() && is(&["day", "week"]));
-                if has_fixed_length { self.in_utc(call, schema)? } else { local() }
+                let is_elapsed = is(UNIVERSAL_UNITS) || is(CLOCK_UNITS);
+                if is_elapsed || self.semantics.is_flink() {
+                    self.in_utc(call, schema)?
+                } else {
+                    local()
+                }
             }
             "date_trunc" | "flink_floor" | "flink_ceil" if !is(UNIVERSAL_UNITS) => {
                 return self.rounded(call, local, is(CLOCK_UNITS), schema);
@@ -128,7 +135,8 @@ impl Calendar<'_> {
     /// Rewrites `instant ± interval`, unless the interval has a fixed length.
     fn sum(&self, operation: &BinaryExpr, schema: &DFSchema) -> Result<Option<Expr>> {
         let BinaryExpr { left, op, right } = operation;
-        if !matches!(op, Operator::Plus | Operator::Minus) {
+        // Flink adds days and months in UTC.
+        if !matches!(op, Operator::Plus | Operator::Minus) || self.semantics.is_flink() {
             return Ok(None);
         }
         // The right operand is typed first, because the left one may be a long chain.
@@ -140,14 +148,10 @@ impl Calendar<'_> {
         if instant_type_of(time, schema).is_none() {
             return Ok(None);
         }
-        // In Flink, a day has 24 hours.
-        let has_calendar_days = !self.semantics.is_flink();
-        let varies = interval_of(by).is_none_or(|interval| {
-            interval.months != 0 || (has_calendar_days && interval.days != 0)
-        });
+        let varies = interval_of(by).is_none_or(|by| by.months != 0 || by.days != 0);
         let by = match by.get_type(schema) {
             Ok(DataType::Interval(IntervalUnit::MonthDayNano)) if varies => (**by).clone(),
-            Ok(DataType::Duration(_)) if has_calendar_days && is_of_days(by, schema) => {
+            Ok(DataType::Duration(_)) if is_of_days(by, schema) => {
                 self.functions.udf(INTERVAL_IN_DAYS)?.call(vec![(**by).clone()])
             }
             _ => return Ok(None),
@@ -196,6 +200,25 @@ fn with_typed_default(call: &WindowFunction, schema: &DFSchema) -> Option<Expr> 
         call.params.args[2] = Expr::Cast(Cast::new(Box::new(default.clone()), to));
         Expr::from(call)
     })
+}
+
+/// Rejects a RANGE of months over instants, because frames count months in UTC.
+fn refuse_range_of_months(call: &WindowFunction, schema: &DFSchema) -> Result<()> {
+    let has_months = |bound: &WindowFrameBound| match bound {
+        WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset) => {
+            interval_of(&lit(offset.clone())).is_some_and(|interval| interval.months != 0)
+        }
+        WindowFrameBound::CurrentRow => false,
+    };
+    let (frame, key) = (&call.params.window_frame, call.params.order_by.first());
+    let is_refused = frame.units == WindowFrameUnits::Range
+        && key.is_some_and(|key| instant_type_of(&key.expr, schema).is_some())
+        && (has_months(&frame.start_bound) || has_months(&frame.end_bound));
+    if !is_refused {
+        return Ok(());
+    }
+    let message = "a RANGE of months over a TIMESTAMP_LTZ outside UTC is not supported";
+    Err(fail(unsupported(Span::empty(), message).with_help("order by CAST(… AS TIMESTAMP)")))
 }
 
 /// Rejects a TO_CHAR pattern with a zone or an offset, because local time has neither.
