@@ -21,7 +21,7 @@ impl Measure for TimestampDigits {
         let of = |expr: &Expr| Self::of_definition(expr, column);
         let of_call = |name: &str, args: &[Expr]| match (sql_name(name), args) {
             ("date_bin", [width, time, ..]) => digits_of_width(width).unwrap_or_else(|| of(time)),
-            ("date_trunc" | "flink_floor" | "flink_ceil", [_, time, ..]) => of(time),
+            ("date_trunc" | "flink_floor_time" | "flink_ceil_time", [_, time, ..]) => of(time),
             (name, [time, ..]) if ZONE_FUNCTIONS.contains(&name) => of(time),
             ("coalesce" | "nvl" | "ifnull" | "greatest" | "least" | "make_array", _) => {
                 args.iter().map(of).fold(Self::default(), Self::either)

@@ -73,7 +73,7 @@ impl Calendar<'_> {
                     local()
                 }
             }
-            "date_trunc" | "flink_floor" | "flink_ceil" if !is(UNIVERSAL_UNITS) => {
+            "date_trunc" | "flink_floor_time" | "flink_ceil_time" if !is(UNIVERSAL_UNITS) => {
                 return self.rounded(call, local, is(CLOCK_UNITS), schema);
             }
             "date_bin" => {

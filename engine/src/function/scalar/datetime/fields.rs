@@ -22,10 +22,10 @@ use crate::time::nanos_of_unit;
 
 /// The name of `flink_extract(unit, time)`.
 pub const FLINK_EXTRACT: &str = "flink_extract";
-/// The name of `flink_floor(unit, time)`.
-pub const FLINK_FLOOR: &str = "flink_floor";
-/// The name of `flink_ceil(unit, time)`.
-pub const FLINK_CEIL: &str = "flink_ceil";
+/// The name of `flink_floor_time(unit, time)`.
+pub const FLINK_FLOOR: &str = "flink_floor_time";
+/// The name of `flink_ceil_time(unit, time)`.
+pub const FLINK_CEIL: &str = "flink_ceil_time";
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const SECOND: i64 = 1_000_000_000;
