@@ -177,7 +177,12 @@ fn local(expr: &Expr, schema: &DFSchema) -> Expr {
 /// Returns the unit that a constant names, in lower case and in the singular.
 fn unit_of(expr: &Expr) -> Option<String> {
     let name = constant_value(expr)?.try_as_str()??.to_lowercase();
-    Some(name.trim_matches(['\'', '"']).trim_end_matches('s').to_owned())
+    Some(
+        name.trim_matches(['\'', '"'])
+            .trim_start_matches("sql_tsi_")
+            .trim_end_matches('s')
+            .to_owned(),
+    )
 }
 
 fn interval_of(expr: &Expr) -> Option<IntervalMonthDayNano> {

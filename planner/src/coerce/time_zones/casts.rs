@@ -11,15 +11,17 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, TryCast, lit};
 use rainstorm_engine::function::{CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE};
+use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, is_instant, without_instants};
 
 /// Rewrites a cast whose result depends on the zone.
 pub(super) fn rewrite(
     expr: Expr,
     schema: &DFSchema,
-    zone: Zone,
+    semantics: Semantics,
     functions: &Registry,
 ) -> Result<Transformed<Expr>> {
+    let (zone, is_try) = (semantics.zone, matches!(expr, Expr::TryCast(_)));
     let Some((value, to)) = operand_and_type(&expr) else { return Ok(Transformed::no(expr)) };
     let Ok(from) = value.get_type(schema) else { return Ok(Transformed::no(expr)) };
     if !converts_instants(&from, &to) {
@@ -31,11 +33,15 @@ pub(super) fn rewrite(
         if local == from {
             return Ok(Transformed::no(expr));
         }
-        let local = Box::new(cast_in_zone(value.clone(), &local, zone, functions)?);
-        return Ok(Transformed::yes(match expr {
-            Expr::TryCast(_) => Expr::TryCast(TryCast::new(local, to)),
-            _ => Expr::Cast(Cast::new(local, to)),
-        }));
+        let local = cast_in_zone(value.clone(), &local, zone, functions)?;
+        return Ok(Transformed::yes(cast(local, to, is_try)));
+    }
+    if semantics.is_flink() && from.is_string() && is_instant(&to) {
+        // Flink's cast to TIMESTAMP accepts more forms of local time, but no offset.
+        let standard = call(TRY_CAST_IN_ZONE, value.clone(), &to, zone, functions)?;
+        let local = cast(value.clone(), without_instants(&to), is_try);
+        let forms = vec![standard, cast_in_zone(local, &to, zone, functions)?];
+        return Ok(Transformed::yes(functions.udf("coalesce")?.call(forms)));
     }
     let zone = match &to {
         DataType::Timestamp(_, Some(own)) if !is_instant(&to) => own.parse().unwrap_or(zone),
@@ -43,8 +49,13 @@ pub(super) fn rewrite(
         _ if zone == Zone::UTC && !to.is_nested() => return Ok(Transformed::no(expr)),
         _ => zone,
     };
-    let function = if matches!(expr, Expr::TryCast(_)) { TRY_CAST_IN_ZONE } else { CAST_IN_ZONE };
+    let function = if is_try { TRY_CAST_IN_ZONE } else { CAST_IN_ZONE };
     call(function, value.clone(), &to, zone, functions).map(Transformed::yes)
+}
+
+fn cast(value: Expr, to: DataType, is_try: bool) -> Expr {
+    let value = Box::new(value);
+    if is_try { Expr::TryCast(TryCast::new(value, to)) } else { Expr::Cast(Cast::new(value, to)) }
 }
 
 fn operand_and_type(expr: &Expr) -> Option<(&Expr, DataType)> {

@@ -48,9 +48,5 @@ pub(crate) fn localize_casts(plan: LogicalPlan, context: QueryContext<'_>) -> Re
     if semantics.version < SemanticsVersion::V2 {
         return Ok(plan);
     }
-    walk(
-        plan,
-        &[],
-        &[&|expr, schema| casts::rewrite(expr, schema, semantics.zone, context.functions)],
-    )
+    walk(plan, &[], &[&|expr, schema| casts::rewrite(expr, schema, semantics, context.functions)])
 }
