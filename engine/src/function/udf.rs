@@ -184,7 +184,17 @@ pub(super) type Call = fn(&ScalarUDF, ScalarFunctionArgs) -> Result<ColumnarValu
 
 /// Wraps a function so that `call` handles its invocations. Its name and types stay the same.
 pub(super) fn with_invoke(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Wrapped { inner, call }))
+    let signature = inner.signature().clone();
+    with_signature(signature, call, inner)
+}
+
+/// Like [`with_invoke`], but the function takes other arguments.
+pub(super) fn with_signature(
+    signature: Signature,
+    call: Call,
+    inner: Arc<ScalarUDF>,
+) -> Arc<ScalarUDF> {
+    Arc::new(ScalarUDF::from(Wrapped { inner, signature, call }))
 }
 
 /// Returns whether a function was made by [`with_invoke`].
@@ -195,6 +205,7 @@ pub(super) fn is_wrapped(function: &ScalarUDF) -> bool {
 #[derive(Debug)]
 struct Wrapped {
     inner: Arc<ScalarUDF>,
+    signature: Signature,
     call: Call,
 }
 
@@ -222,7 +233,7 @@ impl ScalarUDFImpl for Wrapped {
     }
 
     fn signature(&self) -> &Signature {
-        self.inner.signature()
+        &self.signature
     }
 
     fn coerce_types(&self, arg_types: &[DataType]) -> Result<Vec<DataType>> {

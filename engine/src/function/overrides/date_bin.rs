@@ -8,20 +8,31 @@ use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Int64Type, IntervalUnit, TimeUnit};
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, TypeSignature};
 
 use crate::function::internal::floor_cast::per_second;
-use crate::function::udf::with_invoke;
+use crate::function::udf::with_signature;
+use crate::time::instant_type;
 
 const NANOSECONDS: i64 = 1_000_000_000;
 const NANOSECONDS_PER_DAY: i64 = 86_400 * NANOSECONDS;
 
 /// Wraps the function if it is DATE_BIN.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if udf.name() == "date_bin" { with_invoke(call, udf) } else { udf }
+    if udf.name() != "date_bin" {
+        return udf;
+    }
+    // DataFusion would convert an instant to nanoseconds.
+    let mut signature = udf.signature().clone();
+    if let TypeSignature::OneOf(forms) = &mut signature.type_signature {
+        let width = DataType::Interval(IntervalUnit::MonthDayNano);
+        let form = |unit| TypeSignature::Exact(vec![width.clone(), instant_type(unit)]);
+        forms.extend([TimeUnit::Millisecond, TimeUnit::Microsecond].map(form));
+    }
+    with_signature(signature, call, udf)
 }
 
 fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
