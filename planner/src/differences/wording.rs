@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use arrow::datatypes::{DataType, Schema};
 use rainstorm_engine::function::{Applies, Variant, variants};
-use sqlparser::ast::{Expr, Value};
+use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 
 use super::outcome::Outcome;
 use super::samples::{Search, search};
@@ -23,6 +23,9 @@ pub(super) struct Site<'a> {
 
 /// The starts of the names of constructs that match a string against a pattern.
 const WITH_PATTERN: &[&str] = &["REGEXP", "SIMILAR", "TO_DATE", "TO_TIMESTAMP", "UNIX_TIMESTAMP"];
+
+/// The functions whose calls never have equal plans.
+const RANDOM: &[&str] = &["RAND", "RANDOM", "RAND_INTEGER", "UUID"];
 
 type Planned = Result<Outcome, SqlErrors>;
 
@@ -44,7 +47,7 @@ pub(super) fn describe(site: &Site<'_>, default: &Planned, flink: &Planned) -> O
         (Err(_), Err(_)) => return None,
     };
     let types = [default, flink].map(|outcome| outcome.field.data_type());
-    if default.exprs == flink.exprs && types[0] == types[1] {
+    if default.exprs == flink.exprs && types[0] == types[1] || is_called(site.expr, RANDOM) {
         return None;
     }
     let names = &flink.functions;
@@ -52,6 +55,14 @@ pub(super) fn describe(site: &Site<'_>, default: &Planned, flink: &Planned) -> O
     let reason =
         variant.map(|variant| format!(", where it {}", variant.difference)).unwrap_or_default();
     let found = match (default.exprs.as_slice(), flink.exprs.as_slice()) {
+        // The samples would not have a value for each key. Only a repeated key matters.
+        _ if is_called(site.expr, &["MAP"]) && !site.schema.fields().is_empty() => {
+            if has_constant_keys(site.expr) {
+                Search::Agree
+            } else {
+                Search::Impossible
+            }
+        }
         ([default], [flink]) => search([default, flink], site.schema, &texts(site.expr)),
         _ => Search::Impossible,
     };
@@ -97,10 +108,19 @@ fn is_called(expr: &Expr, names: &[&str]) -> bool {
         if names.iter().any(|name| name.eq_ignore_ascii_case(&call.name.to_string())))
 }
 
-/// Returns whether two types differ in more than the precision of a DECIMAL.
+fn has_constant_keys(map: &Expr) -> bool {
+    let Expr::Function(Function { args: FunctionArguments::List(list), .. }) = map else {
+        return false;
+    };
+    let keys = list.args.first();
+    !matches!(keys, Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(_)))))
+}
+
+/// Returns whether two types differ in more than the range of their numbers.
 fn is_retyped(types: [&DataType; 2]) -> bool {
     match types {
         [DataType::Decimal128(_, default), DataType::Decimal128(_, flink)] => default != flink,
+        [default, flink] if default.is_integer() && flink.is_integer() => false,
         [default, flink] => type_sql(default) != type_sql(flink),
     }
 }
