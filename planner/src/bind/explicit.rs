@@ -60,12 +60,23 @@ fn hide_grouping_id(select: &mut Select) {
     change_expressions(&mut select.having, hide);
 }
 
+/// Rewrites the empty key of `GROUP BY ()`. Beside other keys, it has no effect.
+fn spell_out_empty_key(select: &mut Select) {
+    let GroupByExpr::Expressions(keys, _) = &mut select.group_by else { return };
+    let had_keys = !keys.is_empty();
+    keys.retain(|key| !matches!(key, Expr::Tuple(values) if values.is_empty()));
+    if had_keys && keys.is_empty() {
+        keys.push(Expr::GroupingSets(vec![Vec::new()]));
+    }
+}
+
 struct Explicit;
 
 impl VisitorMut for Explicit {
     type Break = Infallible;
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Infallible> {
+        spell_out_empty_key(select);
         hide_grouping_id(select);
         for window in &mut select.named_window {
             if let NamedWindowExpr::WindowSpec(spec) = &mut window.1

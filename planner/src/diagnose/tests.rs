@@ -323,7 +323,7 @@ const REFUSED: &[&str] = &[
     "SELECT id IN (1, 'a', ts) FROM p",
     "SELECT k COLLATE de FROM p",
     "SELECT * FROM UNNEST(ARRAY[123, 4567]) AS u(a, b)",
-    "SELECT p2.ar.* FROM p2",
+    "SELECT (SELECT p2.*) FROM p2",
 ];
 
 #[test]

@@ -29,6 +29,14 @@ const FAMILIES: &[(&str, &[&str], &str)] = &[
         "there is no MATCH_RECOGNIZE; use LAG or LEAD",
     ),
     ("pattern function", &["FIRST", "LAST"], "use FIRST_VALUE or LAST_VALUE"),
+    ("function", &["ARRAY"], "write ARRAY[…], or (SELECT ARRAY_AGG(…) …) for a subquery"),
+    ("function", &["APPROX_COUNT_DISTINCT"], "use APPROX_DISTINCT"),
+    (
+        "internal function",
+        &["AGG_DECIMAL_", "HASH_CODE", "HIVE_AGG_", "SINGLE_VALUE"],
+        "it is not part of Flink's SQL",
+    ),
+    ("internal function", &["TRANSLATE3"], "use TRANSLATE"),
     ("multiset function", &["FUSION", "INTERSECTION"], "there is no type MULTISET"),
 ];
 

@@ -199,6 +199,11 @@ impl Visitor for Refusals {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         let (what, span, help) = match expr {
+            Expr::Convert { expr, .. } => ("CONVERT", expr.span(), "use CAST, ENCODE or DECODE"),
+            Expr::RLike { expr, .. } => ("RLIKE", expr.span(), "use REGEXP_LIKE"),
+            Expr::Prefixed { prefix, .. } if prefix.value.starts_with('_') => {
+                ("a character set before a literal", prefix.span, "all strings are UTF-8")
+            }
             Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span })
                 if as_keywords(expr).is_none() =>
             {

@@ -11,7 +11,7 @@ const SQL_FUNCTIONS: &str = "functions are built in, or written in SQL with CREA
 const THEN_INSERT: &str = "create the table, then INSERT INTO it";
 const ON_OBJECTS: &[&str] = &["CREATE", "DROP", "ALTER", "DESCRIBE", "SHOW CREATE"];
 
-/// Statements, as verbs, the objects that follow each verb, and a hint.
+/// Statements, as verbs, the objects that follow each verb, and a hint. Longer verbs come first.
 const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (ON_OBJECTS, &["CATALOG", "DATABASE", "SCHEMA"], ONE_DATABASE),
     (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE", "INDEX"], ""),
@@ -22,11 +22,11 @@ const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (&["TRUNCATE"], &["TABLE"], "INSERT OVERWRITE replaces the rows of a table"),
     (&["UPSERT"], &["INTO"], "use INSERT INTO an upsert table"),
     (&["LOAD", "UNLOAD"], &["MODULE"], SQL_FUNCTIONS),
-    (&["USE", "SHOW", "SHOW FULL"], &["MODULES"], SQL_FUNCTIONS),
+    (&["USE", "SHOW FULL", "SHOW"], &["MODULES"], SQL_FUNCTIONS),
     (&["ADD", "REMOVE"], &["JAR"], SQL_FUNCTIONS),
     (&["SHOW"], &["JARS", "PROCEDURES"], SQL_FUNCTIONS),
     (&["SHOW"], &["MODELS", "CONNECTIONS", "PARTITIONS", "MATERIALIZED TABLES"], ""),
-    (&["COMPILE", "COMPILE AND EXECUTE", "EXECUTE"], &["PLAN"], "submit the SQL itself"),
+    (&["COMPILE AND EXECUTE", "COMPILE", "EXECUTE"], &["PLAN"], "submit the SQL itself"),
     (&["STOP"], &["JOB"], "use rainstorm savepoint and rainstorm cancel"),
     (&["DESCRIBE"], &["JOB"], "use SHOW JOBS or EXPLAIN ANALYZE JOB"),
     (&["DESCRIBE"], &["FUNCTION"], "use SHOW FUNCTIONS"),
@@ -52,7 +52,7 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
     (&["UNIQUE ( SELECT"], "the UNIQUE predicate", ""),
     (&[", UNIQUE (", "CONSTRAINT _ UNIQUE"], "a UNIQUE constraint", "use a PRIMARY KEY"),
     (&["ON CONFLICT DO"], "INSERT … ON CONFLICT", "the last row of a key always wins"),
-    (&["^ TABLE", "FROM ( TABLE", "FROM TABLE _ ,", "AS TABLE"], "TABLE as a query", SELECT_ALL),
+    (&["^ TABLE", "FROM ( TABLE", "AS TABLE"], "TABLE as a query", SELECT_ALL),
     (&["AS MULTISET <", "MULTISET [", "MULTISET ( SELECT"], "type MULTISET", USE_ARRAY),
     (&["MULTISET UNION", "MULTISET INTERSECT", "MULTISET EXCEPT"], "type MULTISET", USE_ARRAY),
     (&["MEMBER OF", "SUBMULTISET OF", "IS A SET", "IS NOT A SET"], "type MULTISET", USE_ARRAY),
