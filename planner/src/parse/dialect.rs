@@ -73,7 +73,8 @@ impl Dialect for RainstormDialect {
     }
 
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
-        table_argument::partitions_subquery(parser).then_some(Ok(u8::MAX))
+        let partition = table_argument::partitions_subquery(parser).then_some(u8::MAX);
+        partition.or_else(|| json::precedence(parser)).map(Ok)
     }
 
     /// sqlparser would parse everything after `IS DISTINCT FROM` as its operand, even AND and OR.
@@ -99,10 +100,6 @@ impl Dialect for RainstormDialect {
             );
         }
         comparison::parse_between(parser, expr).or_else(|| json::parse_infix(parser, expr))
-    }
-
-    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
-        json::precedence(parser).map(Ok)
     }
 
     fn supports_select_expr_star(&self) -> bool {
