@@ -20,26 +20,26 @@ use crate::stream::{TimeColumn, time_of, unaliased};
 const BY_POSITION: &[&str] =
     &["first_value", "lag", "last_value", "lead", "nth_value", "ntile", "row_number"];
 
-fn option<'a>(table: &'a TableDefinition, key: &str) -> Option<&'a str> {
-    table.options.get(key).map(String::as_str)
+fn lacks(table: &TableDefinition, key: &str) -> bool {
+    !table.options.contains_key(key)
 }
 
 fn has(table: &TableDefinition, key: &str, wanted: &str) -> bool {
-    option(table, key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+    table.options.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
 }
 
 /// Returns the differences in how an INSERT writes its table.
 pub(super) fn of_insert(context: QueryContext<'_>, insert: &Insert) -> Vec<Difference> {
     let Some(table) = context.session.table(&insert.table.value) else { return Vec::new() };
     let (table, mut messages) = (&table.with_options(&insert.options), Vec::new());
-    let is_header_open = option(table, "csv.header").is_none() || has(table, "csv.header", "auto");
-    if has(table, "format", "csv") && is_header_open {
+    let is_header_open = lacks(table, "csv.header") || has(table, "csv.header", "auto");
+    if has(table, "format", "csv") && is_header_open && lacks(table, "csv.write-header") {
         let subject = format!("the CSV table '{}'", table.name);
         let message = contrast(&subject, "is written with a header", "without one");
-        messages.push(message + "; set 'csv.header' to choose");
+        messages.push(message + "; set 'csv.write-header' to choose");
     }
     let is_dynamic = insert.overwrite && insert.partition.len() < table.partitioned_by.len();
-    if is_dynamic && option(table, "sink.partition-overwrite-mode").is_none() {
+    if is_dynamic && lacks(table, "sink.partition-overwrite-mode") {
         let (default, flink) = ("replaces all partitions", "only those that get rows");
         let message = contrast("INSERT OVERWRITE", default, flink);
         messages.push(message + "; set 'sink.partition-overwrite-mode' to choose");
@@ -76,17 +76,16 @@ fn of_read(table: &TableDefinition) -> Vec<Difference> {
         column.data_type.is_string() && !table.partitioned_by.contains(&column.name)
     };
     if has(table, "format", "csv")
-        && option(table, "csv.null-literal").is_none()
+        && lacks(table, "csv.null-literal")
+        && lacks(table, "csv.empty-string-as-null")
         && table.physical_columns().any(is_stored_string)
     {
         let subject = format!("an empty CSV field in a STRING column of '{}'", table.name);
         let message = contrast(&subject, "is NULL", "an empty string");
-        messages.push(message + "; set 'csv.null-literal' to choose");
+        messages.push(message + "; set 'csv.empty-string-as-null' to choose");
     }
-    if ["csv.ignore-parse-errors", "json.ignore-parse-errors"]
-        .iter()
-        .any(|it| has(table, it, "true"))
-    {
+    let keys = ["csv.ignore-parse-errors", "json.ignore-parse-errors"];
+    if lacks(table, "on-error") && keys.iter().any(|key| has(table, key, "true")) {
         let subject = format!("with 'ignore-parse-errors', an invalid field of '{}'", table.name);
         messages.push(contrast(&subject, "drops its row", "becomes NULL"));
     }
