@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 
 use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
@@ -57,29 +57,7 @@ impl ScanSite {
                 })
             }
             LogicalPlan::SubqueryAlias(alias) => Self::of(&alias.input),
-            LogicalPlan::Filter(filter) => {
-                let mut site = Self::of(&filter.input)?;
-                for condition in split_conjunction(&filter.predicate) {
-                    let schema = filter.input.schema();
-                    // A volatile column must not be evaluated a second time.
-                    let is_volatile = |column: &Column| {
-                        let index = schema.index_of_column(column);
-                        index.is_ok_and(|index| site.columns[index].is_volatile())
-                    };
-                    if holds_subquery(condition)
-                        || site.inlines_too_much(condition, schema)
-                        || condition.column_refs().into_iter().any(is_volatile)
-                    {
-                        return None;
-                    }
-                    let condition = site.substitute(condition, schema)?;
-                    let at_source = site.watermark.is_none() && enforces(&site.table, &condition);
-                    let filters =
-                        if at_source { &mut site.filters } else { &mut site.later_filters };
-                    filters.push(condition);
-                }
-                Some(site)
-            }
+            LogicalPlan::Filter(filter) => Self::of_filter(filter),
             LogicalPlan::Projection(projection) => {
                 let mut site = Self::of(&projection.input)?;
                 let schema = projection.input.schema();
@@ -110,6 +88,29 @@ impl ScanSite {
                 first.then_some(site)
             }
         }
+    }
+
+    fn of_filter(filter: &Filter) -> Option<Self> {
+        let mut site = Self::of(&filter.input)?;
+        for condition in split_conjunction(&filter.predicate) {
+            let schema = filter.input.schema();
+            // A volatile column must not be evaluated a second time.
+            let is_volatile = |column: &Column| {
+                let index = schema.index_of_column(column);
+                index.is_ok_and(|index| site.columns[index].is_volatile())
+            };
+            if holds_subquery(condition)
+                || site.inlines_too_much(condition, schema)
+                || condition.column_refs().into_iter().any(is_volatile)
+            {
+                return None;
+            }
+            let condition = site.substitute(condition, schema)?;
+            let at_source = site.watermark.is_none() && enforces(&site.table, &condition);
+            let filters = if at_source { &mut site.filters } else { &mut site.later_filters };
+            filters.push(condition);
+        }
+        Some(site)
     }
 
     /// Replaces the plan's columns with their definitions over the table's columns.
