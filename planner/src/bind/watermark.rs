@@ -17,12 +17,12 @@ impl Binder<'_> {
         expr: &SqlExpr,
     ) -> Result<LogicalPlan> {
         let schema = rows.schema();
-        let time = match schema.columns().into_iter().find(|column| column.name == time) {
-            Some(column) => Expr::Column(column),
-            None => {
-                let path = time.split('.').map(Ident::new).collect();
-                self.expression(&SqlExpr::CompoundIdentifier(path), schema)?.unalias()
-            }
+        let column = schema.columns().into_iter().find(|column| column.name == time);
+        let time = if let Some(column) = column {
+            Expr::Column(column)
+        } else {
+            let path = time.split('.').map(Ident::new).collect();
+            self.expression(&SqlExpr::CompoundIdentifier(path), schema)?.unalias()
         };
         let expr = self.expression(expr, schema)?;
         // The watermark is compared with the event time, so both are instants or neither is.

@@ -28,7 +28,7 @@ impl Rows {
         let is_taken = |name: &str| WINDOW_COLUMNS.contains(&name);
         let renamed = |(index, column): (usize, Column)| {
             if is_taken(&column.name) {
-                Expr::Column(column).alias(internal_name(&format!("column {index}"), &[&schema]))
+                Expr::Column(column).alias(internal_name(format!("column {index}"), &[&schema]))
             } else {
                 Expr::Column(column)
             }
