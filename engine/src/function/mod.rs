@@ -86,6 +86,7 @@ pub use scalar::interval_arithmetic::EXACT_INTERVAL;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::{interval_times, is_of_days};
 pub(crate) use scalar::math::seeded::with_own_sequence;
+pub use scalar::math::seeded::with_own_sequences;
 pub use scalar::regexp::similar::SIMILAR_TO;
 pub use scalar::string::encoding::{DECODE_CHARSET, ENCODE_CHARSET, is_charset};
 pub use scalar::string::flink::FLINK_LOCATE;

@@ -1,7 +1,7 @@
 //! Applies the lengths and precisions that only the Flink dialect gives to casts and literals.
 //!
-//! `CHAR` is `CHAR(1)`, `TIME` is `TIME(0)`, binary types keep their lengths, and a TIMESTAMP
-//! literal has as many fractional digits as it is written with.
+//! `TIME` is `TIME(0)`, binary types keep their lengths, and a TIMESTAMP literal has as many
+//! fractional digits as it is written with.
 
 use rainstorm_engine::function::BINARY_LENGTH;
 use sqlparser::ast::{DataType, Expr, Interval, Spanned, TypedString, Value, VisitMut};
@@ -27,16 +27,22 @@ pub(super) fn apply_flink_types(node: &mut impl VisitMut) {
 }
 
 fn of_cast(cast: &Expr, declared: &str) -> Option<Expr> {
-    let with = |function, lengths: &[u64]| {
+    let with = |lengths: &[u64]| {
         let lengths = lengths.iter().map(|it| Expr::value(Value::Number(it.to_string(), false)));
-        Some(call(function, std::iter::once(cast.clone()).chain(lengths).collect(), cast.span()))
+        Some(call(
+            BINARY_LENGTH,
+            std::iter::once(cast.clone()).chain(lengths).collect(),
+            cast.span(),
+        ))
     };
     let name = declared.split('(').next()?;
     match (name, declared_length(declared)) {
-        ("CHAR", None) => with("rpad", &[1]),
-        ("BINARY", length) => with(BINARY_LENGTH, &[length.unwrap_or(1); 2]),
-        ("VARBINARY", Some(length)) => with(BINARY_LENGTH, &[0, length]),
-        ("TIME", _) if ["TIME", "TIME(0)"].contains(&declared) => truncated(cast, 0),
+        ("BINARY", Some(length)) => with(&[length; 2]),
+        ("VARBINARY", Some(length)) => with(&[0, length]),
+        ("TIME", _) => {
+            let digits = ["TIME", "TIME(1)", "TIME(2)"].iter().position(|it| *it == declared)?;
+            truncated(cast, digits as u32)
+        }
         _ => None,
     }
 }

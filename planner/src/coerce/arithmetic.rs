@@ -19,8 +19,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, when,
 };
 use rainstorm_engine::function::{
-    Arithmetic, CHECKED_CHAIN, DecimalRules, EQUAL_NANS, LINK, Registry, chain_operators,
-    operators_of_chain,
+    Arithmetic, CHECKED_CHAIN, Conversion, DecimalRules, EQUAL_NANS, LINK, Registry,
+    chain_operators, operators_of_chain,
 };
 
 use super::type_hints::is_link;
@@ -51,6 +51,9 @@ pub(crate) fn check_overflow(
 pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
     let written = plan.map_expressions(|expr| {
         expr.rewrite_up(|expr| {
+            if let Some(cast) = Conversion::written(&expr) {
+                return Ok(Transformed::yes(cast));
+            }
             if let Some((operators, [first, others @ ..])) = DecimalRules::parts(&expr) {
                 let steps = operators.into_iter().zip(others.iter().cloned());
                 let step = |left, (op, right)| binary_expr(left, op, right);

@@ -6,7 +6,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, TryCast};
-use rainstorm_engine::function::{Conversion, is_own_cast};
+use rainstorm_engine::function::{CAST_IN_ZONE, Conversion, is_own_cast};
 use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
 
 use crate::check::constants::constant_value;
@@ -85,6 +85,11 @@ impl Casts<'_> {
             _ => return None,
         };
         let columns = self.columns.as_ref()?;
+        // An instant has been converted to the local time that is shown.
+        let value = match value {
+            Expr::ScalarFunction(call) if call.name() == CAST_IN_ZONE => call.args.first()?,
+            other => other,
+        };
         let declared = TimestampDigits::of_definition(value, &|column| columns.column(column));
         declared.0.filter(|digits| *digits < digits_of_unit)
     }

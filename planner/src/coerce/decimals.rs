@@ -30,6 +30,9 @@ pub(crate) fn type_decimal_operations(
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
             operations.call(left, *op, right, schema)
         }
+        Expr::Literal(ScalarValue::Decimal128(..), _) => {
+            operations.typed_literal(&expr, Operator::Plus)
+        }
         other => operations.dissolved(other, schema),
     });
     rewritten.map_or_else(|| Transformed::no(expr), Transformed::yes)

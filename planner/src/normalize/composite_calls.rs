@@ -91,6 +91,10 @@ fn has_varying_default(call: &Expr) -> bool {
         && call.params.args.get(2).is_some_and(|default| constant_value(default).is_none())
 }
 
+fn grouping_id() -> Expr {
+    cast(ident(Aggregate::INTERNAL_GROUPING_ID), DataType::UInt64)
+}
+
 /// Collects the calls of the rewritten node.
 struct Parts<'a> {
     functions: &'a Registry,
@@ -124,7 +128,10 @@ impl Parts<'_> {
             }
             Some((composite, _)) => return internal_err!("{composite:?} has other arguments"),
             None if has_varying_default(call) => self.shifted(call)?,
-            None => return Ok(None),
+            None => match self.grouping(call)? {
+                Some(bits) => bits,
+                None => return Ok(None),
+            },
         };
         Ok(Some(cast(result, field.data_type().clone())))
     }
@@ -159,7 +166,25 @@ impl Parts<'_> {
             return Ok(lit(0_i64));
         }
         let keys = grouping_set_to_exprlist(self.keys)?.len() as u64;
-        Ok(cast(ident(Aggregate::INTERNAL_GROUPING_ID), DataType::UInt64) >> lit(keys))
+        Ok(grouping_id() >> lit(keys))
+    }
+
+    /// Computes a call of GROUPING over grouping sets. DataFusion's rule for it would remove the
+    /// grouping id from the node's columns. Returns `None` for any other call.
+    fn grouping(&self, call: &Expr) -> Result<Option<Expr>> {
+        let (Expr::AggregateFunction(call), [Expr::GroupingSet(_)]) = (unaliased(call), self.keys)
+        else {
+            return Ok(None);
+        };
+        if call.func.name() != "grouping" {
+            return Ok(None);
+        }
+        let keys = grouping_set_to_exprlist(self.keys)?;
+        let with_bit = |bits: Expr, argument: &Expr| {
+            let place = keys.iter().rev().position(|key| *key == argument)? as u64;
+            Some((bits << lit(1_u64)) | ((grouping_id() >> lit(place)) & lit(1_u64)))
+        };
+        Ok(call.params.args.iter().try_fold(lit(0_u64), with_bit))
     }
 
     /// Uses the default of LAG or LEAD where a second call finds no row.

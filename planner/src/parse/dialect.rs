@@ -166,7 +166,15 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     parser.expect_token(&Token::LParen)?;
     let expr = Box::new(parser.parse_expr()?);
     parser.expect_keyword_is(Keyword::AS)?;
-    let data_type = custom_type(types::parse_declared(parser)?.1);
+    let precision = parser.peek_nth_token(2).token;
+    let has_precision = parser.peek_nth_token(1).token == Token::LParen;
+    let data_type = custom_type(match (types::parse_declared(parser)?.1, precision) {
+        // The Flink dialect applies the precision of TIME, though only in casts.
+        (time, Token::Number(digits, _)) if time == "TIME" && has_precision && digits != "0" => {
+            format!("TIME({digits})")
+        }
+        (declared, _) => declared,
+    });
     // Whether a cast can be NULL depends on its operand alone.
     types::parse_nullable(parser);
     parser.expect_token(&Token::RParen)?;

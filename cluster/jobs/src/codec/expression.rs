@@ -13,6 +13,7 @@ use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use datafusion_proto::protobuf::PhysicalExprNode;
 use prost::Message;
+use rainstorm_engine::function::with_own_sequences;
 use rainstorm_engine::{Error, Result};
 
 pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
@@ -66,6 +67,7 @@ impl Decoder<'_> {
             .map_err(|error| Error::Invalid(format!("malformed expression: {error}")))?;
         let codec = DefaultPhysicalExtensionCodec {};
         let expression = parse_physical_expr(&node, self.functions, self.schema, &codec)
+            .and_then(with_own_sequences)
             .map_err(|error| Error::compute("decode an expression", error))?;
         self.check_columns(&expression)?;
         Ok(expression)

@@ -126,9 +126,9 @@ impl Counts {
 
     /// Interpolates in the order of operations that gives Flink's last digit.
     fn interpolated(&self, fraction: f64) -> Result<f64> {
-        let position = fraction * (self.total() - 1) as f64;
+        let position = fraction * (self.total() - 1) as f64 + 1.0;
         let (lower, upper) = (position.floor(), position.ceil());
-        let keys = [lower, upper].map(|rank| self.at_rank(rank as i128));
+        let keys = [lower, upper].map(|rank| self.at_rank(rank as i128 - 1));
         let numbers = self.decoded(keys)?;
         let numbers = numbers.as_primitive::<Float64Type>();
         if keys[0] == keys[1] {

@@ -16,7 +16,7 @@ use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility, lit,
+    Volatility, lit, try_cast,
 };
 
 pub use self::binary_length::BINARY_LENGTH;
@@ -85,6 +85,20 @@ impl Conversion {
         let (to, digits) = (ScalarValue::try_from(to)?, ScalarValue::UInt8(self.digits));
         let args = vec![value, lit(to), lit(self.is_try), lit(self.wraps), lit(digits)];
         Ok(CastFunction::udf(self.dialect).call(args))
+    }
+
+    /// Returns the CAST or TRY_CAST that a [`call`](Self::call) stands for.
+    #[must_use]
+    pub fn written(call: &Expr) -> Option<Expr> {
+        let Expr::ScalarFunction(call) = call else { return None };
+        call.func.inner().downcast_ref::<CastFunction>()?;
+        let [value, to, is_try, ..] = call.args.as_slice() else { return None };
+        let (value, to) = (value.clone(), to.as_literal()?.data_type());
+        Some(if *is_try == lit(true) {
+            try_cast(value, to)
+        } else {
+            datafusion::logical_expr::cast(value, to)
+        })
     }
 
     fn convert(self, values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {

@@ -7,12 +7,14 @@ use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arrow::array::{ArrayRef, Float64Array, Int32Array};
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{exec_err, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use crate::function::udf::{Integers, coerce_strictly};
 
@@ -24,6 +26,25 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub(crate) fn with_own_sequence(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     let has_bound = function.inner().downcast_ref::<Seeded>().map(|seeded| seeded.has_bound);
     has_bound.map_or(function, Seeded::udf)
+}
+
+/// Gives each call of these functions in a decoded expression a sequence of its own. They would
+/// otherwise share that of the registered function.
+///
+/// # Errors
+/// If an expression cannot be rebuilt.
+pub fn with_own_sequences(expr: Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>> {
+    let separated = expr.transform_up(|expr| {
+        let call = expr.downcast_ref::<ScalarFunctionExpr>();
+        let seeded = call.and_then(|call| call.fun().inner().downcast_ref::<Seeded>());
+        let Some((call, seeded)) = call.zip(seeded) else { return Ok(Transformed::no(expr)) };
+        let function = Seeded::udf(seeded.has_bound);
+        let field = Arc::new(Field::new(call.name(), call.return_type().clone(), true));
+        let (args, options) = (call.args().to_vec(), Arc::new(call.config_options().clone()));
+        let own = ScalarFunctionExpr::new(call.name(), function, args, field, options);
+        Ok(Transformed::yes(Arc::new(own) as Arc<dyn PhysicalExpr>))
+    })?;
+    Ok(separated.data)
 }
 
 /// The linear congruential generator that the documentation of `java.util.Random` specifies.
