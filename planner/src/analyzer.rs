@@ -24,6 +24,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::analyzer::Analyzer;
 use rainstorm_engine::function::TO_COARSER;
+use rainstorm_engine::semantics::SemanticsVersion;
 
 use crate::bind::{PinnedExpression, StagedExpression};
 use crate::check::types::{check_constants, check_types};
@@ -190,6 +191,11 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
     let expand = |plan| composite_calls::expand_composite_calls(plan, context.functions);
     let plan = plan.rewrite_up(expand)?.data;
     let plan = time_zones::localize_calendar(plan, context)?;
+    let plan = if context.semantics().version >= SemanticsVersion::V2 {
+        walk(plan, &[], &[&|expr, schema| Ok(arguments::cast_subtracted_dates(expr, schema))])?
+    } else {
+        plan
+    };
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
     let plan = time_zones::localize_casts(plan, context)?;
     let overflow = context.session.settings.overflow();

@@ -1,10 +1,10 @@
-//! Coerces function arguments that determine the type of the result.
+//! Coerces function arguments that determine the type or the range of the result.
 //!
 //! The type of `ROUND(decimal, n)` depends on `n` if that is a literal. Coercion may wrap the
 //! literal in a cast, which only the optimizer folds. The column's declared type would then differ
 //! from the type of its values.
 
-use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
@@ -26,6 +26,30 @@ pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
         }
     }
     if changed { Transformed::yes(expr) } else { Transformed::no(expr) }
+}
+
+/// Casts the dates of TIMESTAMPDIFF to the unit of its other time. DataFusion would cast both to
+/// nanoseconds, which end in the year 2262.
+pub(crate) fn cast_subtracted_dates(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
+    let ("timestampdiff" | "flink_timestampdiff", [_, from, to]) =
+        (call.func.name(), call.args.as_mut_slice())
+    else {
+        return Transformed::no(expr);
+    };
+    let unit = match (from.get_type(schema), to.get_type(schema)) {
+        (Ok(DataType::Date32), Ok(DataType::Date32)) => TimeUnit::Millisecond,
+        (Ok(DataType::Date32), Ok(DataType::Timestamp(unit, None)))
+        | (Ok(DataType::Timestamp(unit, None)), Ok(DataType::Date32)) => unit,
+        _ => return Transformed::no(expr),
+    };
+    for time in [from, to] {
+        if matches!(time.get_type(schema), Ok(DataType::Date32)) {
+            let date = Box::new(std::mem::take(time));
+            *time = Expr::Cast(Cast::new(date, DataType::Timestamp(unit, None)));
+        }
+    }
+    Transformed::yes(expr)
 }
 
 /// Adds one digit to the decimal argument of CEIL and FLOOR. `CEIL(99.5)` needs three integer
