@@ -10,9 +10,10 @@ use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 
+use super::csv::nested::Elements;
 use super::csv::writer::write_csv;
 use super::json::values::JsonValues;
-use super::{Compression, Compressor, CsvStyle, Format};
+use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
 use crate::{Error, Result};
 
 /// The maximum number of rows in a row group, which is encoded in memory before it is written.
@@ -28,7 +29,7 @@ const BUFFER_BYTES: usize = 8 << 10;
 pub(crate) struct Encoder(Kind);
 
 enum Kind {
-    Csv { style: CsvStyle, header_written: bool, compressor: Compressor },
+    Csv { style: CsvStyle, rules: ValueRules, header_written: bool, compressor: Compressor },
     Json(Compressor),
     Parquet(Box<ArrowWriter<Vec<u8>>>),
 }
@@ -44,7 +45,12 @@ impl Encoder {
         Ok(Self(match format {
             Format::Csv => {
                 let compressor = Compressor::new(compression)?;
-                Kind::Csv { style: style.clone(), header_written: false, compressor }
+                Kind::Csv {
+                    style: style.clone(),
+                    rules: ValueRules::default(),
+                    header_written: false,
+                    compressor,
+                }
             }
             Format::Json => Kind::Json(Compressor::new(compression)?),
             Format::Parquet => {
@@ -60,10 +66,21 @@ impl Encoder {
         }))
     }
 
+    /// Sets the rules for arrays and rows in CSV.
+    pub(crate) fn with_rules(mut self, given: ValueRules) -> Self {
+        if let Kind::Csv { rules, .. } = &mut self.0 {
+            *rules = given;
+        }
+        self
+    }
+
     /// Adds rows and returns the bytes of the file that are ready.
     pub(crate) fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<u8>> {
         match &mut self.0 {
-            Kind::Csv { style, header_written, compressor } => {
+            Kind::Csv { style, rules, header_written, compressor } => {
+                let joined = Elements::new(*rules, &style.null_literal).map(|it| it.joined(rows));
+                let joined = joined.transpose().map_err(failed)?;
+                let rows = joined.as_ref().unwrap_or(rows);
                 let with_header = style.header && !std::mem::replace(header_written, true);
                 let mut text = Vec::new();
                 write_csv(rows, style, with_header, &mut text).map_err(failed)?;

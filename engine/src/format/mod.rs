@@ -58,8 +58,13 @@ impl Format {
     }
 
     /// Rejects a column whose type the format does not support.
-    pub(crate) fn check_column(self, field: &Field) -> Result<()> {
+    pub(crate) fn check_column(self, field: &Field, rules: ValueRules) -> Result<()> {
         match self {
+            Self::Csv
+                if rules.element_delimiter.is_some() && csv::nested::is_flat(field.data_type()) =>
+            {
+                Ok(())
+            }
             Self::Csv => check_type("csv", field),
             Self::Json if !keys_are_text(field.data_type()) => Err(Error::Invalid(format!(
                 "column '{}' of type {} cannot be stored in json: its keys are not STRING",
@@ -115,6 +120,23 @@ impl Default for CsvStyle {
     }
 }
 
+/// How the fields of a text file become values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ValueRules {
+    /// Whether an invalid or missing field is NULL, instead of making its row malformed.
+    pub(crate) nulls_misfits: bool,
+    /// Whether an empty CSV field in a string column is NULL, if the null literal is empty.
+    pub(crate) empty_is_null: bool,
+    /// Separates the elements of arrays and rows in a CSV field. Without it they are refused.
+    pub(crate) element_delimiter: Option<u8>,
+}
+
+impl Default for ValueRules {
+    fn default() -> Self {
+        Self { nulls_misfits: false, empty_is_null: true, element_delimiter: None }
+    }
+}
+
 /// Returns the length of the byte order mark at the start of a file (0 if there is none), or `None`
 /// if `content` is too short to tell. `ended` is true if no more input follows.
 pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
@@ -162,6 +184,8 @@ pub(crate) struct Decoded {
     pub(crate) rows: RecordBatch,
     /// The malformed records, in file order.
     pub(crate) malformed: Vec<Malformed>,
+    /// The records among the rows in which a field was replaced with NULL.
+    pub(crate) nulled: Vec<Malformed>,
 }
 
 /// A record that does not match the format or the schema.

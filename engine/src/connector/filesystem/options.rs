@@ -9,8 +9,9 @@ use super::commit::overwrite;
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
 use super::table_root::{FILE, parts};
-use crate::connector::options::{OptionError, OptionResult, OptionSubject, suggest};
-use crate::format::{Compression, CsvStyle, Format};
+use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of, suggest};
+use crate::format::{Compression, CsvStyle, Format, ValueRules};
+use crate::semantics::Dialect;
 use crate::storage::Input;
 
 /// The option that makes a table a changelog and names the column with the row kinds. The planner
@@ -34,7 +35,10 @@ pub const OPTIONS: &[&str] = &[
     "source.monitor-interval",
     "source.follow",
     "csv.header",
+    WRITE_HEADER,
     "csv.field-delimiter",
+    ELEMENT_DELIMITER,
+    EMPTY_AS_NULL,
     "csv.null-literal",
     "csv.quote-character",
     "csv.escape-character",
@@ -66,6 +70,9 @@ const FIXED: &[(&str, &str)] = &[
 ];
 
 const ESCAPE: &str = "csv.escape-character";
+const WRITE_HEADER: &str = "csv.write-header";
+const ELEMENT_DELIMITER: &str = "csv.array-element-delimiter";
+const EMPTY_AS_NULL: &str = "csv.empty-string-as-null";
 
 /// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -124,11 +131,12 @@ pub(super) struct Options {
     pub(super) rollover: Option<Duration>,
     /// `sink.partition-commit.…`: when a partition gets a success file.
     pub(super) commit: Option<PartitionCommit>,
-    /// `csv.header`: whether CSV files have a header. `None`, the default, detects it. A header is
-    /// written unless this is false.
+    /// `csv.header`: whether CSV files have a header. `None`, the default, detects it.
     pub(super) csv_header: Option<bool>,
     /// The other `csv.…` options.
     pub(super) csv: CsvStyle,
+    /// The options that decide the value of a field.
+    pub(super) values: ValueRules,
 }
 
 impl Options {
@@ -200,6 +208,7 @@ impl Options {
             commit: PartitionCommit::parse(options)?,
             csv_header: csv_header(options)?,
             csv: csv_style(options)?,
+            values: value_rules(options)?,
         })
     }
 
@@ -271,12 +280,40 @@ fn on_error(options: &BTreeMap<String, String>, format: Format) -> OptionResult<
     let ignore = boolean(options, &format!("{}.ignore-parse-errors", format.name()))?;
     match (options.get("on-error").map(String::as_str), ignore) {
         (None | Some("fail"), None | Some(false)) => Ok(OnError::Fail),
-        (None, Some(true)) | (Some("skip"), None | Some(true)) => Ok(OnError::Skip),
-        (Some("fail" | "skip"), Some(_)) => Err(OptionError::new(
+        (None, Some(true)) | (Some("skip" | "null"), None | Some(true)) => Ok(OnError::Skip),
+        (Some("fail" | "skip" | "null"), Some(_)) => Err(OptionError::new(
             OptionSubject::Connector,
             "options 'on-error' and 'ignore-parse-errors' contradict each other",
         )),
-        (Some(other), _) => Err(OptionError::invalid_value("on-error", other, "fail or skip")),
+        (Some(other), _) => {
+            Err(OptionError::invalid_value("on-error", other, "fail, skip or null"))
+        }
+    }
+}
+
+/// Returns the rules for values, whose defaults depend on the table's dialect.
+fn value_rules(options: &BTreeMap<String, String>) -> OptionResult<ValueRules> {
+    let is_flink = dialect_of(options) == Dialect::Flink;
+    let ignores = boolean(options, "csv.ignore-parse-errors")?
+        .or(boolean(options, "json.ignore-parse-errors")?);
+    let has_null_literal = options.contains_key("csv.null-literal");
+    Ok(ValueRules {
+        nulls_misfits: match options.get("on-error") {
+            Some(action) => action == "null",
+            None => is_flink && ignores == Some(true),
+        },
+        empty_is_null: boolean(options, EMPTY_AS_NULL)?.unwrap_or(!is_flink || has_null_literal),
+        element_delimiter: character(options, ELEMENT_DELIMITER)?.or(is_flink.then_some(b';')),
+    })
+}
+
+fn writes_header(options: &BTreeMap<String, String>) -> OptionResult<bool> {
+    match (csv_header(options)?, boolean(options, WRITE_HEADER)?) {
+        (Some(reads), Some(writes)) if reads != writes => Err(OptionError::new(
+            OptionSubject::Connector,
+            format!("options 'csv.header' and '{WRITE_HEADER}' contradict each other"),
+        )),
+        (reads, writes) => Ok(reads.or(writes).unwrap_or(dialect_of(options) != Dialect::Flink)),
     }
 }
 
@@ -303,7 +340,7 @@ fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
     let default = CsvStyle::default();
     let quote = character(options, "csv.quote-character")?.unwrap_or(default.quote);
     let style = CsvStyle {
-        header: csv_header(options)?.unwrap_or(true),
+        header: writes_header(options)?,
         delimiter: character(options, "csv.field-delimiter")?.unwrap_or(default.delimiter),
         quote,
         // An escape equal to the quote means doubling, which is the default anyway.

@@ -1,6 +1,7 @@
 //! The CSV format (RFC 4180).
 
 pub(crate) mod header;
+pub(crate) mod nested;
 pub(crate) mod reader;
 pub(crate) mod records;
 pub(crate) mod writer;

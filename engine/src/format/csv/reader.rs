@@ -5,14 +5,16 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
+use super::nested::{Elements, is_flat};
 use super::records::Records;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{check_type, parse_column, type_name};
-use crate::format::{CsvStyle, Decoded, Malformed, RowDecoder, shortened};
+use crate::format::{CsvStyle, Decoded, Malformed, RowDecoder, ValueRules, shortened};
+use crate::wording::type_sql;
 use crate::{Error, Result};
 
 /// Decodes the records of a CSV file after its header.
@@ -24,7 +26,9 @@ pub(crate) struct CsvDecoder {
     /// The number of fields of a record.
     width: usize,
     null_literal: String,
+    rules: ValueRules,
     malformed: Vec<Malformed>,
+    nulled: Vec<Malformed>,
 }
 
 impl CsvDecoder {
@@ -37,7 +41,9 @@ impl CsvDecoder {
         line: u64,
     ) -> Result<Self> {
         let place = |field: &Arc<Field>| {
-            check_type("csv", field)?;
+            if !is_flat(field.data_type()) {
+                check_type("csv", field)?;
+            }
             let mut places = (0..names.len()).filter(|place| names[*place] == *field.name());
             let place = places.next().ok_or_else(|| {
                 let names = shortened(&names.join(", "));
@@ -58,18 +64,31 @@ impl CsvDecoder {
             schema: Arc::clone(schema),
             width: names.len(),
             null_literal: style.null_literal.clone(),
+            rules: ValueRules::default(),
             malformed: Vec::new(),
+            nulled: Vec::new(),
         })
+    }
+
+    /// Replaces the default rules for values.
+    pub(crate) fn with_rules(self, rules: ValueRules) -> Self {
+        Self { rules, ..self }
     }
 
     /// Rejects the last record if it has the wrong number of fields or invalid quoting.
     fn check_record(&mut self) {
         let Some(&width) = self.records.widths.last() else { return };
-        let flaw = self.records.flaw.take().or_else(|| {
+        let flaw = self.records.flaw.take();
+        let is_padded = self.rules.nulls_misfits && width < self.width && flaw.is_none();
+        let flaw = flaw.or_else(|| {
             (width != self.width).then(|| format!("expected {} fields, found {width}", self.width))
         });
-        if let Some(reason) = flaw {
-            let line = self.records.lines[self.records.count() - 1];
+        let Some(reason) = flaw else { return };
+        let line = self.records.lines[self.records.count() - 1];
+        if is_padded {
+            self.records.pad(self.width);
+            self.nulled.push(Malformed { line, reason });
+        } else {
             self.records.pop();
             self.malformed.push(Malformed { line, reason });
         }
@@ -91,31 +110,59 @@ impl CsvDecoder {
         // Quoting affects only strings: a quoted number is a number, and a quoted null literal is
         // NULL.
         let can_be_empty =
-            matches!(field.data_type(), DataType::Utf8View | DataType::Utf8 | DataType::LargeUtf8);
+            matches!(field.data_type(), DataType::List(_)) || field.data_type().is_string();
         let mut values = Vec::with_capacity(records.count());
         for row in 0..records.count() {
             let index = row * self.width + place;
             let value = match text {
+                _ if place >= records.widths[row] => {
+                    values.push(None);
+                    continue;
+                }
                 Some(text) => text.get(records.range(index)),
                 None => std::str::from_utf8(&records.data[records.range(index)]).ok(),
             };
             if value.is_none() {
                 misfit(row, format!("'{}' is not UTF-8", records.lossy(index)));
             }
-            let is_text = can_be_empty && records.fields[index].quoted;
+            let is_text = can_be_empty
+                && (records.fields[index].quoted
+                    || (!self.rules.empty_is_null && value == Some("")));
             let value = value.filter(|value| is_text || *value != self.null_literal);
             if value.is_none() && !field.is_nullable() {
                 misfit(row, "it is null, but the column is NOT NULL".to_owned());
             }
             values.push(value);
         }
-        let type_name = type_name(field.data_type()).unwrap_or_default();
+        let data_type = field.data_type();
+        let type_name = type_name(data_type).unwrap_or_else(|| type_sql(data_type));
         let mut wrong = |row: usize, text: &str| {
             misfit(row, format!("expected {type_name}, found '{text}'"));
         };
-        parse_column(field.data_type(), values.into_iter(), &mut wrong).ok_or_else(|| {
+        let parsed = match Elements::new(self.rules, &self.null_literal) {
+            Some(elements) if data_type.is_nested() => {
+                elements.parse(data_type, &values, &mut wrong)
+            }
+            _ => parse_column(data_type, values.into_iter(), &mut wrong),
+        };
+        parsed.ok_or_else(|| {
             Error::Internal(format!("column '{}' has a type that csv cannot hold", field.name()))
         })
+    }
+
+    /// Keeps the misfits whose rows have NULL in a column that is NOT NULL, and notes the others.
+    fn keep_required(&mut self, columns: &[ArrayRef], misfits: &mut Vec<(usize, String)>) {
+        let mut refused = vec![false; self.records.count()];
+        for (field, column) in self.schema.fields().iter().zip(columns) {
+            for row in (0..column.len()).filter(|row| !field.is_nullable() && column.is_null(*row))
+            {
+                refused[row] = true;
+                misfits.push((row, format!("column '{}' is NOT NULL", field.name())));
+            }
+        }
+        let lines = &self.records.lines;
+        let nulled = misfits.extract_if(.., |(row, _)| !refused[*row]);
+        self.nulled.extend(nulled.map(|(row, reason)| Malformed { line: lines[row], reason }));
     }
 
     /// Parses all columns and drops the malformed rows.
@@ -125,6 +172,9 @@ impl CsvDecoder {
         let mut misfits = Vec::new();
         let columns = (0..self.places.len()).map(|column| self.parse(text, column, &mut misfits));
         let columns = columns.collect::<Result<Vec<_>>>()?;
+        if self.rules.nulls_misfits {
+            self.keep_required(&columns, &mut misfits);
+        }
         let options = RecordBatchOptions::new().with_row_count(Some(self.records.count()));
         let schema = Arc::clone(&self.schema);
         if misfits.is_empty() {
@@ -197,7 +247,8 @@ impl RowDecoder for CsvDecoder {
     fn take(&mut self) -> Result<Decoded> {
         let rows = self.decode()?;
         self.records.clear();
-        Ok(Decoded { rows, malformed: std::mem::take(&mut self.malformed) })
+        let nulled = std::mem::take(&mut self.nulled);
+        Ok(Decoded { rows, malformed: std::mem::take(&mut self.malformed), nulled })
     }
 }
 

@@ -286,6 +286,13 @@ impl Records {
         String::from_utf8_lossy(&self.data[self.range(field)]).into_owned()
     }
 
+    /// Appends empty fields until the last record has `width`. Its recorded width stays the same.
+    pub(crate) fn pad(&mut self, width: usize) {
+        let missing = width.saturating_sub(self.widths.last().copied().unwrap_or(width));
+        let empty = FieldPlace { end: self.data.len(), quoted: false };
+        self.fields.extend(std::iter::repeat_n(empty, missing));
+    }
+
     /// Removes the last record.
     pub(crate) fn pop(&mut self) {
         let width = self.widths.pop().unwrap_or(0);

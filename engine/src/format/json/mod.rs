@@ -2,5 +2,6 @@
 
 mod flat;
 mod nested_text;
+mod null_fields;
 pub(crate) mod reader;
 pub(crate) mod values;

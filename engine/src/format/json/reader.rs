@@ -14,12 +14,13 @@ use arrow::json::reader::Decoder;
 
 use super::flat;
 use super::nested_text::quote_nested;
+use super::null_fields::with_nulls;
 use super::values::bytes_of;
 use crate::batch::map_entries::{has_maps, last_entries};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{parse_column, type_name};
 use crate::format::limits::{ExceededLimit, JSON_LINE_BYTES_MAX, is_nested_too_deeply, shortened};
-use crate::format::{Decoded, Malformed, RowDecoder};
+use crate::format::{Decoded, Malformed, RowDecoder, ValueRules};
 use crate::wording::{tidy, with_sql_types};
 use crate::{Error, Result};
 
@@ -32,6 +33,8 @@ pub(crate) struct JsonDecoder {
     /// empty schema gets a placeholder column, so that rows are still validated and counted.
     decoded: SchemaRef,
     has_maps: bool,
+    /// Whether a value that does not fit its type is read as NULL.
+    nulls_misfits: bool,
     lines: Vec<u8>,
     /// Where each complete line ends, and its number.
     ends: Vec<(usize, u64)>,
@@ -54,12 +57,18 @@ impl JsonDecoder {
             schema: Arc::clone(schema),
             decoded,
             has_maps: has_maps(schema),
+            nulls_misfits: false,
             lines: Vec::new(),
             ends: Vec::new(),
             line,
             is_oversized: false,
             dropped: Vec::new(),
         }
+    }
+
+    /// Replaces the default rules for values.
+    pub(crate) fn with_rules(self, rules: ValueRules) -> Self {
+        Self { nulls_misfits: rules.nulls_misfits, ..self }
     }
 
     /// Returns the size of the complete lines, which is where the current line begins.
@@ -141,22 +150,29 @@ impl JsonDecoder {
     }
 
     /// Decodes line by line to find the malformed ones, then decodes the valid lines together.
-    fn sort_out(&self) -> Result<(RecordBatch, Vec<Malformed>), ArrowError> {
+    fn sort_out(&self) -> Result<Decoded, ArrowError> {
         let (mut sound, mut count) = (Vec::with_capacity(self.lines.len()), 0);
-        let mut malformed = Vec::new();
+        let (mut malformed, mut nulled) = (Vec::new(), Vec::new());
         let mut begin = 0;
         for (end, line) in &self.ends {
             let text = &self.lines[begin..*end];
             begin = *end;
-            match self.decode(text, 1) {
-                Ok(_) => {
-                    sound.extend_from_slice(text);
-                    count += 1;
-                }
-                Err(error) => malformed.push(Malformed { line: *line, reason: reason(error) }),
+            let Err(error) = self.decode(text, 1) else {
+                sound.extend_from_slice(text);
+                count += 1;
+                continue;
+            };
+            let record = Malformed { line: *line, reason: reason(error) };
+            let repaired = self.nulls_misfits.then(|| with_nulls(text, self.schema.fields(), fits));
+            if let Some(text) = repaired.flatten().filter(|text| self.decode(text, 1).is_ok()) {
+                sound.extend(text);
+                count += 1;
+                nulled.push(record);
+            } else {
+                malformed.push(record);
             }
         }
-        Ok((self.decode(&sound, count)?, malformed))
+        Ok(Decoded { rows: self.decode(&sound, count)?, malformed, nulled })
     }
 
     fn without_placeholder(&self, rows: RecordBatch) -> Result<RecordBatch> {
@@ -167,6 +183,12 @@ impl JsonDecoder {
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), Vec::new(), &options)
             .map_err(failed)
     }
+}
+
+/// Returns whether a JSON value can be read as a type.
+fn fits(value: &str, data_type: &DataType) -> bool {
+    let schema = Arc::new(Schema::new(vec![Field::new("v", data_type.clone(), true)]));
+    JsonDecoder::new(&schema, 1).decode(format!("{{\"v\":{value}}}").as_bytes(), 1).is_ok()
 }
 
 /// Feeds lines to Arrow's decoder and returns the bytes consumed. They are fed one by one, so that
@@ -383,16 +405,16 @@ impl RowDecoder for JsonDecoder {
 
     fn take(&mut self) -> Result<Decoded> {
         let flat = flat::decode(&self.schema, &self.lines, self.ends.iter().map(|(end, _)| *end));
-        let (rows, mut malformed) =
+        let Decoded { rows, mut malformed, nulled } =
             match flat.map_or_else(|| self.decode(&self.lines, self.ends.len()), Ok) {
-                Ok(rows) => (rows, Vec::new()),
+                Ok(rows) => Decoded { rows, malformed: Vec::new(), nulled: Vec::new() },
                 Err(_) => self.sort_out().map_err(failed)?,
             };
         malformed.append(&mut self.dropped);
         malformed.sort_by_key(|malformed| malformed.line);
         self.lines.clear();
         self.ends.clear();
-        Ok(Decoded { rows: self.without_placeholder(rows)?, malformed })
+        Ok(Decoded { rows: self.without_placeholder(rows)?, malformed, nulled })
     }
 }
 

@@ -14,8 +14,9 @@ use super::record::Change;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::partition::partitioner::partition_folder;
 use crate::connector::filesystem::table_root::parts;
-use crate::connector::options::{OptionError, OptionResult};
+use crate::connector::options::{OptionError, OptionResult, dialect_of};
 use crate::format::parse_value;
+use crate::semantics::Dialect;
 use crate::{Error, Result};
 
 /// The table option that says which partitions an overwrite replaces: `static` or `dynamic`.
@@ -94,10 +95,10 @@ impl OverwriteClause {
     }
 }
 
-/// Returns whether a table's options ask for dynamic overwrites.
+/// Returns whether a table's options ask for dynamic overwrites, which are Flink's default.
 pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> OptionResult<bool> {
     match options.get(MODE) {
-        None => Ok(false),
+        None => Ok(dialect_of(options) == Dialect::Flink),
         Some(mode) if mode.eq_ignore_ascii_case("static") => Ok(false),
         Some(mode) if mode.eq_ignore_ascii_case("dynamic") => Ok(true),
         Some(other) => Err(OptionError::invalid_value(MODE, other, "static or dynamic")),

@@ -67,7 +67,7 @@ impl FilesystemSink {
             if partition_by.contains(&index) {
                 check_type("a partition directory name", field)?;
             } else {
-                options.format.check_column(field)?;
+                options.format.check_column(field, options.values)?;
             }
         }
         if let Some(commit) = &options.commit {

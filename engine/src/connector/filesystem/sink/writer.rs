@@ -247,8 +247,8 @@ impl TableWriter {
         let staged = format!("{staging}/{writer}-{number}.{extension}");
         let path = join(&self.root.path, &staged)?;
         let (store, schema) = (Arc::clone(&self.root.store), self.partitioner.schema());
-        let Options { format, csv, .. } = &self.options;
-        let encoder = Encoder::new(*format, csv, compression, schema)?;
+        let Options { format, csv, values, .. } = &self.options;
+        let encoder = Encoder::new(*format, csv, compression, schema)?.with_rules(*values);
         let display = self.root.display(&path);
         let content = Content::new(store, path, display);
         let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");

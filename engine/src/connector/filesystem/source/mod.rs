@@ -79,7 +79,7 @@ impl FilesystemSource {
         }
         let input = options.input()?;
         for field in spec.table_schema.fields() {
-            let checked = options.format.check_column(field);
+            let checked = options.format.check_column(field, options.values);
             checked.map_err(|error| OptionError::of_column(field.name(), error))?;
         }
         let last = spec

@@ -100,6 +100,14 @@ impl FileContext {
         }
         Ok(())
     }
+
+    /// Logs the first few rows in which a field was replaced with NULL.
+    fn log_nulled(&self, nulled: &[Malformed]) {
+        let is_logged = |_: &&Malformed| self.logged_rows.fetch_add(1, Relaxed) < LOGGED_ROWS;
+        for Malformed { line, reason } in nulled.iter().take_while(is_logged) {
+            tracing::warn!(file = self.name, line, reason, "read a malformed field as NULL");
+        }
+    }
 }
 
 /// A file that has been opened for a [`ReadRequest`].
@@ -205,6 +213,7 @@ impl FileReader {
                 let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
                 rows.locate(&mut self.position);
                 self.parts.sort_out(&decoded.malformed)?;
+                self.parts.log_nulled(&decoded.nulled);
                 self.skipped_rows += decoded.malformed.len() as u64;
                 Ok(Some(decoded.rows))
             }

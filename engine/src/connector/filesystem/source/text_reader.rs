@@ -16,8 +16,8 @@ use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::format::{
     CsvDecoder, CsvStyle, Decoded, ExceededLimit, FirstRecord, Format, JSON_LINE_BYTES_MAX,
-    JsonDecoder, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, bom_length, first_record,
-    hint, is_header, names,
+    JsonDecoder, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, ValueRules, bom_length,
+    first_record, hint, is_header, names,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
@@ -53,6 +53,7 @@ type Begin = (Bytes, Blocks);
 pub(crate) struct TextLayout {
     format: TextFormat,
     schema: SchemaRef,
+    rules: ValueRules,
     /// A line number, and the hint to add if that line is malformed.
     hint: Option<(u64, String)>,
 }
@@ -66,9 +67,11 @@ impl TextLayout {
     fn decoder(&self, line: u64) -> Result<Box<dyn RowDecoder>> {
         Ok(match &self.format {
             TextFormat::Csv { style, names } => {
-                Box::new(CsvDecoder::new(style, names, &self.schema, line)?)
+                Box::new(CsvDecoder::new(style, names, &self.schema, line)?.with_rules(self.rules))
             }
-            TextFormat::Json => Box::new(JsonDecoder::new(&self.schema, line)),
+            TextFormat::Json => {
+                Box::new(JsonDecoder::new(&self.schema, line).with_rules(self.rules))
+            }
         })
     }
 
@@ -192,6 +195,7 @@ impl TextFile<'_> {
         let layout = TextLayout {
             format: TextFormat::Csv { style: style.clone(), names },
             schema: Arc::clone(schema),
+            rules: self.options.values,
             hint: (!is_header && first.excess.is_none()).then_some((first.line, hint)),
         };
         Ok((layout, self.content(begin, byte, lines, position)?))
@@ -203,8 +207,12 @@ impl TextFile<'_> {
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
-        let layout =
-            TextLayout { format: TextFormat::Json, schema: Arc::clone(schema), hint: None };
+        let layout = TextLayout {
+            format: TextFormat::Json,
+            schema: Arc::clone(schema),
+            rules: self.options.values,
+            hint: None,
+        };
         if position.byte > 0 {
             return Ok((layout, self.content_at(position)?));
         }
