@@ -8,13 +8,13 @@ use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use super::encode::{Encoder, encoder};
-use super::{GenericUdf, TEXT, as_text, clause};
+use super::{TEXT, as_text, clause};
 use crate::format::shortened;
 use crate::function::MAX_LENGTH;
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::function::udf::{Coerce, SimpleUdf, Strings};
 use crate::json::scan::{Kind, members, validated};
 use crate::json::string::{push_escaped, quote, unquoted};
 use crate::json::write::{Normalizer, ObjectBuilder, separate};
@@ -24,7 +24,11 @@ use crate::wording::json::{
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of_string = |name, body| SimpleUdf::strict(name, &[&[TEXT]], |_| TEXT, body).udf();
-    let one_value = |found: &[DataType]| (found.len() == 1).then(|| found.to_vec());
+    let of_any =
+        |name, coerce: Coerce, body| SimpleUdf::coercing(name, coerce, |_| TEXT, body).udf();
+    let one_value = |found: &[DataType]| {
+        matches!(found, [value] if has_json_form(value)).then(|| found.to_vec())
+    };
     let strings = |found: &[DataType]| found.iter().map(as_text).collect();
     // Integer keys are converted.
     let keys_and_values = |found: &[DataType]| {
@@ -32,7 +36,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         found.iter().map(coerce).collect()
     };
     let values = |found: &[DataType]| match found {
-        [list @ DataType::List(_), _, _] => Some(vec![list.clone(), TEXT, DataType::Boolean]),
+        [list @ DataType::List(_), _, _] if has_json_form(list) => {
+            Some(vec![list.clone(), TEXT, DataType::Boolean])
+        }
         _ => None,
     };
     let objects = |found: &[DataType]| matches!(found, [DataType::List(_)]).then(|| found.to_vec());
@@ -40,20 +46,16 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         of_string("json", json),
         of_string("json_quote", json_quote),
         of_string("json_unquote", json_unquote),
-        GenericUdf::udf("json_string", one_value, text_of_first, json_string),
-        GenericUdf::udf(JSON_ARRAY_TEXT, strings, |_| Ok(TEXT), json_array),
-        GenericUdf::udf(JSON_OBJECT_TEXT, keys_and_values, |_| Ok(TEXT), json_object),
-        GenericUdf::udf(JSON_ARRAYAGG_TEXT, values, text_of_first, json_arrayagg),
-        GenericUdf::udf(JSON_OBJECTAGG_TEXT, objects, |_| Ok(TEXT), json_objectagg),
+        of_any("json_string", one_value, json_string),
+        of_any(JSON_ARRAY_TEXT, strings, json_array),
+        of_any(JSON_OBJECT_TEXT, keys_and_values, json_object),
+        of_any(JSON_ARRAYAGG_TEXT, values, json_arrayagg),
+        of_any(JSON_OBJECTAGG_TEXT, objects, json_objectagg),
     ]
 }
 
-/// Returns STRING if the first argument can be written as JSON.
-fn text_of_first(args: &ReturnFieldArgs) -> Result<DataType> {
-    for field in args.arg_fields.iter().take(1) {
-        drop(encoder(&new_empty_array(field.data_type()))?);
-    }
-    Ok(TEXT)
+fn has_json_form(data_type: &DataType) -> bool {
+    encoder(&new_empty_array(data_type)).is_ok()
 }
 
 /// Builds a column of strings. `write` appends the value of a row, and returns false for NULL.

@@ -9,11 +9,12 @@ use arrow::compute::kernels::zip::zip;
 use arrow::datatypes::DataType;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
-use datafusion::logical_expr::{ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::lookup::{Absence, check_path, for_each_value};
-use super::{GenericUdf, TEXT, as_text, clause};
+use super::{TEXT, as_text, clause};
 use crate::format::shortened;
+use crate::function::udf::SimpleUdf;
 use crate::json::number::{is_normalized, write_normalized, write_plain};
 use crate::json::scan::Kind;
 use crate::json::string::unquoted;
@@ -23,7 +24,11 @@ const ON_EMPTY: usize = 2;
 const ON_ERROR: usize = 4;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![GenericUdf::udf("json_value", coerce, returns, json_value)]
+    vec![
+        SimpleUdf::coercing("json_value", coerce, returns, json_value)
+            .checking(1, check_path)
+            .udf(),
+    ]
 }
 
 fn coerce(found: &[DataType]) -> Option<Vec<DataType>> {
@@ -37,14 +42,8 @@ fn coerce(found: &[DataType]) -> Option<Vec<DataType>> {
     }
 }
 
-fn returns(args: &ReturnFieldArgs) -> Result<DataType> {
-    if let Some(Some(literal)) = args.scalar_arguments.get(1)
-        && let Some(Some(path)) = literal.try_as_str()
-    {
-        check_path(path, args.arg_fields)?;
-    }
-    let default = args.arg_fields.get(ON_EMPTY + 1).map(|field| field.data_type());
-    Ok(default.filter(|it| as_text(it).is_none()).cloned().unwrap_or(TEXT))
+fn returns(types: &[DataType]) -> DataType {
+    types.get(ON_EMPTY + 1).filter(|it| as_text(it).is_none()).cloned().unwrap_or(TEXT)
 }
 
 fn json_value(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
