@@ -4,7 +4,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::array::{Array, ArrayRef, UInt32Array, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -118,6 +118,9 @@ pub(super) fn with_nulls(values: ArrayRef, nulls: Option<NullBuffer>) -> Result<
 /// Calls a function, but returns NULL if any argument is NULL.
 pub(super) fn null_on_null(function: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ArrayRef> {
     let nulls = nulls_of(&args.args, args.number_rows);
+    if nulls.as_ref().is_some_and(|nulls| nulls.null_count() == nulls.len()) {
+        return Ok(new_null_array(args.return_type(), args.number_rows));
+    }
     with_nulls(invoked(function, args)?, nulls)
 }
 

@@ -58,7 +58,7 @@ fn related(function: &str, version: SemanticsVersion) -> Option<(usize, Common)>
     match (function, sql_name(function)) {
         _ if ZONE_FUNCTIONS.contains(&function) => None,
         _ if version < SemanticsVersion::V2 => all.filter(|_| !UNRELATED_IN_V1.contains(&function)),
-        ("nvl2", _) => Some((1, unified_types)),
+        (_, "nvl2") => Some((1, unified_types)),
         ("flink_nullif", _) => Some((0, unless_numbers)),
         (_, name) => all.filter(|_| RELATED.contains(&name) || name.starts_with("array_")),
     }

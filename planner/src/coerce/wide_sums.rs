@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Aggregate, Expr, Filter, LogicalPlan, Projection, cast};
-use rainstorm_engine::function::{Registry, WIDE_SUM};
+use rainstorm_engine::function::{Registry, WIDE_SUM, sql_name};
 
 use crate::visit::Rewrite;
 
@@ -62,7 +62,7 @@ pub(crate) fn widen_conditional_sums(
 fn chooses(expr: &Expr) -> bool {
     let is_choice = |part: &Expr| match part {
         Expr::Case(_) => true,
-        Expr::ScalarFunction(call) => ["coalesce", "nvl", "nvl2"].contains(&call.name()),
+        Expr::ScalarFunction(call) => ["coalesce", "nvl", "nvl2"].contains(&sql_name(call.name())),
         _ => false,
     };
     expr.exists(|part| Ok(is_choice(part))).unwrap_or(false)

@@ -1,24 +1,38 @@
-//! The conditional functions of the Flink dialect that differ from the default ones.
+//! The corrected NVL2, and the conditional functions of the Flink dialect that differ from the
+//! default ones.
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::compute::cast;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::plan_err;
 use datafusion::error::Result;
-use datafusion::functions::core::{greatest, least};
+use datafusion::functions::core::{greatest, least, nvl2};
+use datafusion::logical_expr::simplify::{ExprSimplifyResult, SimplifyContext};
 use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
-use datafusion::logical_expr::{ColumnarValue, Operator, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature,
+};
 use datafusion::physical_expr_common::datum::apply_cmp;
 
 use super::regexp::compiled;
 use crate::function::derived::{Derived, null_on_null, with_nulls};
 use crate::function::udf::{SimpleUdf, Strings};
-use crate::function::variant::Variant;
+use crate::function::variant::{Applies, Variant};
+use crate::semantics::SemanticsVersion;
 
+const NVL2_V2: &str = "nvl2_v2";
 const NULL_ON_NULL: &str = "returns NULL if any argument is NULL";
 
 pub(crate) const VARIANTS: &[Variant] = &[
+    Variant {
+        sql_names: &["nvl2"],
+        function: NVL2_V2,
+        applies: Applies::Since(SemanticsVersion::V2),
+        difference: "has a result type that does not depend on its first argument",
+    },
     Variant::in_flink(&["greatest"], "flink_greatest", NULL_ON_NULL),
     Variant::in_flink(&["least"], "flink_least", NULL_ON_NULL),
     Variant::in_flink(&["nullif"], "flink_nullif", "keeps the type of a numeric first argument"),
@@ -39,6 +53,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let test =
         |name, body| SimpleUdf::new(name, &[&[DataType::Utf8View]], |_| DataType::Boolean, body);
     vec![
+        Arc::new(ScalarUDF::from(Nvl2(nvl2()))),
         Derived::new("flink_greatest", greatest(), null_on_null).udf(),
         Derived::new("flink_least", least(), null_on_null).udf(),
         SimpleUdf::coercing("flink_nullif", coerce_nullif, first, nullif).udf(),
@@ -75,4 +90,49 @@ fn nullif(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let equal = apply_cmp(Operator::Eq, &compared, others)?.into_array(args.number_rows)?;
     let is_kept = equal.as_boolean().iter().map(|equal| equal != Some(true));
     with_nulls(values, Some(is_kept.collect()))
+}
+
+/// DataFusion's NVL2, which would give the tested value and the results one common type.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Nvl2(Arc<ScalarUDF>);
+
+impl ScalarUDFImpl for Nvl2 {
+    fn name(&self) -> &'static str {
+        NVL2_V2
+    }
+
+    fn signature(&self) -> &Signature {
+        self.0.signature()
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        let [tested, if_known, if_null] = types else {
+            return plan_err!("NVL2 takes 3 arguments");
+        };
+        let mut coerced =
+            self.0.coerce_types(&[if_known.clone(), if_known.clone(), if_null.clone()])?;
+        coerced[0] = tested.clone();
+        Ok(coerced)
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        self.0.return_type(types)
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        self.0.return_field_from_args(args)
+    }
+
+    fn short_circuits(&self) -> bool {
+        true
+    }
+
+    /// Every call becomes a CASE.
+    fn simplify(&self, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
+        self.0.simplify(args, info)
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        self.0.invoke_with_args(args)
+    }
 }

@@ -70,6 +70,7 @@ const TOTAL_VARIANTS: &[&str] = &[
     "least",
     "left",
     "nullif",
+    "nvl2",
     "regexp_count",
     "regexp_extract",
     "right",

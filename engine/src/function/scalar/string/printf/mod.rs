@@ -26,7 +26,7 @@ pub(super) fn function() -> Arc<ScalarUDF> {
     SimpleUdf::coercing("printf", coerce, |_| TEXT, printf).checking(0, check).udf()
 }
 
-/// Numbers and booleans keep their types. All other values are formatted as strings.
+/// Numbers and booleans keep their types. Other simple values are formatted as strings.
 fn coerce(types: &[DataType]) -> Option<Vec<DataType>> {
     use DataType::{Boolean, Decimal128, Float32, Float64, Int64};
     types.first().filter(|format| format.is_string() || format.is_null())?;
@@ -36,7 +36,7 @@ fn coerce(types: &[DataType]) -> Option<Vec<DataType>> {
         _ if data_type.is_integer() => Int64,
         _ => TEXT,
     };
-    Some(types.iter().map(coerced).collect())
+    (!types.iter().any(DataType::is_nested)).then(|| types.iter().map(coerced).collect())
 }
 
 /// Refuses unsupported conversions. An invalid format is no error: its result is NULL.
