@@ -1,5 +1,5 @@
 //! Scalar functions that are derived from one of DataFusion's: with other results under another
-//! name, or with an additional form under the same name.
+//! name, or with more argument types under the same name.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 };
 
 use super::overrides::size_limit;
+use super::scalar::collection::element_type::with_common_elements;
 
 /// Computes one result per row. It receives the original function, and need not call it.
 pub(super) type Call = fn(&ScalarUDF, ScalarFunctionArgs) -> Result<ArrayRef>;
@@ -31,9 +32,10 @@ pub(super) struct Derived {
 }
 
 impl Derived {
-    /// Derives a function. The original gets its size check.
+    /// Derives a function. The original is wrapped as in the registry.
     pub(super) fn new(name: &'static str, original: Arc<ScalarUDF>, call: Call) -> Self {
-        Self { name, original: size_limit::wrap_scalar(original), returns: None, call }
+        let original = size_limit::wrap_scalar(wrap_scalar(original));
+        Self { name, original, returns: None, call }
     }
 
     /// Sets the type of the result.
@@ -133,21 +135,45 @@ pub(super) fn overloaded(
     added: Arc<ScalarUDF>,
     is_added: IsAdded,
 ) -> Arc<ScalarUDF> {
-    let signature = Signature::user_defined(Volatility::Immutable);
-    Arc::new(ScalarUDF::from(Overloaded { original, added, is_added, signature }))
+    Overloaded::udf(original, Some((added, is_added)))
 }
 
+/// DataFusion's array functions that Flink has too, and whose arguments share an element type.
+const OF_COMMON_ELEMENTS: &[&str] = &[
+    "array_append",
+    "array_concat",
+    "array_except",
+    "array_intersect",
+    "array_position",
+    "array_positions",
+    "array_remove_all",
+    "array_union",
+];
+
+/// Lets such a function take the element types for which DataFusion finds no common type.
+pub(super) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if OF_COMMON_ELEMENTS.contains(&udf.name()) { Overloaded::udf(udf, None) } else { udf }
+}
+
+/// An array function that takes more types of arguments than the original.
 #[derive(Debug)]
 struct Overloaded {
     original: Arc<ScalarUDF>,
-    added: Arc<ScalarUDF>,
-    is_added: IsAdded,
+    added: Option<(Arc<ScalarUDF>, IsAdded)>,
     signature: Signature,
 }
 
 impl Overloaded {
+    fn udf(original: Arc<ScalarUDF>, added: Option<(Arc<ScalarUDF>, IsAdded)>) -> Arc<ScalarUDF> {
+        let signature = Signature::user_defined(Volatility::Immutable);
+        Arc::new(ScalarUDF::from(Self { original, added, signature }))
+    }
+
     fn form(&self, types: &[DataType]) -> &ScalarUDF {
-        if (self.is_added)(types) { &self.added } else { &self.original }
+        match &self.added {
+            Some((added, is_added)) if is_added(types) => added,
+            _ => &self.original,
+        }
     }
 
     fn form_of(&self, fields: &[FieldRef]) -> &ScalarUDF {
@@ -188,8 +214,13 @@ impl ScalarUDFImpl for Overloaded {
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
         let field = |data_type: &DataType| Arc::new(Field::new("", data_type.clone(), true));
-        let fields: Vec<FieldRef> = types.iter().map(field).collect();
-        Ok(types_of(&fields_with_udf(&fields, self.form(types))?))
+        let coerced = |types: &[DataType]| -> Result<Vec<DataType>> {
+            let fields: Vec<FieldRef> = types.iter().map(field).collect();
+            Ok(types_of(&fields_with_udf(&fields, self.form(types))?))
+        };
+        coerced(types).or_else(|error| {
+            with_common_elements(types).and_then(|types| coerced(&types).ok()).ok_or(error)
+        })
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {

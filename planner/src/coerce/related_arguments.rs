@@ -4,9 +4,10 @@
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
+use datafusion::common::utils::list_ndims;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::function::{ZONE_FUNCTIONS, sql_name};
+use rainstorm_engine::function::{ZONE_FUNCTIONS, renamed, sql_name};
 use rainstorm_engine::semantics::SemanticsVersion;
 
 use super::common_type::{Common, unified_types, unify};
@@ -60,10 +61,27 @@ fn related(function: &str, version: SemanticsVersion) -> Option<(usize, Common)>
         _ if version < SemanticsVersion::V2 => all.filter(|_| !UNRELATED_IN_V1.contains(&function)),
         (_, "nvl2") => Some((1, unified_types)),
         ("flink_nullif", _) => Some((0, unless_numbers)),
-        (_, name) => all.filter(|_| RELATED.contains(&name) || name.starts_with("array_")),
+        (_, name) if name.starts_with("array_") => Some((0, with_element_names)),
+        (_, name) => all.filter(|_| RELATED.contains(&name)),
     }
 }
 
 fn unless_numbers(types: &[DataType]) -> Option<Vec<DataType>> {
     unified_types(types).filter(|_| !types.iter().any(DataType::is_numeric))
+}
+
+/// Also gives a ROW the field names of the elements of the array that it is added to or sought in.
+fn with_element_names(types: &[DataType]) -> Option<Vec<DataType>> {
+    let unified = unified_types(types).unwrap_or_else(|| types.to_vec());
+    let named: Vec<DataType> = match unified.iter().max_by_key(|own| list_ndims(own))? {
+        DataType::List(item) => {
+            let is_element = |own: &DataType| list_ndims(own) == list_ndims(item.data_type());
+            let named = |own: &DataType| {
+                if is_element(own) { renamed(own, item.data_type()) } else { own.clone() }
+            };
+            unified.iter().map(named).collect()
+        }
+        _ => unified.clone(),
+    };
+    (named != types).then_some(named)
 }

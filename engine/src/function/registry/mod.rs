@@ -61,6 +61,7 @@ pub fn registry(clock: &ClockRef) -> Registry {
         expr_planners,
     };
     for udf in SessionStateDefaults::default_scalar_functions() {
+        let udf = super::derived::wrap_scalar(udf);
         let udf = date_trunc::wrap_scalar(date_bin::wrap_scalar(size_limit::wrap_scalar(udf)));
         registry.add_scalar(&rounding::wrap_scalar(sql_types::wrap_scalar(udf)));
     }

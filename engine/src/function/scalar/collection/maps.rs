@@ -8,10 +8,10 @@ use arrow::datatypes::DataType;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::exec_err;
 use datafusion::error::Result;
-use datafusion::logical_expr::type_coercion::binary::type_union_resolution;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use hashbrown::{HashMap, HashSet};
 
+use super::element_type::common_type;
 use super::layout::{Layout, elements, entries, map_type};
 use crate::function::overrides::size_limit::estimate;
 use crate::function::udf::SimpleUdf;
@@ -99,23 +99,11 @@ fn coerce_maps(types: &[DataType]) -> Option<Vec<DataType>> {
             },
             _ => None,
         };
-        let maps = types.iter().filter(|map| !map.is_null());
-        common_type(&maps.map(of_map).collect::<Option<Vec<_>>>()?)
+        let mut maps = types.iter().filter(|map| !map.is_null());
+        let first = of_map(maps.next()?)?;
+        maps.try_fold(first, |common, map| common_type(&common, &of_map(map)?))
     };
     Some(vec![map_type(common(0)?, common(1)?); types.len()])
-}
-
-/// DataFusion would convert strings to numbers, and DOUBLE to DECIMAL.
-fn common_type(types: &[DataType]) -> Option<DataType> {
-    let has = |is: fn(&DataType) -> bool| types.iter().any(is);
-    if has(DataType::is_string) && has(|it| !it.is_string() && !it.is_null()) {
-        return None;
-    }
-    if types.iter().all(|it| it == &types[0]) {
-        return types.first().cloned();
-    }
-    let common = type_union_resolution(types)?;
-    Some(if has(DataType::is_floating) && common.is_decimal() { DataType::Float64 } else { common })
 }
 
 /// MAP_UNION(map, …). As in Flink, the entries of later maps come first.

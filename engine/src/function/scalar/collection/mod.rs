@@ -1,6 +1,7 @@
 //! Functions of arrays and maps.
 
 pub(crate) mod arrays;
+pub(crate) mod element_type;
 pub(crate) mod layout;
 pub(crate) mod maps;
 
