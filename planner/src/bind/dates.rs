@@ -96,7 +96,7 @@ impl ExprPlanner for DatePlanner {
 
 /// Returns the earlier and the later bound of an operand of OVERLAPS.
 fn period(row: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
-    let bounds = match row {
+    let bounds = match row.unalias() {
         Expr::ScalarFunction(call) if call.name() == "struct" => call.args,
         _ => Vec::new(),
     };

@@ -67,6 +67,12 @@ impl Dialect for RainstormDialect {
             (Keyword::CASE, _) if comparison::has_value_list(parser) => {
                 Some(comparison::parse_case(parser))
             }
+            (_, Token::LParen)
+                if word.value.eq_ignore_ascii_case("ceiling") && has_unit(parser) =>
+            {
+                parser.next_token();
+                Some(parser.parse_ceil_floor_expr(true))
+            }
             (Keyword::NoKeyword, _) => None,
             _ => failures::parse_operand(parser),
         }
@@ -179,6 +185,21 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     types::parse_nullable(parser);
     parser.expect_token(&Token::RParen)?;
     Ok(Expr::Cast { kind, expr, data_type, array: false, format: None })
+}
+
+/// Returns whether the call at the parser's position has the form `name(time TO unit)`.
+fn has_unit(parser: &Parser) -> bool {
+    let mut depth = 0;
+    for index in parser.index().. {
+        match &parser.token_at(index).token {
+            Token::LParen => depth += 1,
+            Token::RParen if depth > 1 => depth -= 1,
+            Token::RParen | Token::EOF => break,
+            Token::Word(word) if depth == 1 && word.keyword == Keyword::TO => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Returns whether `map[…]` is a subscript of a column, which has a single item in its brackets.
