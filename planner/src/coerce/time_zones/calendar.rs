@@ -6,7 +6,7 @@
 //!
 //! A function that takes only TIMESTAMP needs no entry here, because coercion casts its argument.
 
-use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalUnit};
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalUnit, TimeUnit};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
@@ -19,7 +19,7 @@ use rainstorm_engine::function::{
     ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, is_of_days, sql_name,
 };
 use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::{Zone, is_instant, without_instants};
+use rainstorm_engine::time::{Zone, instant_type, is_instant, without_instants};
 use sqlparser::tokenizer::Span;
 
 use super::cast_in_zone;
@@ -86,6 +86,7 @@ impl Calendar<'_> {
                 return self.rounded(call, local, is_of_clock, schema);
             }
             "to_local_time"
+            | "to_time"
             | "to_timestamp_seconds"
             | "to_timestamp_millis"
             | "to_timestamp_micros"
@@ -93,6 +94,14 @@ impl Calendar<'_> {
                 if is_of_instants() =>
             {
                 local()
+            }
+            "range" | "generate_series" if is_of_instants() => {
+                let step = call.args.get(2).and_then(interval_of);
+                if step.is_some_and(|step| step.months == 0 && step.days == 0) {
+                    return Ok(None);
+                }
+                let instants = DataType::new_list(instant_type(TimeUnit::Nanosecond), true);
+                Expr::Cast(Cast::new(Box::new(local()), instants))
             }
             name if sql_name(name) == "to_char" && is_of_instants() => {
                 return refuse_zone_fields(call).map(|()| None);

@@ -10,7 +10,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, TryCast, lit};
-use rainstorm_engine::function::{CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE};
+use rainstorm_engine::function::{CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE, sql_name};
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, is_instant, without_instants};
 
@@ -51,6 +51,25 @@ pub(super) fn rewrite(
     };
     let function = if is_try { TRY_CAST_IN_ZONE } else { CAST_IN_ZONE };
     call(function, value.clone(), &to, zone, functions).map(Transformed::yes)
+}
+
+/// Passes local times to `ARRAY_TO_STRING`, which formats the elements without a cast.
+pub(super) fn localize_joined_arrays(
+    mut expr: Expr,
+    schema: &DFSchema,
+    zone: Zone,
+    functions: &Registry,
+) -> Result<Transformed<Expr>> {
+    if let Expr::ScalarFunction(call) = &mut expr
+        && matches!(sql_name(call.func.name()), "array_to_string" | "array_join")
+        && let Some(array) = call.args.first_mut()
+        && let Ok(from) = array.get_type(schema)
+        && without_instants(&from) != from
+    {
+        *array = cast_in_zone(std::mem::take(array), &without_instants(&from), zone, functions)?;
+        return Ok(Transformed::yes(expr));
+    }
+    Ok(Transformed::no(expr))
 }
 
 fn cast(value: Expr, to: DataType, is_try: bool) -> Expr {

@@ -48,5 +48,12 @@ pub(crate) fn localize_casts(plan: LogicalPlan, context: QueryContext<'_>) -> Re
     if semantics.version < SemanticsVersion::V2 {
         return Ok(plan);
     }
-    walk(plan, &[], &[&|expr, schema| casts::rewrite(expr, schema, semantics, context.functions)])
+    let (zone, functions) = (semantics.zone, context.functions);
+    walk(
+        plan,
+        &[],
+        &[&|expr, schema| casts::rewrite(expr, schema, semantics, functions), &|expr, schema| {
+            casts::localize_joined_arrays(expr, schema, zone, functions)
+        }],
+    )
 }
