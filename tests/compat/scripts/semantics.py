@@ -94,11 +94,12 @@ FLINK = Job(
     ],
     {"table.sql-dialect": "flink"},
 )
+# The hours of this zone begin at half past in UTC.
 ZONED = Job(
     "zoned",
     "WindowAggregate",
-    [instant_windows("zoned", "json", "INTERVAL '1' DAY")],
-    {"table.local-time-zone": "Europe/Berlin"},
+    [instant_windows("zoned", "json", "INTERVAL '1' HOUR")],
+    {"table.local-time-zone": "Asia/Kolkata"},
 )
 PINNED = [FLINK, ZONED]
 
