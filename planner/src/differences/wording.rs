@@ -25,7 +25,7 @@ pub(super) struct Site<'a> {
 const WITH_PATTERN: &[&str] = &["REGEXP", "SIMILAR", "TO_DATE", "TO_TIMESTAMP", "UNIX_TIMESTAMP"];
 
 /// The functions whose calls never have equal plans.
-const RANDOM: &[&str] = &["RAND", "RANDOM", "RAND_INTEGER", "UUID"];
+const RANDOM: &[&str] = &["RAND", "RANDOM", "RAND_INTEGER", "SEEDED_RAND", "UUID"];
 
 type Planned = Result<Outcome, SqlErrors>;
 

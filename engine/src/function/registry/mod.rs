@@ -142,6 +142,7 @@ const INTERNAL: &[&str] = &[
     "le_any",
     "lt_any",
     "ne_any",
+    "seeded_rand",
     "try_cast_to_type",
     "union_extract",
     "union_tag",

@@ -52,10 +52,12 @@ pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] = &[
 pub(in crate::resolve) fn rename(function: &mut Function) {
     let Some((name, span)) = upper_name(function) else { return };
     let renamed = RENAMED_FUNCTIONS.iter().find(|(known, _)| *known == name);
-    // RAND with a seed is a function of its own.
-    let is_unseeded =
-        name == "RAND" && plain_arguments(&function.args).is_some_and(|it| it.is_empty());
-    let Some((_, renamed)) = renamed.or(is_unseeded.then_some(&("RAND", "random"))) else { return };
+    // RAND with a seed is a function of its own. RAND() keeps its name, which operator ids contain.
+    let is_seeded =
+        name == "RAND" && plain_arguments(&function.args).is_some_and(|it| !it.is_empty());
+    let Some((_, renamed)) = renamed.or(is_seeded.then_some(&("RAND", "seeded_rand"))) else {
+        return;
+    };
     function.name = ObjectName::from(vec![Ident::with_span(span, *renamed)]);
     if let FunctionArguments::List(list) = &mut function.args
         && name == "LISTAGG"

@@ -132,7 +132,7 @@ impl Hash for Seeded {
 
 impl ScalarUDFImpl for Seeded {
     fn name(&self) -> &'static str {
-        if self.has_bound { "rand_integer" } else { "rand" }
+        if self.has_bound { "rand_integer" } else { "seeded_rand" }
     }
 
     fn signature(&self) -> &Signature {
