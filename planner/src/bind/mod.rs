@@ -78,8 +78,7 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    let plan = ties::break_ties(Binder::new(context).query(query)?, context)?;
-    changelog::window_changelog_lines(plan, context.functions)
+    finish(context, Binder::new(context).query(query)?)
 }
 
 /// Like [`bind_query`], but reads `rainstorm.logs` as an unbounded stream.
@@ -88,7 +87,12 @@ pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<Log
 /// As [`bind_query`].
 pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
     let binder = Binder { follows: true, ..Binder::new(context) };
-    changelog::window_changelog_lines(binder.query(query)?, context.functions)
+    finish(context, binder.query(query)?)
+}
+
+/// Applies the rules that need the whole plan of a query, with its views inlined.
+fn finish(context: QueryContext<'_>, plan: LogicalPlan) -> Result<LogicalPlan> {
+    changelog::window_changelog_lines(ties::break_ties(plan, context)?, context.functions)
 }
 
 /// Binds a view.
