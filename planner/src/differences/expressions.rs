@@ -11,8 +11,8 @@ use datafusion::logical_expr::ExprSchemable;
 use rainstorm_engine::semantics::{Dialect, Semantics};
 use rainstorm_engine::time::Zone;
 use sqlparser::ast::{
-    AccessExpr, Expr, Function, Ident, Spanned, TableFactor, VisitMut, VisitorMut, WindowSpec,
-    WindowType,
+    AccessExpr, BinaryOperator, Expr, Function, Ident, Spanned, TableFactor, VisitMut, VisitorMut,
+    WindowSpec, WindowType,
 };
 use sqlparser::tokenizer::Span;
 
@@ -40,8 +40,8 @@ fn is_site(context: QueryContext<'_>, expr: &Expr) -> bool {
         Expr::CompoundFieldAccess { access_chain, .. } => {
             access_chain.iter().all(|access| matches!(access, AccessExpr::Subscript(_)))
         }
-        Expr::BinaryOp { .. }
-        | Expr::UnaryOp { .. }
+        Expr::BinaryOp { op, .. } => !matches!(op, BinaryOperator::Custom(_)),
+        Expr::UnaryOp { .. }
         | Expr::Nested(_)
         | Expr::Cast { .. }
         | Expr::Case { .. }
@@ -65,7 +65,8 @@ fn is_literal(expr: &Expr) -> bool {
     matches!(expr, Expr::Value(_) | Expr::TypedString(_) | Expr::Interval(_))
 }
 
-/// Calls a function on the direct operands of an expression. It looks into tuples.
+/// Calls a function on the direct operands of an expression. It looks into tuples, and into the
+/// custom operators that stand for the clauses of JSON functions.
 fn for_each_operand(expr: &mut Expr, change: &mut dyn FnMut(&mut Expr)) {
     struct Operands<'a> {
         depth: usize,
@@ -73,7 +74,12 @@ fn for_each_operand(expr: &mut Expr, change: &mut dyn FnMut(&mut Expr)) {
     }
 
     fn is_list(expr: &Expr) -> bool {
-        matches!(expr, Expr::Tuple(_) | Expr::Prefixed { .. })
+        matches!(
+            expr,
+            Expr::Tuple(_)
+                | Expr::Prefixed { .. }
+                | Expr::BinaryOp { op: BinaryOperator::Custom(_), .. }
+        )
     }
 
     impl VisitorMut for Operands<'_> {

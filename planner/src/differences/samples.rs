@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{cast, concat, filter, is_not_null, take};
 use arrow::datatypes::{DataType, Field, Schema};
-use arrow::util::display::array_value_to_string;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
 use datafusion::execution::context::ExecutionProps;
@@ -113,7 +113,8 @@ fn literal(value: &ArrayRef) -> Option<String> {
     if value.logical_null_count() > 0 {
         return Some("NULL".to_owned());
     }
-    let text = array_value_to_string(value, 0).ok()?;
+    let options = FormatOptions::new().with_null("NULL");
+    let text = ArrayFormatter::try_new(value, &options).ok()?.value(0).try_to_string().ok()?;
     Some(match value.data_type() {
         string if string.is_string() => format!("'{}'", text.replace('\n', "\\n")),
         DataType::Timestamp(..) => text.replace('T', " "),

@@ -22,7 +22,7 @@ pub(super) struct Site<'a> {
 }
 
 /// The starts of the names of constructs that match a string against a pattern.
-const WITH_PATTERN: &[&str] = &["REGEXP", "SIMILAR", "TO_DATE", "TO_TIMESTAMP", "UNIX_TIMESTAMP"];
+const WITH_PATTERN: &[&str] = &["REGEXP", "TO_DATE", "TO_TIMESTAMP", "UNIX_TIMESTAMP"];
 
 /// The functions whose calls never have equal plans.
 const RANDOM: &[&str] = &["RAND", "RANDOM", "RAND_INTEGER", "SEEDED_RAND", "UUID"];
@@ -85,9 +85,7 @@ pub(super) fn describe(site: &Site<'_>, default: &Planned, flink: &Planned) -> O
         }
         // Flink's statistics differ only in their types.
         Search::Impossible if is_statistic(site) => return None,
-        _ => format!(
-            "{subject} follows PostgreSQL in the default dialect, and Flink in the Flink dialect"
-        ),
+        _ => format!("{subject} may give other results in the Flink dialect"),
     };
     Some(message + &reason)
 }
@@ -136,7 +134,7 @@ fn are_samples_enough(site: &Site<'_>) -> bool {
     let has = |is: fn(&DataType) -> bool| site.schema.fields().iter().any(|it| is(it.data_type()));
     let name = subject(site);
     let has_pattern = match site.expr {
-        Expr::Like { .. } | Expr::ILike { .. } => {
+        Expr::Like { .. } | Expr::ILike { .. } | Expr::SimilarTo { .. } => {
             texts(site.expr).iter().any(|it| it.contains('\\'))
         }
         _ => WITH_PATTERN.iter().any(|start| name.starts_with(start)),
