@@ -10,8 +10,8 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    CastKind, Cte, DataType, Expr, Function, GroupByExpr, JoinConstraint, Query, Select,
-    SelectItem, SetExpr, Spanned, Value, Visitor, With,
+    BinaryOperator, CastKind, Cte, DataType, Expr, Function, GroupByExpr, JoinConstraint, Query,
+    Select, SelectItem, SetExpr, Spanned, Value, Visitor, With,
 };
 use sqlparser::parser::Parser;
 
@@ -181,7 +181,8 @@ impl Trial<'_> {
             }
             _ => ControlFlow::Continue(()),
         });
-        found.is_break()
+        // A custom operator stands for a clause of the JSON function around it.
+        found.is_break() || matches!(expr, Expr::BinaryOp { op: BinaryOperator::Custom(_), .. })
     }
 }
 
