@@ -12,8 +12,8 @@ mod position;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use datafusion::common::Column;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
@@ -74,16 +74,17 @@ impl Ties<'_> {
     }
 
     fn of_window(self, window: &Window, top_ranks: &[usize]) -> Result<Option<LogicalPlan>> {
-        let (schema, times) = (window.input.schema(), times_of(&window.input)?);
+        let schema = window.input.schema();
         let first = schema.fields().len();
-        let treatment = |(index, expr)| {
-            let by_time = call_of(expr).filter(|call| is_by_event_time(call, schema, &times));
-            by_time.map_or(Treatment::Unchanged, |call| {
-                Treatment::of(call, top_ranks.contains(&index))
-            })
-        };
-        let treatments: Vec<Treatment> =
-            (first..).zip(&window.window_expr).map(treatment).collect();
+        let mut treatments = vec![Treatment::Unchanged; window.window_expr.len()];
+        for (place, expr) in window.window_expr.iter().enumerate() {
+            let Some(call) = call_of(expr) else { continue };
+            for key in &call.params.order_by {
+                if is_event_time(&key.expr, &window.input)? {
+                    treatments[place] = Treatment::of(call, top_ranks.contains(&(first + place)));
+                }
+            }
+        }
         if treatments.iter().all(|it| *it == Treatment::Unchanged) {
             return Ok(None);
         }
@@ -175,13 +176,27 @@ fn call_of(expr: &Expr) -> Option<&WindowFunction> {
     }
 }
 
-fn is_by_event_time(
-    call: &WindowFunction,
-    schema: &DFSchema,
-    times: &[Option<TimeColumn>],
-) -> bool {
-    let mut keys = call.params.order_by.iter();
-    keys.any(|key| time_in(&key.expr, schema, times) == Some(TimeColumn::Event))
+/// Returns whether an expression over a plan is an event time, or was one before a session or
+/// another deduplication held its rows back.
+fn is_event_time(expr: &Expr, plan: &LogicalPlan) -> Result<bool> {
+    if time_in(expr, plan.schema(), &times_of(plan)?) == Some(TimeColumn::Event) {
+        return Ok(true);
+    }
+    let Some(column) = column_of(expr, plan.schema()) else { return Ok(false) };
+    let inputs = plan.inputs();
+    match (plan, inputs.as_slice()) {
+        (LogicalPlan::Projection(select), _) => is_event_time(&select.expr[column], &select.input),
+        (
+            LogicalPlan::Filter(_)
+            | LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::Window(_)
+            | LogicalPlan::Extension(_),
+            [input],
+        ) if column < input.schema().fields().len() => {
+            is_event_time(&Expr::from(input.schema().qualified_field(column)), input)
+        }
+        _ => Ok(false),
+    }
 }
 
 fn sorted(call: &WindowFunction, position: &[Expr], ascending: bool) -> Expr {
@@ -213,7 +228,8 @@ fn top_ranks_below(plan: &LogicalPlan, above: &[usize]) -> Vec<usize> {
             above.iter().filter_map(origin).collect()
         }
         LogicalPlan::Filter(filter) => {
-            let conditions = split_conjunction(&filter.predicate);
+            let conditions = split_conjunction(&filter.predicate).into_iter().map(upper_bound);
+            let conditions: Vec<Expr> = conditions.collect();
             let is_top_n = |column: &&Column| {
                 conditions.iter().any(|it| rank_bound(it, column).is_some_and(|(last, _)| last > 1))
             };
@@ -225,5 +241,15 @@ fn top_ranks_below(plan: &LogicalPlan, above: &[usize]) -> Vec<usize> {
             above.to_vec()
         }
         _ => Vec::new(),
+    }
+}
+
+/// Reduces BETWEEN to the comparison with its upper bound.
+fn upper_bound(condition: &Expr) -> Expr {
+    match condition {
+        Expr::Between(range) if !range.negated => {
+            (*range.expr).clone().lt_eq((*range.high).clone())
+        }
+        other => other.clone(),
     }
 }
