@@ -89,22 +89,21 @@ impl DecimalRules {
             .into()
     }
 
-    fn step(
-        self,
-        left: &ColumnarValue,
-        op: Operator,
-        right: &ColumnarValue,
-    ) -> Result<ColumnarValue> {
-        let (Some(one), Some(other)) =
-            (Digits::of(&left.data_type()), Digits::of(&right.data_type()))
-        else {
-            return internal_err!("{} takes decimals and integers", self.name());
-        };
-        let kernel = Kernel::new(one, op, other, Digits::of_result(self.0, one, op, other));
-        let left = left.cast_to(&one.data_type(), None)?;
-        let right = right.cast_to(&other.data_type(), None)?;
-        apply(&left, &right, |left, right| kernel.compute(left, right))
+    fn step(self, (left, one): Operand, op: Operator, (right, other): Operand) -> Result<Operand> {
+        let result = Digits::of_result(self.0, one, op, other);
+        let kernel = Kernel::new(one, op, other, result);
+        Ok((apply(&left, &right, |left, right| kernel.compute(left, right))?, result))
     }
+}
+
+/// Decimals and their digits.
+type Operand = (ColumnarValue, Digits);
+
+fn as_decimals(value: &ColumnarValue) -> Result<Operand> {
+    let Some(digits) = Digits::of(&value.data_type()) else {
+        return internal_err!("a chain of decimals has an operand of type {}", value.data_type());
+    };
+    Ok((value.cast_to(&digits.data_type(), None)?, digits))
 }
 
 fn operators(written: &ScalarValue) -> Option<Vec<Operator>> {
@@ -171,7 +170,10 @@ impl ScalarUDFImpl for DecimalChain {
         let [ColumnarValue::Scalar(written), first, others @ ..] = args.args.as_slice() else {
             return internal_err!("a chain without operators");
         };
-        let mut steps = operators(written).unwrap_or_default().into_iter().zip(others);
-        steps.try_fold(first.clone(), |left, (op, right)| self.rules.step(&left, op, right))
+        let mut result = as_decimals(first)?;
+        for (op, right) in operators(written).unwrap_or_default().into_iter().zip(others) {
+            result = self.rules.step(result, op, as_decimals(right)?)?;
+        }
+        Ok(result.0)
     }
 }

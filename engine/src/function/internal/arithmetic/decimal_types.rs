@@ -18,6 +18,9 @@ const QUOTIENT_DIGITS: i32 = 4;
 pub(super) struct Digits {
     whole: i32,
     pub(super) scale: i32,
+    /// The scale without the places that earlier quotients of a chain gained by Flink's rule. Adding
+    /// to those at each division would soon leave no integer digits.
+    base_scale: i32,
 }
 
 impl Digits {
@@ -32,29 +35,32 @@ impl Digits {
             DataType::Int64 => (19, 0),
             _ => return None,
         };
-        Some(Self { whole: precision - scale, scale })
+        Some(Self { whole: precision - scale, scale, base_scale: scale })
     }
 
     /// Returns the digits of an operation's result.
     pub(super) fn of_result(dialect: Dialect, left: Self, op: Operator, right: Self) -> Self {
         let scale = left.scale.max(right.scale);
-        let exact = match op {
-            Operator::Multiply => {
-                Self { whole: left.whole + right.whole + 1, scale: left.scale + right.scale }
-            }
-            Operator::Divide => Self {
-                whole: left.whole + right.scale,
-                scale: FLINK_SCALE_MIN.max(left.scale + right.precision() + 1),
-            },
-            Operator::Modulo => Self { whole: left.whole.min(right.whole), scale },
-            _ => Self { whole: left.whole.max(right.whole) + 1, scale },
+        let (whole, scale, base_scale) = match op {
+            Operator::Multiply => (
+                left.whole + right.whole + 1,
+                left.scale + right.scale,
+                left.base_scale + right.scale,
+            ),
+            Operator::Divide => (
+                left.whole + right.scale,
+                FLINK_SCALE_MIN.max(left.scale + right.precision() + 1),
+                PRECISION_MAX.min(left.base_scale + QUOTIENT_DIGITS),
+            ),
+            Operator::Modulo => (left.whole.min(right.whole), scale, scale),
+            _ => (left.whole.max(right.whole) + 1, scale, scale),
         };
+        let exact = Self { whole, scale, base_scale };
         let flink = exact.reduced(FLINK_SCALE_MIN);
         match (dialect, op) {
             (Dialect::Flink, _) => flink,
             (Dialect::Default, Operator::Divide) => {
-                let least = PRECISION_MAX.min(left.scale + QUOTIENT_DIGITS);
-                Self { scale: flink.scale.max(least), ..exact }
+                Self { scale: flink.scale.max(base_scale), ..exact }
             }
             // The extra integer digit is needed only if the product is rounded.
             (Dialect::Default, Operator::Multiply) if exact.precision() > PRECISION_MAX + 1 => {
@@ -80,6 +86,8 @@ impl Digits {
 
     /// Gives up the integer digits for which there is no room.
     fn capped(self) -> Self {
-        Self { whole: self.whole.min(PRECISION_MAX - self.scale), ..self }
+        let (whole, base_scale) =
+            (self.whole.min(PRECISION_MAX - self.scale), self.base_scale.min(self.scale));
+        Self { whole, base_scale, ..self }
     }
 }
