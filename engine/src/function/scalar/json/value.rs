@@ -112,6 +112,12 @@ fn number_text<'a>(number: &'a str, wanted: &DataType, buffer: &'a mut String) -
         write(number, buffer);
         text = buffer;
     }
+    // Arrow rejects long fractions. Rounding needs only one digit more than the scale.
+    if let DataType::Decimal128(_, scale) = wanted
+        && let Some(point) = text.find('.').filter(|_| !text.contains(['e', 'E']))
+    {
+        return text.get(..point + 2 + usize::from(scale.unsigned_abs())).unwrap_or(text);
+    }
     // `1.0` is an integer too.
     if wanted.is_integer() && text.ends_with('0') {
         return text.trim_end_matches('0').strip_suffix('.').unwrap_or(text);
