@@ -2,9 +2,10 @@
 
 from dataclasses import replace
 
-from jobs import Insert, Job, tumble
+from jobs import MINUTE, Insert, Job, sliding, tumble
 
-HALF_MINUTE = "INTERVAL '30' SECOND"
+HALF_MINUTES = tumble("instants", "INTERVAL '30' SECOND")
+DAY_SO_FAR = sliding("CUMULATE", "instants", MINUTE, "INTERVAL '1' DAY")
 WIDE = "CAST(SUM(price) / 1000 AS DECIMAL(38, 18))"
 
 
@@ -56,13 +57,13 @@ FUNCTIONS = Job(
 )
 
 
-def instant_windows(name: str, file_format: str, size: str = HALF_MINUTE) -> Insert:
+def instant_windows(name: str, file_format: str, windows: str = HALF_MINUTES) -> Insert:
     return Insert(
         name,
         "window_start TIMESTAMP(3), latest TIMESTAMP_LTZ(3), shifted STRING, n BIGINT",
         "SELECT window_start, MAX(ts),\n"
         "  CAST(MAX(ts) AT TIME ZONE 'Asia/Tokyo' AS STRING), COUNT(*)\n"
-        f"FROM {tumble('instants', size)} GROUP BY window_start, window_end",
+        f"FROM {windows} GROUP BY window_start, window_end",
         format=file_format,
         # Text files are compared as they were written.
         read_as="window_start STRING, latest STRING, shifted STRING, n BIGINT"
@@ -94,12 +95,11 @@ FLINK = Job(
     ],
     {"table.sql-dialect": "flink"},
 )
-# The hours of this zone begin at half past in UTC.
 ZONED = Job(
     "zoned",
     "WindowAggregate",
-    [instant_windows("zoned", "json", "INTERVAL '1' HOUR")],
-    {"table.local-time-zone": "Asia/Kolkata"},
+    [instant_windows("zoned", "json", DAY_SO_FAR)],
+    {"table.local-time-zone": "Europe/Berlin"},
 )
 PINNED = [FLINK, ZONED]
 
