@@ -1,6 +1,6 @@
 //! Rewrites AT TIME ZONE, literals of instants, and the functions that read the local clock.
 
-use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, TimeUnit};
 use datafusion::error::Result;
 use rainstorm_engine::function::{AS_INSTANT, AT_TIME_ZONE, WITH_TIME_ZONE};
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
@@ -10,6 +10,7 @@ use sqlparser::ast::{
 };
 
 use crate::error::{SqlError, SqlErrorCode, fail};
+use crate::parse::interval::of_parts;
 use crate::parse::{call, is_instant_literal, named_type};
 use crate::visit::change_expressions;
 
@@ -92,7 +93,8 @@ fn local_clock(function: &Function) -> Option<Expr> {
 fn instant_literal(literal: &TypedString, semantics: Semantics) -> Expr {
     let text = literal.value.to_string();
     let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
-    let unit = match fraction.bytes().take_while(u8::is_ascii_digit).count() {
+    let digits = fraction.bytes().take_while(u8::is_ascii_digit).count().min(9) as u32;
+    let unit = match digits {
         0..=3 => TimeUnit::Millisecond,
         4..=6 => TimeUnit::Microsecond,
         _ => TimeUnit::Nanosecond,
@@ -102,7 +104,11 @@ fn instant_literal(literal: &TypedString, semantics: Semantics) -> Expr {
         return cast(value, &instant_type(unit));
     }
     let utc = Expr::value(Value::SingleQuotedString(Zone::UTC.to_string()));
-    call(AT_TIME_ZONE, vec![cast(value, &DataType::Timestamp(unit, None)), utc], literal.value.span)
+    let span = literal.value.span;
+    // DATE_BIN records the precision, which a cast to STRING shows.
+    let width = of_parts(IntervalMonthDayNano::new(0, 0, 10_i64.pow(9 - digits)), span);
+    let local = call("date_bin", vec![width, cast(value, &DataType::Timestamp(unit, None))], span);
+    call(AT_TIME_ZONE, vec![local, utc], span)
 }
 
 fn cast(value: Expr, to: &DataType) -> Expr {

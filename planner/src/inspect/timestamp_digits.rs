@@ -5,7 +5,7 @@
 
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
-use rainstorm_engine::function::{AS_WRITTEN, ZONE_FUNCTIONS, sql_name};
+use rainstorm_engine::function::{AS_WRITTEN, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, sql_name};
 
 use super::Measure;
 
@@ -22,7 +22,9 @@ impl Measure for TimestampDigits {
         let of_call = |name: &str, args: &[Expr]| match (sql_name(name), args) {
             ("date_bin", [width, time, ..]) => digits_of_width(width).unwrap_or_else(|| of(time)),
             ("date_trunc" | "flink_floor_time" | "flink_ceil_time", [_, time, ..]) => of(time),
-            (name, [time, ..]) if ZONE_FUNCTIONS.contains(&name) => of(time),
+            (AT_TIME_ZONE, [time, _]) | (INSTANT_NEAR, [_, time, _]) => of(time),
+            // An array of instants becomes one of local times before it is cast to a string.
+            (CAST_IN_ZONE, [times, Expr::Literal(ScalarValue::List(_), _), _]) => of(times),
             ("coalesce" | "nvl" | "ifnull" | "greatest" | "least" | "make_array", _) => {
                 args.iter().map(of).fold(Self::default(), Self::either)
             }

@@ -10,7 +10,9 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, TryCast, lit};
-use rainstorm_engine::function::{CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE, sql_name};
+use rainstorm_engine::function::{
+    CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE, at_time_zone, sql_name,
+};
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, is_instant, without_instants};
 
@@ -33,7 +35,11 @@ pub(super) fn rewrite(
         if local == from {
             return Ok(Transformed::no(expr));
         }
-        let local = cast_in_zone(value.clone(), &local, zone, functions)?;
+        let local = if is_instant(&from) {
+            at_time_zone(value.clone(), zone)
+        } else {
+            cast_in_zone(value.clone(), &local, zone, functions)?
+        };
         return Ok(Transformed::yes(cast(local, to, is_try)));
     }
     if semantics.is_flink() && from.is_string() && is_instant(&to) {
