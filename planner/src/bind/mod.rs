@@ -279,7 +279,7 @@ impl<'a> Binder<'a> {
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let table = &table.as_of_version(self.context.semantics().version);
+        let table = &table.seen_with(self.context.semantics());
         let lines = table.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);

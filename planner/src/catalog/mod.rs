@@ -11,8 +11,8 @@ use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{POSITIONS, TableOptions, dialect_of, supplies_positions};
 use rainstorm_engine::semantics::Dialect;
-use rainstorm_engine::semantics::SemanticsVersion;
-use rainstorm_engine::time::without_instants;
+use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
@@ -203,13 +203,20 @@ impl TableDefinition {
         has_upserts(&self.options)
     }
 
-    /// Returns the table as a version of SQL semantics sees it. The first version reads and writes
-    /// `TIMESTAMP_LTZ` as `TIMESTAMP`.
-    pub(crate) fn as_of_version(self: &Arc<Self>, version: SemanticsVersion) -> Arc<Self> {
+    /// Returns the table as a query with these semantics sees it. The first version reads and writes
+    /// `TIMESTAMP_LTZ` as `TIMESTAMP`. The times of system tables are UTC, so other zones read them
+    /// as instants.
+    pub(crate) fn seen_with(self: &Arc<Self>, semantics: Semantics) -> Arc<Self> {
         let mut table = Arc::clone(self);
-        if version < SemanticsVersion::V2 {
+        if semantics.version < SemanticsVersion::V2 {
             for column in &mut Arc::make_mut(&mut table).columns {
                 column.data_type = without_instants(&column.data_type);
+            }
+        } else if self.connector == "system" && semantics.zone != Zone::UTC {
+            for column in &mut Arc::make_mut(&mut table).columns {
+                if let DataType::Timestamp(unit, None) = column.data_type {
+                    column.data_type = instant_type(unit);
+                }
             }
         }
         table

@@ -19,11 +19,11 @@ const LOGS: &str = "rainstorm.logs";
 
 /// The tables whose rows the cluster supplies when a query runs.
 const OF_CLUSTER: [(&str, &str); 9] = [
-    (LOGS, "ts TIMESTAMP_LTZ(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
+    (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
-    ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP_LTZ(3),
+    ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
          address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING"),
-    ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP_LTZ(3), ended TIMESTAMP_LTZ(3),
+    ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP_LTZ(3),
          rows_in BIGINT, rows_out BIGINT, checkpoint BIGINT, parallelism INT, generation BIGINT,
          attempt INT, restarts INT, error STRING"),
     ("rainstorm.tasks", "job_id STRING, stage INT, subtask INT, attempt INT, node STRING, operators STRING,
@@ -31,10 +31,10 @@ const OF_CLUSTER: [(&str, &str); 9] = [
     ("rainstorm.operators", "job_id STRING, stage INT, ordinal INT, operator STRING, subtask INT, node STRING,
          rows_in BIGINT, rows_out BIGINT, batches_in BIGINT, batches_out BIGINT, bytes_in BIGINT,
          bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
-         watermark TIMESTAMP_LTZ(3), lag_ms BIGINT"),
-    ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP_LTZ(3), duration_ms BIGINT,
+         watermark TIMESTAMP(3), lag_ms BIGINT"),
+    ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
          alignment_ms BIGINT, state_bytes BIGINT, written_bytes BIGINT, error STRING"),
-    ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP_LTZ(3), etag STRING"),
+    ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),
     ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
 ];

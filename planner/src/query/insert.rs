@@ -68,7 +68,7 @@ fn in_session(mut table: TableDefinition, semantics: Semantics) -> Arc<TableDefi
         let zone = table.options.entry(print::TIME_ZONE.to_owned());
         zone.or_insert_with(|| semantics.zone.to_string());
     }
-    Arc::new(table).as_of_version(semantics.version)
+    Arc::new(table).seen_with(semantics)
 }
 
 impl BoundInsert {
