@@ -70,6 +70,7 @@ impl Lowering<'_> {
             none if none.fields().is_empty() => cheapest(&table_schema),
             schema => schema,
         };
+        let schema = with_whole_rows(schema, &table_schema, site);
         let steps = steps(&[], outputs(&site.columns), &schema)?;
         let declared = DFSchema::try_from(Arc::clone(&table_schema))?;
         let mut spec = SourceSpec {
@@ -223,6 +224,15 @@ impl Steps {
         }
         Ok(())
     }
+}
+
+/// Undoes the pruning of row fields for a CSV table, which finds them by position.
+fn with_whole_rows(schema: SchemaRef, declared: &SchemaRef, site: &ScanSite) -> SchemaRef {
+    if site.table.options.get("format").is_none_or(|format| format != "csv") {
+        return schema;
+    }
+    let is_read = |field: &&FieldRef| schema.fields().find(field.name()).is_some();
+    schema_of(declared.fields().iter().filter(is_read).cloned().collect())
 }
 
 /// Gives columns readable names. A nested field gets its own name, with a number if that is taken.
