@@ -42,7 +42,9 @@ impl Definer<'_> {
         self.set_options(&mut table, create)?;
         match context.semantics().dialect {
             Dialect::Default => table.options.remove(DIALECT),
-            other => table.options.insert(DIALECT.to_owned(), other.name().to_owned()),
+            Dialect::Flink => {
+                table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned())
+            }
         };
         if table.physical_columns().next().is_none() {
             let message = format!("table '{}' has no physical columns", table.name);

@@ -66,10 +66,10 @@ fn is_length(data_type: &DataType) -> bool {
 }
 
 fn unit_of(args: &ScalarFunctionArgs) -> Result<&str> {
-    match Strings::new(args, 0)? {
-        Strings::Scalar(Some(unit)) => Ok(unit),
-        _ => exec_err!("a unit of time must be a literal"),
-    }
+    let Strings::Scalar(Some(unit)) = Strings::new(args, 0)? else {
+        return exec_err!("a unit of time must be a literal");
+    };
+    Ok(unit)
 }
 
 /// Returns a unit in upper case and in the singular.
