@@ -1,6 +1,7 @@
 //! Compares expressions in the Flink dialect with the answers of a real Flink in `tests/flink`.
 //!
-//! The manual must list exactly the expressions that differ, and they must be rare.
+//! The manual must list exactly the expressions that differ. Flink's bugs are not copied, and other
+//! differences must be rare.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,10 +9,12 @@ use std::fs;
 use libtest_mimic::{Failed, Trial};
 use serde::Deserialize;
 
-use super::program::{LocalCluster, Place, repository, trial};
+use super::program::{LocalCluster, Place, expect_contains, repository, trial};
 
 const PAGE: &str = "docs/sql/flink-differences.md";
-const MATCHING_PERCENT_MIN: usize = 98;
+/// The heading after which the page lists the differences that are not bugs of Flink.
+const OTHER_HEADING: &str = "## Other expressions";
+const OTHER_PERCENT_MAX: usize = 2;
 /// Separates an expression from the rows that it is computed over.
 const FROM_VALUES: &str = " FROM (VALUES";
 /// The number of constants that one query evaluates.
@@ -71,12 +74,15 @@ fn answers(family: &str) -> Result<Vec<Answer>, Failed> {
     Ok(all.into_iter().filter(|answer| !answer.refused).collect())
 }
 
-/// Returns the lines of the page's `text` blocks.
-fn documented() -> Result<BTreeSet<String>, Failed> {
-    let page = fs::read_to_string(repository().join(PAGE))?;
+fn page() -> Result<String, Failed> {
+    Ok(fs::read_to_string(repository().join(PAGE))?)
+}
+
+/// Returns the lines of the `text` blocks in a part of the page.
+fn listed(page: &str) -> BTreeSet<String> {
     let blocks = page.split("```text\n").skip(1);
     let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
-    Ok(lines.map(str::to_owned).collect())
+    lines.map(str::to_owned).collect()
 }
 
 fn differences_are_rare() -> Result<(), Failed> {
@@ -84,19 +90,26 @@ fn differences_are_rare() -> Result<(), Failed> {
     for family in families() {
         all.extend(answers(&family)?.into_iter().map(|answer| answer.sql));
     }
-    let documented = documented()?;
+    let page = page()?;
+    let documented = listed(&page);
     if let Some(unknown) = documented.iter().find(|line| !all.contains(line)) {
         return Err(format!("{PAGE} lists {unknown}, which Flink has not answered").into());
     }
-    let matching = all.iter().filter(|sql| !documented.contains(*sql)).count();
-    if matching * 100 < all.len() * MATCHING_PERCENT_MIN || all.is_empty() {
-        return Err(format!("only {matching} of {} expressions match", all.len()).into());
+    let (bugs, others) = page.split_once(OTHER_HEADING).ok_or("a heading is missing")?;
+    let [bugs, others] =
+        [bugs, others].map(listed).map(|part| all.iter().filter(|sql| part.contains(*sql)).count());
+    if others * 100 > all.len() * OTHER_PERCENT_MAX {
+        return Err(format!("{others} of {} expressions differ", all.len()).into());
+    }
+    for count in [all.len() - bugs - others, bugs, others] {
+        let percent = 100.0 * count as f64 / all.len() as f64;
+        expect_contains(&page, &format!("| {count} | {percent:.1} % |"))?;
     }
     Ok(())
 }
 
 async fn differs_only_as_documented(family: String) -> Result<(), Failed> {
-    let (answers, documented) = (answers(&family)?, documented()?);
+    let (answers, documented) = (answers(&family)?, listed(&page()?));
     let place = Place::new();
     let cluster = LocalCluster::start(&place, "1").await?;
     let mut differences = BTreeMap::new();
