@@ -319,6 +319,7 @@ const REFUSED: &[&str] = &[
     "SELECT sum(v) IGNORE NULLS FROM p",
     "SELECT sum(x => 1), lower(x => k) FROM p",
     "SELECT a -> 'x' FROM p",
+    "SELECT a #> 'x' FROM p",
     "SELECT v ^@ id FROM p",
     "SELECT id IN (1, 'a', ts) FROM p",
     "SELECT k COLLATE de FROM p",

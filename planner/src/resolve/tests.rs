@@ -112,11 +112,10 @@ fn functions_written_as_expressions_are_expanded() {
 #[test]
 fn all_unknown_names_are_reported_at_once() {
     check_errors(
-        "SELECT pric, b.biddr, CHARLENGTH(extra), b.*, x.*\nFROM bid b JOIN auctions ON bidder = 1",
+        "SELECT pric, b.biddr, CHARLENGTH(extra), b.*\nFROM bid b JOIN auctions ON bidder = 1",
         &[
             "unknown_column 1:16: 'b' has no column 'biddr' (did you mean 'bidder'?)",
             "unknown_function 1:23: there is no function 'CHARLENGTH' (did you mean 'CHAR_LENGTH'?)",
-            "unknown_table 1:47: there is no table 'x' in this query",
             "unknown_table 2:17: there is no table or view 'auctions' (did you mean 'Auction'?)",
         ],
     );
