@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::json::writer::LineDelimited;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 
+use super::csv::first_row::FirstRowGuard;
 use super::csv::nested::Elements;
 use super::csv::writer::write_csv;
 use super::json::values::JsonValues;
@@ -29,7 +30,14 @@ const BUFFER_BYTES: usize = 8 << 10;
 pub(crate) struct Encoder(Kind);
 
 enum Kind {
-    Csv { style: CsvStyle, rules: ValueRules, header_written: bool, compressor: Compressor },
+    Csv {
+        style: CsvStyle,
+        rules: ValueRules,
+        header_written: bool,
+        /// Present until it has decided whether a file without a header needs one.
+        guard: Option<Box<FirstRowGuard>>,
+        compressor: Compressor,
+    },
     Json(Compressor),
     Parquet(Box<ArrowWriter<Vec<u8>>>),
 }
@@ -49,6 +57,7 @@ impl Encoder {
                     style: style.clone(),
                     rules: ValueRules::default(),
                     header_written: false,
+                    guard: None,
                     compressor,
                 }
             }
@@ -74,16 +83,39 @@ impl Encoder {
         self
     }
 
+    /// Prepares a CSV file with the columns `in_file` for readers of `table` that detect headers.
+    /// It gets a header, whatever its style, if its first row looks like one.
+    pub(crate) fn with_header_detection(mut self, table: &Schema, in_file: &Schema) -> Self {
+        if let Kind::Csv { style, guard, .. } = &mut self.0
+            && !style.header
+        {
+            let names = |of: &Schema| of.fields().iter().map(|it| it.name().clone()).collect();
+            *guard = Some(Box::new(FirstRowGuard::new(names(table), names(in_file))));
+        }
+        self
+    }
+
     /// Adds rows and returns the bytes of the file that are ready.
     pub(crate) fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<u8>> {
         match &mut self.0 {
-            Kind::Csv { style, rules, header_written, compressor } => {
+            Kind::Csv { style, rules, header_written, guard, compressor } => {
                 let joined = Elements::new(*rules, &style.null_literal).map(|it| it.joined(rows));
                 let joined = joined.transpose().map_err(failed)?;
                 let rows = joined.as_ref().unwrap_or(rows);
                 let with_header = style.header && !std::mem::replace(header_written, true);
                 let mut text = Vec::new();
                 write_csv(rows, style, with_header, &mut text).map_err(failed)?;
+                if let Some(undecided) = guard {
+                    let Some(needs_header) = undecided.needs_header(&text, style) else {
+                        return Ok(Vec::new());
+                    };
+                    let mut start = Vec::new();
+                    write_csv(&rows.slice(0, 0), style, needs_header, &mut start)
+                        .map_err(failed)?;
+                    start.extend(undecided.held_rows());
+                    compressor.push(&start)?;
+                    *guard = None;
+                }
                 compressor.push(&text)?;
                 Ok(compressor.take())
             }
@@ -128,6 +160,10 @@ impl Encoder {
     /// Ends the file and returns its last bytes.
     pub(crate) fn finish(self) -> Result<Vec<u8>> {
         match self.0 {
+            Kind::Csv { guard: Some(guard), mut compressor, .. } => {
+                compressor.push(&guard.held_rows())?;
+                compressor.finish()
+            }
             Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.finish(),
             Kind::Parquet(writer) => writer.into_inner().map_err(|error| failed(error.into())),
         }

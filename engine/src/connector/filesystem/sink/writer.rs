@@ -248,7 +248,10 @@ impl TableWriter {
         let path = join(&self.root.path, &staged)?;
         let (store, schema) = (Arc::clone(&self.root.store), self.partitioner.schema());
         let Options { format, csv, values, .. } = &self.options;
-        let encoder = Encoder::new(*format, csv, compression, schema)?.with_rules(*values);
+        let mut encoder = Encoder::new(*format, csv, compression, schema)?.with_rules(*values);
+        if self.options.csv_header.is_none() {
+            encoder = encoder.with_header_detection(&self.schema, schema);
+        }
         let display = self.root.display(&path);
         let content = Content::new(store, path, display);
         let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");
