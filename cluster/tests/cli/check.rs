@@ -69,3 +69,12 @@ async fn only_real_differences_of_the_dialects_are_reported() {
     let told = "gives 'true' in the default dialect, but 'TRUE' in the Flink dialect";
     assert!(ran.code == Some(0) && ran.stdout.contains(told), "{}", ran.stdout);
 }
+
+#[tokio::test]
+async fn a_literal_instant_differs_only_without_an_offset_and_outside_utc() {
+    let script = "SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00';
+        SET 'table.local-time-zone' = 'Europe/Berlin';
+        SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00Z';
+        SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00';";
+    assert_eq!(findings(&check(script, &["--format", "json"]).await), ["6 dialect"]);
+}

@@ -20,6 +20,7 @@ use super::outcome::Outcome;
 use super::wording::{self, Site};
 use super::{Difference, Place};
 use crate::bind::Probes;
+use crate::parse::is_instant_literal;
 use crate::session::{QueryContext, Session};
 use crate::visit::visit_mut;
 
@@ -40,6 +41,7 @@ fn is_site(context: QueryContext<'_>, expr: &Expr) -> bool {
         Expr::CompoundFieldAccess { access_chain, .. } => {
             access_chain.iter().all(|access| matches!(access, AccessExpr::Subscript(_)))
         }
+        Expr::TypedString(literal) => is_instant_literal(literal),
         Expr::BinaryOp { op, .. } => !matches!(op, BinaryOperator::Custom(_)),
         Expr::UnaryOp { .. }
         | Expr::Nested(_)

@@ -170,6 +170,7 @@ fn subject(site: &Site<'_>) -> String {
         Expr::ILike { .. } => "ILIKE".to_owned(),
         Expr::SimilarTo { .. } => "SIMILAR TO".to_owned(),
         Expr::AtTimeZone { .. } => "AT TIME ZONE".to_owned(),
+        Expr::TypedString(_) => "a TIMESTAMP_LTZ literal".to_owned(),
         Expr::CompoundFieldAccess { .. } => "a subscript".to_owned(),
         // The others begin with their keyword.
         other => other.to_string().chars().take_while(char::is_ascii_alphabetic).collect(),
