@@ -44,6 +44,7 @@ const FORMS: &[(&str, &str)] = &[
     (super::DECODE_CHARSET, "decode"),
     (super::ENCODE_CHARSET, "encode"),
     (super::INSTR_FROM, "instr"),
+    (super::TO_TIMESTAMP_IN_ZONE, "to_timestamp"),
 ];
 
 /// The variants, by family.

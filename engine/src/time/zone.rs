@@ -1,9 +1,10 @@
 //! Time zones, with Java's names and Java's rules for repeated and skipped local times.
 
 use std::fmt::{self, Write};
+use std::ops::Range;
 use std::str::FromStr;
 
-use chrono::{DateTime, FixedOffset, NaiveDateTime, Offset, TimeZone};
+use chrono::{DateTime, Datelike, FixedOffset, NaiveDateTime, Offset, TimeZone};
 use chrono_tz::{OffsetName, TZ_VARIANTS, Tz};
 
 /// The largest offset that Java accepts, in seconds.
@@ -103,10 +104,21 @@ impl Zone {
     }
 }
 
-/// Returns a time that chrono can shift by any offset. No zone changes its rules beyond the limit.
+/// Returns a time with the same offset that chrono can look up and shift.
+///
+/// Its tables end with 2099, so a later time moves to a year with the same weekdays. February 29
+/// may have no such year; it then gets the last offset in the table, which is the right one.
 fn clamped(seconds: i64) -> NaiveDateTime {
     const LIMIT: i64 = 8_000_000_000_000;
-    DateTime::from_timestamp(seconds.clamp(-LIMIT, LIMIT), 0).unwrap_or_default().naive_utc()
+    /// The years in which all zones follow their final rules. Each date is on each weekday in one.
+    const REGULAR_YEARS: Range<i32> = 2088..2100;
+    let time =
+        DateTime::from_timestamp(seconds.clamp(-LIMIT, LIMIT), 0).unwrap_or_default().naive_utc();
+    if time.year() < REGULAR_YEARS.end {
+        return time;
+    }
+    let mut earlier = REGULAR_YEARS.filter_map(|year| time.with_year(year));
+    earlier.find(|earlier| earlier.weekday() == time.weekday()).unwrap_or(time)
 }
 
 impl Default for Zone {

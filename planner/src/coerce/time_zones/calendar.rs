@@ -16,7 +16,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Operator, WindowFrameBound, WindowFrameUnits, lit,
 };
 use rainstorm_engine::function::{
-    ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, is_of_days, sql_name,
+    ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, TO_TIMESTAMP_IN_ZONE, is_of_days,
+    sql_name,
 };
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, instant_type, is_instant, without_instants};
@@ -95,6 +96,7 @@ impl Calendar<'_> {
             {
                 local()
             }
+            "to_timestamp_v2" => return self.parsed_in_zone(call, schema),
             "range" | "generate_series" if is_of_instants() => {
                 let step = call.args.get(2).and_then(interval_of);
                 if step.is_some_and(|step| step.months == 0 && step.days == 0) {
@@ -108,6 +110,18 @@ impl Calendar<'_> {
             }
             _ => return Ok(None),
         }))
+    }
+
+    /// Makes TO_TIMESTAMP convert a string with an offset to local time.
+    fn parsed_in_zone(&self, call: &ScalarFunction, schema: &DFSchema) -> Result<Option<Expr>> {
+        let is_text = |arg: &Expr| arg.get_type(schema).is_ok_and(|of| of.is_string());
+        // A call with other arguments is left to coercion, and so are its errors.
+        if !(1..=2).contains(&call.args.len()) || !call.args.iter().all(is_text) {
+            return Ok(None);
+        }
+        let mut args = call.args.clone();
+        args.push(lit(self.semantics.zone.to_string()));
+        Ok(Some(self.functions.udf(TO_TIMESTAMP_IN_ZONE)?.call(args)))
     }
 
     /// Passes the times of a call as UTC readings, whose differences are elapsed time.
@@ -235,12 +249,18 @@ fn refuse_range_of_months(call: &WindowFunction, schema: &DFSchema) -> Result<()
     Err(fail(unsupported(Span::empty(), message).with_help("order by CAST(… AS TIMESTAMP)")))
 }
 
-/// Rejects a TO_CHAR pattern with a zone or an offset, because local time has neither.
+/// Rejects a TO_CHAR pattern with a zone, an offset or the seconds since 1970, because local time
+/// has none of them.
 fn refuse_zone_fields(call: &ScalarFunction) -> Result<()> {
     let pattern = call.args.get(1).and_then(constant_value);
     let Some(pattern) = pattern.as_ref().and_then(ScalarValue::try_as_str).flatten() else {
         return Ok(());
     };
+    let mut fields = pattern.split("%%").flat_map(|part| part.split('%').skip(1));
+    if fields.any(|field| field.trim_start_matches(['-', '_', '0']).starts_with('s')) {
+        let message = "TO_CHAR with %s is not supported in a time zone other than UTC";
+        return Err(fail(unsupported(Span::empty(), message).with_help("use UNIX_TIMESTAMP")));
+    }
     let upper = pattern.to_uppercase();
     let mut unquoted = upper.split('"').step_by(2);
     if pattern.contains('%') || !unquoted.any(|part| part.contains("TZ") || part.contains("OF")) {

@@ -12,10 +12,14 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use super::calendar::{MICROS_PER_SECOND, counts_of_numbers};
 use super::java_pattern::{JavaPattern, Style};
 use super::parsing::{Parsing, StandardForm, YEARS};
-use super::zones::ZONE;
+use super::zones::{ZONE, Zones};
 use crate::function::internal::floor_cast::{floor_cast, per_second};
 use crate::function::udf::{Body, Check, Integers, Returns, SimpleUdf};
 use crate::time::instant_type;
+
+/// `to_timestamp_in_zone(string [, pattern], zone)` is TO_TIMESTAMP in a session outside UTC. It
+/// converts a string with an offset to the local time of the zone, which must be a constant.
+pub const TO_TIMESTAMP_IN_ZONE: &str = "to_timestamp_in_zone";
 
 pub(crate) const TEXT: DataType = DataType::Utf8View;
 pub(crate) const MILLIS: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
@@ -57,7 +61,9 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let forms = instant_forms();
     let forms: Vec<_> = numbers.iter().copied().chain(forms.iter().map(Vec::as_slice)).collect();
     let instant = |name, style, body| function(name, style, &forms, type_of_instant, body);
+    let zoned: &[&[DataType]] = &[&[TEXT, TEXT], &[TEXT, TEXT, TEXT]];
     vec![
+        SimpleUdf::strict(TO_TIMESTAMP_IN_ZONE, zoned, |_| MILLIS, to_timestamp_in_zone).udf(),
         timestamp("to_timestamp", V1, |args| to_timestamp(args, V1)),
         timestamp("to_timestamp_v2", V2, |args| to_timestamp(args, V2)),
         timestamp("flink_to_timestamp", JavaTime, |args| to_timestamp(args, JavaTime)),
@@ -130,9 +136,24 @@ fn to_timestamp(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
         let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
         return as_result(&micros, TimeUnit::Microsecond, args);
     }
-    let parsing =
-        Parsing { style, unit: TimeUnit::Millisecond, keeps_local_time: style.is_flink() };
+    let parsing = Parsing {
+        keeps_local_time: style.is_flink(),
+        ..Parsing::new(style, TimeUnit::Millisecond)
+    };
     as_result(&parsing.parse(args)?, parsing.unit, args)
+}
+
+/// See [`TO_TIMESTAMP_IN_ZONE`].
+fn to_timestamp_in_zone(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let last = args.args.len() - 1;
+    let Zones::Scalar(Some(converts_to)) = Zones::new(args, last)? else {
+        return exec_err!("the time zone of TO_TIMESTAMP must be a constant");
+    };
+    let mut written = args.clone();
+    written.args.truncate(last);
+    written.arg_fields.truncate(last);
+    let parsing = Parsing { converts_to, ..Parsing::new(Style::V2, TimeUnit::Millisecond) };
+    as_result(&parsing.parse(&written)?, parsing.unit, args)
 }
 
 /// TO_TIMESTAMP_LTZ(string [, pattern [, zone]]); TO_TIMESTAMP_LTZ(number [, precision]).

@@ -58,13 +58,15 @@ pub(super) struct Parsing {
     pub(super) style: Style,
     /// The unit of the numbers, which count from 1970.
     pub(super) unit: TimeUnit,
-    /// Whether an offset in the string is ignored instead of converted to UTC.
+    /// Whether an offset in the string is ignored instead of converted.
     pub(super) keeps_local_time: bool,
+    /// The zone that a string with an offset is converted to otherwise.
+    pub(super) converts_to: Zone,
 }
 
 impl Parsing {
     pub(super) fn new(style: Style, unit: TimeUnit) -> Self {
-        Self { style, unit, keeps_local_time: false }
+        Self { style, unit, keeps_local_time: false, converts_to: Zone::UTC }
     }
 
     /// Parses the arguments `(string [, pattern [, zone]])`. A string that does not match gives
@@ -113,15 +115,33 @@ impl Parsing {
     }
 
     fn by_cast(self, texts: &ArrayRef) -> Result<Int64Array> {
-        let times = cast(texts, &DataType::Timestamp(self.unit, None))?;
-        Ok(cast(&times, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
+        let read = |zone: Option<&str>| -> Result<Int64Array> {
+            let times = cast(texts, &DataType::Timestamp(self.unit, zone.map(Into::into)))?;
+            Ok(cast(&times, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
+        };
+        let times = read(None)?;
+        if self.converts_to == Zone::UTC {
+            return Ok(times);
+        }
+        // A string has an offset if it means the same instant in two zones.
+        let elsewhere = read(Some("+01:00"))?;
+        let convert = |(time, other): (Option<i64>, Option<i64>)| {
+            if time == other {
+                self.converts_to.to_local(time?, per_second(self.unit))
+            } else {
+                time
+            }
+        };
+        Ok(times.iter().zip(&elsewhere).map(convert).collect())
     }
 
     /// Returns the units since 1970 of a time, which is in `zone` unless it has an offset.
     pub(super) fn count(self, time: ParsedTime, zone: Zone) -> Option<i64> {
         let offset = match time.offset {
             _ if self.keeps_local_time => 0,
-            Some(offset) => offset,
+            Some(offset) => {
+                offset - self.converts_to.offset_at(time.local.checked_sub(offset.into())?)
+            }
             None if self.style == Style::JavaText => later_offset(zone, time.local),
             None => zone.offset_of_local(time.local),
         };
