@@ -23,9 +23,9 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub enum Error {
     /// An expression or kernel failed on its input (division by zero, an overflow, an invalid
     /// cast). The job fails without a restart, because the same rows would fail again.
-    #[error("cannot {context}")]
+    #[error("{}", compute_message(.context, .source))]
     Compute {
-        /// The failed operation, as a verb phrase.
+        /// The failed operation, as a verb phrase, or the cause if the operation is unknown.
         context: String,
         /// The error from DataFusion or Arrow.
         #[source]
@@ -128,6 +128,11 @@ pub enum ErrorKind {
     Unavailable,
     /// A bug in Rainstorm.
     Bug,
+}
+
+/// Returns the message of [`Error::Compute`]. A cause is a sentence by itself.
+fn compute_message(context: &str, source: &ComputeFailure) -> String {
+    if context == reason(&source.0) { context.to_owned() } else { format!("cannot {context}") }
 }
 
 /// Classifies a storage or I/O error as transient or permanent. A missing file and a denied
