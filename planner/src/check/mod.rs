@@ -1,5 +1,6 @@
 //! Checks that reject a query at planning time: of its types, its constants and its size.
 
+pub(crate) mod array_elements;
 pub(crate) mod constants;
 mod lead_lag;
 pub(crate) mod over_limit;

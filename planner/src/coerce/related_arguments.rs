@@ -11,6 +11,7 @@ use rainstorm_engine::function::{ZONE_FUNCTIONS, renamed, sql_name};
 use rainstorm_engine::semantics::SemanticsVersion;
 
 use super::common_type::{Common, unified_types, unify};
+use crate::check::array_elements::check_array_elements;
 use crate::session::QueryContext;
 
 /// Functions whose arguments are related, apart from those whose names start with `array_`.
@@ -38,7 +39,7 @@ const UNRELATED_IN_V1: &[&str] = &["concat", "concat_ws", "named_struct", "struc
 /// Casts the related arguments of a call to their common type.
 ///
 /// # Errors
-/// If the target type has no scalar representation.
+/// If an array of strings meets numbers, or the target type has no scalar representation.
 pub(crate) fn unify_argument_types(
     mut expr: Expr,
     schema: &DFSchema,
@@ -48,6 +49,9 @@ pub(crate) fn unify_argument_types(
     let Some((first, common)) = related(call.name(), context.semantics().version) else {
         return Ok(Transformed::no(expr));
     };
+    if context.semantics().version >= SemanticsVersion::V2 {
+        check_array_elements(sql_name(call.name()), &call.args, schema)?;
+    }
     let arguments = call.args.iter_mut().skip(first).collect();
     let changed = unify(arguments, common, schema, context.functions)?;
     Ok(Transformed::new_transformed(expr, changed))
