@@ -32,8 +32,8 @@ use crate::check::{sizes, subquery_depth};
 use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
     arguments, arithmetic, common_type, conversions, decimals, flink_arguments, literals, map_keys,
-    range_frames, related_arguments, row_casts, set_operations, time_precision, time_zones,
-    type_hints, wide_sums,
+    quotients, range_frames, related_arguments, row_casts, set_operations, time_precision,
+    time_zones, type_hints, wide_sums,
 };
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
@@ -65,6 +65,7 @@ pub(crate) fn prepare(
         &[&extract::extract_subqueries],
         &[&|expr, _| predicates::rename_shadowing_columns(expr)],
     )?)?;
+    let plan = quotients::round_crowding_quotients(plan, context);
     let equality = Equality::new(functions)?;
     let plan = walk(
         plan,

@@ -36,6 +36,14 @@ fn word(join: &Join) -> Option<&'static str> {
     }
 }
 
+/// Returns whether a node of a bound plan is a UNION, INTERSECT or EXCEPT.
+pub(super) fn is_set_operation(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Join(join) => word(join).is_some(),
+        other => matches!(other, LogicalPlan::Union(_)),
+    }
+}
+
 /// Casts all inputs of a set operation to their common types.
 ///
 /// # Errors
