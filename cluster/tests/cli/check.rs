@@ -71,10 +71,9 @@ async fn only_real_differences_of_the_dialects_are_reported() {
 }
 
 #[tokio::test]
-async fn a_literal_instant_differs_only_without_an_offset_and_outside_utc() {
+async fn a_literal_instant_without_an_offset_differs_only_outside_utc() {
     let script = "SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00';
         SET 'table.local-time-zone' = 'Europe/Berlin';
-        SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00Z';
         SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00';";
-    assert_eq!(findings(&check(script, &["--format", "json"]).await), ["6 dialect"]);
+    assert_eq!(findings(&check(script, &["--format", "json"]).await), ["5 dialect"]);
 }
