@@ -122,6 +122,20 @@ fn call_of(relation: &TableFactor, semantics: Semantics) -> Option<Call> {
     Some(Call { function, names, args: args.clone(), alias: alias.clone(), span, semantics })
 }
 
+/// Returns the longest period that contains no bound of a window, in any zone. Today's offsets are
+/// whole minutes. A finer processing time would only wake the task more often.
+fn resolution_ms(window: Window) -> i64 {
+    fn gcd(a: i64, b: i64) -> i64 {
+        if b == 0 { a.abs() } else { gcd(b, a % b) }
+    }
+    let lengths = match window {
+        Window::Tumble { size_ms, offset_ms } => [size_ms, size_ms, offset_ms],
+        Window::Hop { size_ms, slide_ms, offset_ms } => [size_ms, slide_ms, offset_ms],
+        Window::Cumulate { size_ms, step_ms, offset_ms } => [size_ms, step_ms, offset_ms],
+    };
+    lengths.into_iter().fold(60_000, gcd)
+}
+
 impl Call {
     fn plan(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
@@ -147,7 +161,7 @@ impl Call {
         let (mut rows, mut time) = Rows::of(input, time)?;
         if time.is_none() && zone.is_some_and(|zone| zone != Zone::UTC) {
             // Only a column can be converted to local time.
-            time = Some(rows.append_arrival(zone)?);
+            time = Some(rows.append_arrival(zone, resolution_ms(window))?);
         }
         let windows = WindowTable::try_new(rows.plan.clone(), window, time, zone)?;
         rows.restore(plan_of(windows), self.column_names())

@@ -55,12 +55,12 @@ impl Rows {
         Ok(self.plan.schema().qualified_field(self.table.index_of_column(column)?).into())
     }
 
-    /// Appends the time at which each row arrives, by a window of one millisecond, and returns that
-    /// column. It is an instant if there is a zone.
-    pub(super) fn append_arrival(&mut self, zone: Option<Zone>) -> Result<Expr> {
+    /// Appends the time at which each row arrives, as the end of a window of `size_ms`, and returns
+    /// that column. It is an instant if there is a zone.
+    pub(super) fn append_arrival(&mut self, zone: Option<Zone>, size_ms: i64) -> Result<Expr> {
         let name = internal_name("time of arrival", &[self.plan.schema()]);
         let columns = self.plan.schema().columns().into_iter().map(Expr::Column);
-        let window = Window::Tumble { size_ms: 1, offset_ms: 0 };
+        let window = Window::Tumble { size_ms, offset_ms: 0 };
         let instants =
             WindowTable::try_new(self.plan.clone(), window, None, zone.and(Some(Zone::UTC)))?;
         let [.., time] = WINDOW_COLUMNS.map(ident);

@@ -40,7 +40,7 @@ impl Call {
             rows.column(&resolve(&schema, names)?)
         };
         let keys = self.keys().iter().map(key).collect::<Result<_>>()?;
-        let time = time.map_or_else(|| rows.append_arrival(zone), Ok)?;
+        let time = time.map_or_else(|| rows.append_arrival(zone, 1), Ok)?;
         let sessions = SessionTable::try_new(rows.plan.clone(), keys, time, gap_ms, zone)?;
         rows.restore(plan_of(sessions), self.column_names())
     }
