@@ -23,7 +23,7 @@ const OF_CLUSTER: [(&str, &str); 9] = [
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
          address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING"),
-    ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP_LTZ(3),
+    ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP(3),
          rows_in BIGINT, rows_out BIGINT, checkpoint BIGINT, parallelism INT, generation BIGINT,
          attempt INT, restarts INT, error STRING"),
     ("rainstorm.tasks", "job_id STRING, stage INT, subtask INT, attempt INT, node STRING, operators STRING,
