@@ -97,7 +97,7 @@ impl DecimalOperations {
         }
     }
 
-    /// Plans a call anew if it has an operand that only seemed to be a decimal or an integer.
+    /// Replans a call if it has an operand that only seemed to be a decimal or an integer.
     fn dissolved(self, call: &Expr, schema: &DFSchema) -> Option<Expr> {
         let (operators, operands) = DecimalRules::parts(call)?;
         call.get_type(schema).ok().filter(DataType::is_floating)?;
