@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::{files_under, no_complaints, root, without_tests};
 
 /// The directories of all crates. A crate may depend only on those before it.
-const CRATES: [&str; 16] = [
+const CRATES: [&str; 17] = [
     "proto",
     "cluster/base",
     "cluster/net",
@@ -16,6 +16,7 @@ const CRATES: [&str; 16] = [
     "cluster/sdfs",
     "cluster/logs",
     "engine",
+    "engine/connectors/kafka",
     "planner",
     "cluster/jobs",
     "cluster/worker",
