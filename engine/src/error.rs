@@ -63,6 +63,14 @@ pub enum Error {
         #[source]
         source: Arc<std::io::Error>,
     },
+    /// Another system, such as a Kafka broker or a schema registry, failed or refused a request.
+    #[error("{message}")]
+    External {
+        /// What failed, where and why. It contains no secret.
+        message: String,
+        /// Whether a restart of the job may succeed.
+        is_transient: bool,
+    },
     /// A checkpoint is unreadable or does not match the operator that restores from it. The job
     /// does not start; it needs another checkpoint or a different query.
     #[error("cannot restore {what}: {reason}")]
@@ -194,6 +202,8 @@ impl Error {
             | Self::ProcessMemory { .. } => ErrorKind::Invalid,
             Self::Storage { source, .. } => kind_of(source.as_ref()),
             Self::Io { source, .. } => kind_of(source.as_ref()),
+            Self::External { is_transient: true, .. } => ErrorKind::Retry,
+            Self::External { is_transient: false, .. } => ErrorKind::Invalid,
             Self::Closed | Self::Cancelled => ErrorKind::Unavailable,
             Self::Internal(_) => ErrorKind::Bug,
         }

@@ -8,6 +8,7 @@
 //! The modules, in the order in which data flows through them:
 //!
 //! - [`graph`]: the job graph and the spec of each operator
+//! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
 //! - [`storage`], [`format`](mod@format), [`connector`]: object stores, encodings, sources, sinks
 //! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
 //! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
@@ -68,6 +69,8 @@ pub mod memory;
 pub mod migration;
 mod opaque;
 pub mod operator;
+pub mod option;
+pub mod secret;
 pub mod semantics;
 pub mod state;
 pub mod storage;

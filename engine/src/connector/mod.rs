@@ -30,7 +30,11 @@
 
 pub mod blackhole;
 pub mod datagen;
+mod definition;
+mod details;
+mod enumerated;
 pub mod filesystem;
+mod layout;
 pub mod nexmark;
 mod options;
 mod position_version;
@@ -50,7 +54,13 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
-pub use options::{DIALECT, OptionError, OptionSubject, POSITIONS, dialect_of, supplies_positions};
+pub use definition::{Capabilities, Connector, FormatSlot, SourceMode};
+pub use details::{
+    DEAD_LETTER_TABLE, ON_ERROR, Origin, Origins, RejectedRow, RowDetails, SINK_DEAD_LETTER_TABLE,
+};
+pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
+pub use layout::{PRIMARY_KEY, TableLayout};
+pub use options::{DIALECT, POSITIONS, dialect_of, supplies_positions};
 pub use registry::{
     ConnectorInfo, awaits_watermark, describe, enforces, is_read_once, names, overlap, sink,
     source, validate,
@@ -59,6 +69,7 @@ pub use registry::{
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::comes_once;
+pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Generation, JobId, Result};
@@ -123,6 +134,11 @@ pub trait Source: Debug + Send + Sync {
 
     /// Returns the source as [`Divisible`] if several readers can share a split.
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
+        None
+    }
+
+    /// Returns the enumerator of a source that [`enumerated`] has made.
+    fn enumerator(&self) -> Option<Arc<dyn SplitEnumerator>> {
         None
     }
 }
@@ -233,6 +249,12 @@ pub trait SplitReader: Send {
     /// # Errors
     /// `MalformedRow`, `Storage` or `Io`.
     async fn read(&mut self) -> Result<Read>;
+
+    /// Returns the details of the latest [`read`](Self::read). It is called once after each read,
+    /// also after the last.
+    fn take_details(&mut self) -> RowDetails {
+        RowDetails::default()
+    }
 
     /// Returns the position after the rows returned so far, in the format of [`Split::position`].
     fn position(&self) -> String;
@@ -377,6 +399,12 @@ pub trait SinkWriter: Send {
         epoch: Epoch,
         watermark: Option<Watermark>,
     ) -> Result<Vec<Committable>>;
+
+    /// Returns the rows that the table has rejected for good since the last call. A writer rejects
+    /// rows only if its table has [`SINK_DEAD_LETTER_TABLE`]. Otherwise it fails.
+    fn take_rejected(&mut self) -> Vec<RejectedRow> {
+        Vec::new()
+    }
 
     /// Returns the estimated memory use in bytes.
     fn memory_bytes(&self) -> usize;

@@ -8,8 +8,10 @@ mod encoder;
 mod field;
 mod json;
 mod limits;
+pub mod message;
 mod parquet;
 mod record_ends;
+mod registry;
 #[cfg(test)]
 pub(crate) mod testing;
 mod time_text;
@@ -30,6 +32,7 @@ pub(crate) use field::{check_type, parse_value};
 pub(crate) use json::reader::JsonDecoder;
 pub(crate) use limits::{ExceededLimit, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
 pub(crate) use record_ends::RecordEnds;
+pub use registry::{message_format, message_formats};
 pub(crate) use time_text::{TimestampFormatter, column_as_text};
 
 use crate::wording::type_sql;

@@ -1,0 +1,159 @@
+//! Sources whose splits are discovered over time and read side by side, such as Kafka partitions.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::RecordBatch;
+use async_trait::async_trait;
+
+use super::{Read, RowDetails, Source, SourceRef, Split, SplitReader};
+use crate::Result;
+
+/// Finds the splits of a table, and creates the readers that share them.
+///
+/// The enumerator keeps no state: the splits in a checkpoint are the known ones.
+#[async_trait]
+pub trait SplitEnumerator: Debug + Send + Sync {
+    /// Returns whether the input is finite.
+    fn bounded(&self) -> bool;
+
+    /// Lists the splits of a new job. Their positions are absolute, so that a restart before the
+    /// first checkpoint reads the same rows.
+    ///
+    /// # Errors
+    /// `External` or `Invalid`.
+    async fn initial_splits(&self) -> Result<Vec<Split>>;
+
+    /// Returns how often [`discover`](Self::discover) is called, or `None` for never.
+    fn discovery_interval(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Lists all splits that exist now, each at its beginning. The caller ignores the known ones.
+    ///
+    /// # Errors
+    /// `External`. After a transient error the caller tries again at the next interval.
+    async fn discover(&self) -> Result<Vec<Split>> {
+        Ok(Vec::new())
+    }
+
+    /// Creates a reader without splits.
+    ///
+    /// # Errors
+    /// `External` or `Invalid`.
+    async fn reader(&self) -> Result<Box<dyn SourceReader>>;
+}
+
+/// Rows of one split.
+#[derive(Debug)]
+pub struct Fetch {
+    /// The split's index in its reader.
+    pub split: usize,
+    /// The rows. There may be none, if only the position or the lag has changed.
+    pub rows: RecordBatch,
+    /// Their weights and origins, and the malformed input.
+    pub details: RowDetails,
+    /// Whether the split has ended.
+    pub is_last: bool,
+}
+
+/// Reads many splits at once, so that a quiet split does not delay the others. A split's index is
+/// the number of splits that were added before it.
+#[async_trait]
+pub trait SourceReader: Send {
+    /// Starts to read a split at its position.
+    ///
+    /// # Errors
+    /// `Restore` if the position is invalid, and `External`.
+    fn add(&mut self, split: &Split) -> Result<()>;
+
+    /// Waits for rows from one of the `wanted` splits, and prefers the earlier ones in that list.
+    /// The reader buffers a bounded amount of each other split. It also returns a fetch without
+    /// rows when a wanted split's lag becomes zero.
+    ///
+    /// The future is often polled once and dropped. That must lose neither rows nor the progress of
+    /// a request, so the reader keeps its pending work in itself.
+    ///
+    /// # Errors
+    /// `External`.
+    async fn read(&mut self, wanted: &[usize]) -> Result<Fetch>;
+
+    /// Returns the position after the rows returned so far, in the format of [`Split::position`].
+    fn position(&self, split: usize) -> String;
+
+    /// Returns how many records of a split exist and have not been returned, or `None` if that is
+    /// unknown, as during an outage. A split can be idle only while this is zero.
+    fn lag(&self, split: usize) -> Option<u64>;
+
+    /// Reports that a checkpoint with these positions has been committed. It must not wait.
+    fn checkpoint_committed(&mut self, _splits: &[Split]) {}
+
+    /// Returns the estimated memory held between reads, in bytes.
+    fn memory_bytes(&self) -> usize;
+}
+
+/// Makes a [`Source`] of an enumerator. Streaming tasks use the enumerator itself. Batch queries
+/// and lookups open one reader for each split.
+pub fn enumerated(enumerator: Arc<dyn SplitEnumerator>) -> SourceRef {
+    Arc::new(Enumerated(enumerator))
+}
+
+#[derive(Debug)]
+struct Enumerated(Arc<dyn SplitEnumerator>);
+
+#[async_trait]
+impl Source for Enumerated {
+    fn bounded(&self) -> bool {
+        self.0.bounded()
+    }
+
+    async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
+        self.0.initial_splits().await
+    }
+
+    async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
+        let mut reader = self.0.reader().await?;
+        reader.add(split)?;
+        Ok(Box::new(OneSplit { reader, details: RowDetails::default(), has_ended: false }))
+    }
+
+    fn enumerator(&self) -> Option<Arc<dyn SplitEnumerator>> {
+        Some(Arc::clone(&self.0))
+    }
+}
+
+struct OneSplit {
+    reader: Box<dyn SourceReader>,
+    details: RowDetails,
+    has_ended: bool,
+}
+
+#[async_trait]
+impl SplitReader for OneSplit {
+    async fn read(&mut self) -> Result<Read> {
+        if self.has_ended {
+            return Ok(Read::End);
+        }
+        let fetch = self.reader.read(&[0]).await?;
+        self.details = fetch.details;
+        self.has_ended = fetch.is_last;
+        Ok(Read::Rows(fetch.rows))
+    }
+
+    fn take_details(&mut self) -> RowDetails {
+        std::mem::take(&mut self.details)
+    }
+
+    fn position(&self) -> String {
+        self.reader.position(0)
+    }
+
+    fn skipped_rows(&self) -> u64 {
+        0
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.reader.memory_bytes()
+    }
+}
