@@ -1,0 +1,171 @@
+"""One Apache Kafka broker on loopback, and an independent client for it."""
+
+import os
+import socket
+import subprocess
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.admin import NewTopic
+
+HERE = Path(__file__).resolve().parent
+CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "rainstorm"
+KAFKA_VERSION = "4.4.0"
+USER, PASSWORD = "test", "testtest1"
+TIMEOUT_SECONDS = 240
+# Tests are short, so the broker's start matters more than its speed.
+QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+
+
+def wait_until(description: str, condition: Callable[[], object]) -> None:
+    """Polls a condition until it holds."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"gave up waiting until {description}")
+        time.sleep(0.2)
+
+
+def free_ports(count: int) -> list[int]:
+    """Returns unused ports below the range that outgoing connections use.
+
+    A server that is killed and restarted therefore finds its port free.
+    """
+    ports: list[int] = []
+    with ExitStack() as stack:
+        while len(ports) < count:
+            port = 20_000 + uuid.uuid4().int % 12_000
+            try:
+                stack.enter_context(socket.create_server(("127.0.0.1", port)))
+            except OSError:
+                continue
+            ports.append(port)
+    return ports
+
+
+def maven_jars(name: str, *arguments: str) -> Path:
+    """Returns a cached directory of jars, which Maven downloads the first time."""
+    jars = CACHE / name
+    if not jars.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=CACHE) as download:
+            output = Path(download, "jars")
+            command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={output}"]
+            subprocess.run(command, cwd=download, check=True)
+            output.rename(jars)
+    return jars
+
+
+class Broker:
+    """A broker with three listeners: plain text, mutual TLS, and SASL over TLS.
+
+    The broker and its clients share one self-signed `certificate` and its `key`.
+    """
+
+    def __init__(self, directory: Path, java_options: Iterable[str] = QUICK_START) -> None:
+        self.directory = directory
+        self.certificate, self.key = directory / "cert.pem", directory / "key.pem"
+        ports = free_ports(4)
+        self.address, self.tls_address, self.sasl_address, controller = (
+            f"127.0.0.1:{port}" for port in ports
+        )
+        pom = str(HERE / "kafka-broker" / "pom.xml")
+        jars = maven_jars(f"kafka-{KAFKA_VERSION}", "-f", pom, "dependency:copy-dependencies")
+        self.java = ["java", "-Xmx512m", *java_options, "-cp", f"{jars}/*"]
+        self.process: subprocess.Popen[bytes] | None = None
+        self.make_certificate()
+        settings = (HERE / "kafka-broker" / "server.properties").read_text()
+        self.settings = directory / "server.properties"
+        self.settings.write_text(settings.format(controller=controller, **vars(self)))
+        scram = f"SCRAM-SHA-512=[name={USER},password={PASSWORD}]"
+        tool = ["kafka.tools.StorageTool", "format", "-t", "test", "--add-scram", scram]
+        subprocess.run([*self.java, *tool, "-c", self.settings], check=True, capture_output=True)
+
+    def make_certificate(self) -> None:
+        request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"]
+        names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1"]
+        files = ["-keyout", str(self.key), "-out", str(self.certificate)]
+        subprocess.run(["openssl", *request, *names, *files], check=True, capture_output=True)
+        both = self.key.read_text() + self.certificate.read_text()
+        (self.directory / "both.pem").write_text(both)
+
+    def start(self) -> None:
+        """Starts the broker, with the data and the ports that it had before."""
+        log = self.directory / "broker.log"
+        with log.open("wb") as output:
+            command = [*self.java, "-Dlog4j2.level=INFO", "kafka.Kafka", str(self.settings)]
+            process = subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT)
+        self.process = process
+
+        def is_ready() -> bool:
+            if process.poll() is not None:
+                raise RuntimeError(f"Kafka did not start:\n{log.read_text()[-4000:]}")
+            return "Kafka Server started" in log.read_text()
+
+        wait_until("Kafka has started", is_ready)
+
+    def kill(self) -> None:
+        """Ends the broker with SIGKILL."""
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
+    def admin(self) -> Any:
+        return closing(KafkaAdminClient(bootstrap_servers=self.address))
+
+    def topic(self, partitions: int = 1, settings: dict[str, str] | None = None) -> str:
+        """Creates a topic and returns its name."""
+        name = f"topic-{uuid.uuid4().hex[:8]}"
+        with self.admin() as admin:
+            admin.create_topics([NewTopic(name, partitions, 1, topic_configs=settings or {})])
+        return name
+
+    def producer(self, **settings: Any) -> Any:
+        return closing(KafkaProducer(bootstrap_servers=self.address, acks="all", **settings))
+
+    def send(self, topic: str, values: Iterable[bytes | str | None], **fields: Any) -> None:
+        """Writes messages, all with the same `key`, `partition`, `headers` or `timestamp_ms`."""
+        with self.producer() as producer:
+            encoded = (it.encode() if isinstance(it, str) else it for it in values)
+            for sent in [producer.send(topic, value, **fields) for value in encoded]:
+                sent.get(timeout=TIMEOUT_SECONDS)
+
+    @contextmanager
+    def consumer(self, topic: str) -> Iterator[Any]:
+        """Opens a `read_committed` consumer at the beginning of all partitions of a topic."""
+        consumer = KafkaConsumer(bootstrap_servers=self.address, isolation_level="read_committed")
+        with closing(consumer):
+            wait_until(f"{topic} exists", lambda: consumer.partitions_for_topic(topic))
+            numbers = consumer.partitions_for_topic(topic)
+            consumer.assign([TopicPartition(topic, number) for number in numbers])
+            consumer.seek_to_beginning()
+            yield consumer
+
+    def records(self, topic: str, at_least: int = 0) -> list[Any]:
+        """Returns all committed records of a topic, after waiting for a number of them."""
+        records: list[Any] = []
+        with self.consumer(topic) as consumer:
+
+            def poll() -> None:
+                for batch in consumer.poll(timeout_ms=100, max_records=1_000_000).values():
+                    records.extend(batch)
+
+            def has_enough() -> bool:
+                poll()
+                return len(records) >= at_least
+
+            def is_at_end() -> bool:
+                poll()
+                return all(consumer.position(it) >= end for it, end in ends.items())
+
+            wait_until(f"{topic} has {at_least} records", has_enough)
+            ends = consumer.end_offsets(list(consumer.assignment()))
+            wait_until(f"{topic} is read to its end", is_at_end)
+        return records

@@ -1,0 +1,119 @@
+"""Runs the rainstorm program in a working directory: embedded, or as a cluster of processes."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from broker import TIMEOUT_SECONDS, free_ports, wait_until
+
+Row = dict[str, Any]
+
+
+class Rainstorm:
+    """Commands use an embedded cluster until `start_cluster` is called."""
+
+    def __init__(self, binary: Path, directory: Path) -> None:
+        self.binary = binary
+        self.directory = directory
+        self.environment = {
+            name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
+        }
+        self.addresses: dict[str, str] = {}
+        self.nodes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def attempt(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Runs a command that may fail."""
+        return subprocess.run(
+            [self.binary, *arguments],
+            cwd=self.directory,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
+        )
+
+    def run(self, *arguments: str) -> str:
+        """Runs a command that must succeed, and returns its output."""
+        result = self.attempt(*arguments)
+        if result.returncode != 0:
+            raise RuntimeError(f"rainstorm {arguments[0]} failed:\n{result.stderr}")
+        return result.stdout
+
+    def rows(self, *arguments: str) -> list[Row]:
+        return [json.loads(line) for line in self.run(*arguments, "--format", "json").splitlines()]
+
+    def sql(self, text: str) -> list[Row]:
+        """Runs SQL that must end, and returns the rows of its queries."""
+        return self.rows("sql", "-c", text)
+
+    def error(self, text: str) -> str:
+        """Runs SQL that must fail, and returns the message."""
+        result = self.attempt("sql", "-c", text)
+        if result.returncode == 0:
+            raise RuntimeError(f"the script succeeded:\n{result.stdout}")
+        return result.stderr
+
+    def start_cluster(self, masters: int = 1, workers: int = 1) -> None:
+        """Starts the masters m1, m2, … and the workers w1, w2, …, each with two slots."""
+        names = [f"m{n + 1}" for n in range(masters)] + [f"w{n + 1}" for n in range(workers)]
+        ports = free_ports(len(names))
+        self.addresses = {it: f"127.0.0.1:{port}" for it, port in zip(names, ports, strict=True)}
+        self.run("init", "--data", "m1")
+        self.environment["RAINSTORM_MASTER"] = ",".join(list(self.addresses.values())[:masters])
+        for name in names:
+            self.start_node(name)
+
+        def voters() -> int:
+            return sum(row["role"] in ("leader", "voter") for row in self.rows("masters"))
+
+        wait_until("all masters vote", lambda: voters() == masters)
+
+    def start_node(self, name: str) -> None:
+        """Starts a node, with the data and the port that it had before. It logs to NAME.log."""
+        role = ["master"] if name.startswith("m") else ["worker", "--slots", "2"]
+        place = ["--name", name, "--data", name, "--listen", self.addresses[name]]
+        join = ["--join", self.environment["RAINSTORM_MASTER"], "--end-with-stdin"]
+        with (self.directory / f"{name}.log").open("ab") as log:
+            node = subprocess.Popen(
+                [self.binary, *role, *place, *join],
+                cwd=self.directory,
+                env=self.environment,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+            )
+        self.nodes[name] = node
+        if node.stdout is None or not node.stdout.readline():
+            raise RuntimeError(f"{name} did not start:\n{self.log(name)[-4000:]}")
+
+    def kill_node(self, name: str) -> None:
+        """Ends a node with SIGKILL."""
+        with self.nodes.pop(name) as node:
+            node.kill()
+
+    def log(self, name: str) -> str:
+        return (self.directory / f"{name}.log").read_text()
+
+    def submit(self, name: str, text: str, *flags: str) -> None:
+        """Submits a script to the cluster under a name."""
+        (self.directory / f"{name}.sql").write_text(text)
+        self.run("submit", f"{name}.sql", *flags)
+
+    def job(self, name: str) -> Row:
+        """Returns the row of `rainstorm jobs` for the latest run of a job, or an empty row."""
+        runs = [row for row in self.rows("jobs") if row["name"] == name]
+        return max(runs, key=lambda row: str(row["started"]), default={})
+
+    def wait_for_state(self, name: str, *states: str) -> Row:
+        wait_until(
+            f"{name} is {' or '.join(states)}", lambda: self.job(name).get("state") in states
+        )
+        return self.job(name)
+
+    def close(self) -> None:
+        for name in list(self.nodes):
+            self.kill_node(name)
