@@ -21,7 +21,9 @@ use tracing::{Instrument as _, Span};
 
 use super::queue::Queue;
 use crate::batch::Batch;
-use crate::connector::{self, ConnectorContext, Read, SourceRef, SplitReader};
+use crate::connector::{
+    self, ConnectorContext, ErrorPolicy, Read, RejectedRow, SourceRef, SplitReader,
+};
 use crate::graph::{OperatorNode, SourceSpec};
 use crate::operator::{self, Operator, OperatorContext, Output};
 use crate::time::ClockRef;
@@ -108,6 +110,7 @@ impl TableProvider for BatchTable {
         let splits_max = splits.len().max(1);
         let queue = Arc::new(Queue::new(&source, splits, parallelism, self.in_order));
         let readers = if queue.has_pieces() { parallelism } else { parallelism.min(splits_max) };
+        let policy = ErrorPolicy::of(&self.spec.options).map_err(|error| external(error.into()))?;
         let partition = |_| -> Arc<dyn PartitionStream> {
             Arc::new(Partition {
                 span: Span::current(),
@@ -116,6 +119,7 @@ impl TableProvider for BatchTable {
                 is_read: AtomicBool::new(false),
                 schema: Arc::clone(&schema),
                 prepare: self.spec.prepare.clone(),
+                policy: policy.clone(),
                 kept: kept.clone(),
                 skipped_rows: Arc::clone(&self.skipped_rows),
             })
@@ -140,6 +144,7 @@ struct Partition {
     is_read: AtomicBool,
     schema: SchemaRef,
     prepare: Vec<OperatorNode>,
+    policy: ErrorPolicy,
     kept: Option<Vec<usize>>,
     skipped_rows: Arc<AtomicU64>,
 }
@@ -163,7 +168,9 @@ impl PartitionStream for Partition {
             reader: None,
             memory: MemoryConsumer::new(CONSUMER).register(context.memory_pool()),
             chain: None,
+            reported_rows: 0,
             prepare: self.prepare.clone(),
+            policy: self.policy.clone(),
             kept: self.kept.clone(),
             skipped_rows: Arc::clone(&self.skipped_rows),
         };
@@ -185,8 +192,11 @@ struct Reading {
     reader: Option<Box<dyn SplitReader>>,
     /// The reader's memory.
     memory: MemoryReservation,
+    /// The malformed rows that the reader has reported. It may count them too.
+    reported_rows: u64,
     chain: Option<Vec<Box<dyn Operator>>>,
     prepare: Vec<OperatorNode>,
+    policy: ErrorPolicy,
     kept: Option<Vec<usize>>,
     skipped_rows: Arc<AtomicU64>,
 }
@@ -208,6 +218,12 @@ impl Reading {
                 continue;
             };
             let read = reader.read().await?;
+            for RejectedRow { origin, reason } in reader.take_details().rejected {
+                if self.policy.fails() {
+                    return Err(Error::MalformedRow { location: origin.position, reason });
+                }
+                self.reported_rows += 1;
+            }
             let held = self.memory.try_resize(reader.memory_bytes());
             held.map_err(|error| Error::compute("read a table", error))?;
             match read {
@@ -219,7 +235,8 @@ impl Reading {
                 }
                 Read::NotBefore(time) => self.clock.sleep_until(time).await,
                 Read::End => {
-                    self.skipped_rows.fetch_add(reader.skipped_rows(), Relaxed);
+                    let reported = std::mem::take(&mut self.reported_rows);
+                    self.skipped_rows.fetch_add(reader.skipped_rows().max(reported), Relaxed);
                     self.reader = None;
                 }
             }

@@ -33,6 +33,7 @@ pub mod datagen;
 mod definition;
 mod details;
 mod enumerated;
+mod error_policy;
 pub mod filesystem;
 mod layout;
 pub mod nexmark;
@@ -59,6 +60,7 @@ pub use details::{
     DEAD_LETTER_TABLE, ON_ERROR, Origin, Origins, RejectedRow, RowDetails, SINK_DEAD_LETTER_TABLE,
 };
 pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
+pub use error_policy::ErrorPolicy;
 pub use layout::{PRIMARY_KEY, TableLayout};
 pub use options::{DIALECT, POSITIONS, dialect_of, supplies_positions};
 pub use registry::{

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::chain::{Chain, Ports};
 use super::exchange::gate::{Event, Gate};
+use super::source::prepare::Preparer;
 use super::source::{SourceDriver, SourceEvent};
 use super::{Meter, Task};
 use crate::batch_query::source_of;
@@ -74,9 +75,10 @@ pub(super) fn open_input(
     };
     let source = source_of(spec, &task.connectors, &task.memory)?;
     let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
+    let preparer = Preparer::new(spec, prepare)?;
     let splits = std::mem::take(&mut task.splits);
     let idle_timeout = task.graph.settings.idle_timeout;
-    let driver = SourceDriver::new(source, clock, splits, prepare, spec, idle_timeout)
+    let driver = SourceDriver::new(source, clock, splits, preparer, spec, idle_timeout)
         .staying_open(task.graph.stays_open(stage.id))
         .reporting_to(Arc::clone(&task.metrics));
     Ok(TaskInput::Source(Box::new(driver)))

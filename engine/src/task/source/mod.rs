@@ -3,6 +3,7 @@
 mod batch_watermark;
 mod indexed;
 pub(super) mod pool;
+pub(super) mod prepare;
 mod shared_split;
 mod split;
 pub(super) mod watermark_splits;
@@ -18,11 +19,11 @@ use tokio::sync::watch;
 use self::batch_watermark::batch_watermark;
 use self::indexed::Indexed;
 use self::pool::{SplitPool, Taken};
+use self::prepare::{Prepared, Preparer};
 use self::split::{OpenSplit, SplitIndex};
-use super::chain::{Chain, Step};
 use super::{SplitWatermark, TaskMetrics, TaskSplits};
 use crate::batch::Batch;
-use crate::connector::{Read, SourceRef, Split, SplitReader, SplitState};
+use crate::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
 use crate::graph::WatermarkSpec;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
@@ -60,7 +61,7 @@ pub(crate) struct SourceDriver {
     nothing_since: Option<Instant>,
     /// The latest checkpoint whose barrier it has emitted.
     epoch: Epoch,
-    prepare: Chain,
+    preparer: Preparer,
     watermark: Option<WatermarkSpec>,
     idle_timeout: Option<Duration>,
     /// How long splits stay open after their last row.
@@ -120,7 +121,7 @@ impl SourceDriver {
         source: SourceRef,
         clock: ClockRef,
         splits: TaskSplits,
-        prepare: Chain,
+        preparer: Preparer,
         spec: &crate::graph::SourceSpec,
         idle_timeout: Option<Duration>,
     ) -> Self {
@@ -138,7 +139,7 @@ impl SourceDriver {
             pool,
             reader,
             epoch: Epoch::default(),
-            prepare,
+            preparer,
             watermark: spec.watermark.clone(),
             idle_timeout,
             stays_open: None,
@@ -302,27 +303,26 @@ impl SourceDriver {
     }
 
     fn take(&mut self, index: Option<usize>, found: Found) -> Result<Option<SourceEvent>> {
-        let (Some(index), Found::Read(reader, read)) = (index, found) else { return Ok(None) };
+        let (Some(index), Found::Read(mut reader, read)) = (index, found) else { return Ok(None) };
+        let (details, skipped) = (reader.take_details(), self.skipped_rows());
         self.splits.update(index, |split| {
             split.reader_bytes = reader.memory_bytes();
             split.reader = Some(reader);
         });
         match read {
-            Read::Rows(rows) => return self.take_rows(index, rows).map(Some),
+            Read::Rows(rows) => return self.take_rows(index, rows, details).map(Some),
             Read::NotBefore(time) => {
-                self.splits.update(index, |split| split.found_none_before(time));
+                self.splits.update(index, |split| {
+                    split.note_position();
+                    split.found_none_before(time);
+                });
             }
-            Read::End => {
-                let skipped = self.skipped_rows();
-                self.end(index);
-                if self.skipped_rows() > skipped {
-                    // No further event may follow, and the skipped rows must be counted.
-                    let watermark = self.risen_watermark();
-                    return Ok(Some(SourceEvent::NoRows { watermark, idle: false }));
-                }
-            }
+            Read::End => self.end(index),
         }
-        Ok(None)
+        self.preparer.reject(details.rejected, self.clock.now_ms())?;
+        // No further event may follow, and the rejected rows must be counted.
+        Ok((self.skipped_rows() > skipped)
+            .then(|| SourceEvent::NoRows { watermark: self.risen_watermark(), idle: false }))
     }
 
     /// Finishes a split whose reader has ended, or keeps it open for `stays_open`. A piece is
@@ -438,7 +438,7 @@ impl SourceDriver {
 
     /// Returns the number of malformed rows that were skipped.
     pub(crate) fn skipped_rows(&self) -> u64 {
-        self.splits.index().skipped_rows + self.skipped_rows
+        self.preparer.rejected_rows_with(self.splits.index().skipped_rows + self.skipped_rows)
     }
 
     fn choose(&self) -> Option<usize> {
@@ -452,14 +452,19 @@ impl SourceDriver {
         }
     }
 
-    fn take_rows(&mut self, index: usize, rows: RecordBatch) -> Result<SourceEvent> {
-        let (now, count) = (self.clock.now_ms(), rows.num_rows() as u64);
+    fn take_rows(
+        &mut self,
+        index: usize,
+        rows: RecordBatch,
+        details: RowDetails,
+    ) -> Result<SourceEvent> {
         self.said_idle = false;
-        let batch = self.prepare.run(Step::Rows(0, Batch::insert(rows)), now)?.pop();
+        let Prepared { batch, accepted_rows } =
+            self.preparer.prepare(rows, details, self.clock.now_ms())?;
         let advance = |split: &mut OpenSplit| {
             split.note_position();
             split.found_rows();
-            split.rows += count;
+            split.rows += accepted_rows;
             if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
                 split.state.watermark = split.state.watermark.max(known);
             } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {

@@ -14,6 +14,7 @@ use crate::connector::Source;
 use crate::graph::SourceSpec;
 use crate::memory::MemoryBudget;
 use crate::operator::testing::context;
+use crate::task::chain::Chain;
 use crate::time::{Clock, Instant, SimulatedClock};
 
 /// A reader's script: the event times of rows, and the processing time at which they arrive.
@@ -129,7 +130,7 @@ impl Case {
         let source = Arc::new(Scripted { splits, waits, stalls, clock: own });
         let memory = Arc::new(MemoryBudget::new(usize::MAX));
         let prepare = Chain::build(&[], &context(0, 1), &mut BTreeMap::new(), &memory);
-        let prepare = prepare.expect("no operator");
+        let prepare = Preparer::new(&spec(), prepare.expect("no operator")).expect("no option");
         let timeout = Some(Duration::from_millis(IDLE_MS));
         let shown = Arc::clone(&clock) as _;
         let states = TaskSplits::Own(states);

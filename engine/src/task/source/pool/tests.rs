@@ -20,6 +20,7 @@ use crate::graph::{SourceSpec, WatermarkSpec};
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
 use crate::task::source::indexed::VISITS;
+use crate::task::source::prepare::Preparer;
 use crate::task::source::{SourceDriver, SourceEvent};
 use crate::task::{SplitWatermark, TaskMetrics};
 use crate::time::SimulatedClock;
@@ -225,7 +226,7 @@ impl Readers {
         let driver = |splits| {
             let prepare = Chain::build(&[], &context(0, 1), &mut BTreeMap::new(), &memory);
             let clock = Arc::new(SimulatedClock::new(0));
-            let prepare = prepare.expect("no operator");
+            let prepare = Preparer::new(&spec(), prepare.expect("no operator")).expect("no option");
             SourceDriver::new(Arc::clone(&source) as _, clock, splits, prepare, &spec(), None)
         };
         Self {
