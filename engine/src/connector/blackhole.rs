@@ -5,10 +5,37 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 
-use super::{CommitId, Committable, Sink, SinkWriter};
+use super::{
+    Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
+    SinkWriter, TableOptions,
+};
 use crate::batch::Batch;
+use crate::graph::SinkSpec;
+use crate::option::{OptionResult, OptionSpec};
 use crate::time::Watermark;
 use crate::{Epoch, Result};
+
+/// The `blackhole` connector.
+#[derive(Debug)]
+pub(super) struct Blackhole;
+
+impl Connector for Blackhole {
+    fn name(&self) -> &'static str {
+        "blackhole"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        &[]
+    }
+
+    fn describe(&self, _table: &TableOptions) -> OptionResult<Capabilities> {
+        Ok(Capabilities { sink: Some(SinkMode::Changelog), ..Capabilities::default() })
+    }
+
+    fn sink(&self, _spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
+        Ok(Arc::new(BlackholeSink::default()))
+    }
+}
 
 /// Counts rows and discards them.
 #[derive(Debug, Default)]

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 
 use datafusion::logical_expr::Expr;
 
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
-use crate::graph::{SinkSpec, SourceSpec};
+use crate::OperatorId;
+use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject};
+use crate::storage::Storage;
+use crate::time::SimulatedClock;
 
 type Values = BTreeMap<String, String>;
 
@@ -32,6 +36,18 @@ pub struct Capabilities {
     pub sink: Option<SinkMode>,
     /// Whether reading the table ends.
     pub bounded: bool,
+}
+
+impl Capabilities {
+    /// Describes a table that only inserts and is only read. Creating its source validates it.
+    ///
+    /// # Errors
+    /// As [`Connector::source`].
+    pub fn of_source(connector: &dyn Connector, table: &TableOptions) -> OptionResult<Self> {
+        let spec = table.source_spec(connector.name());
+        let bounded = connector.source(&spec, &ConnectorContext::for_planning())?.bounded();
+        Ok(Self { source: Some(SourceMode::Insert), sink: None, bounded })
+    }
 }
 
 /// An option that names a format, such as `value.format`.
@@ -62,6 +78,12 @@ pub trait Connector: Debug + Send + Sync {
     /// Returns the metadata columns of a table with these options, those of its format included.
     fn metadata(&self, _options: &Values) -> Vec<MetadataColumn> {
         Vec::new()
+    }
+
+    /// Explains why an option that is not declared is refused, if there is more to say than that it
+    /// is unknown.
+    fn refusal(&self, _key: &str, _options: &Values) -> Option<OptionError> {
+        None
     }
 
     /// Validates a table, whose option keys are known to be declared. A requirement that only the
@@ -110,5 +132,93 @@ pub trait Connector: Debug + Send + Sync {
     /// Returns whether rows written to one table may be read from the other.
     fn overlap(&self, _one: &Values, _other: &Values) -> bool {
         false
+    }
+
+    /// Returns whether the source accepts [`POSITIONS`](super::POSITIONS).
+    fn supplies_positions(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a query that reads only bounded tables of this kind runs in batch mode,
+    /// unless the user chooses a mode.
+    fn prefers_batch_mode(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a table cannot be replayed, so that a job that reads it cannot be restored.
+    /// This may inspect a local path.
+    fn is_read_once(&self, _options: &Values) -> bool {
+        false
+    }
+
+    /// Returns whether the tables describe the cluster itself. Their TIMESTAMP columns are in UTC.
+    fn is_system(&self) -> bool {
+        false
+    }
+
+    /// Adds to the options of a source what follows from a column's declared length, as in
+    /// `VARCHAR(10)`. The Arrow type does not have it.
+    fn add_declared_length(&self, _options: &mut Values, _column: &str, _length: u64) {}
+
+    /// Returns whether the sink supports INSERT OVERWRITE.
+    fn can_overwrite(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the sink needs the watermark of its input.
+    fn awaits_watermark(&self, _options: &Values) -> bool {
+        false
+    }
+
+    /// Returns the key of the sink's option that defaults to the session's time zone.
+    fn time_zone_option(&self) -> Option<&'static str> {
+        None
+    }
+}
+
+impl ConnectorContext {
+    /// Returns a context without stores, in which sources and sinks can be created but not run.
+    #[must_use]
+    pub fn for_planning() -> Self {
+        Self { storage: Storage::default(), clock: Arc::new(SimulatedClock::new(0)) }
+    }
+}
+
+impl TableOptions {
+    /// Returns the source that reads all columns of the self.
+    #[must_use]
+    pub fn source_spec(&self, connector: &str) -> SourceSpec {
+        SourceSpec {
+            id: OperatorId(0),
+            table: self.table.clone(),
+            connector: connector.to_owned(),
+            options: self.options.clone(),
+            table_schema: Arc::clone(&self.table_schema),
+            schema: Arc::clone(&self.table_schema),
+            filters: Vec::new(),
+            limit: None,
+            prepare: Vec::new(),
+            watermark: None,
+            query: None,
+        }
+    }
+
+    /// Returns the sink that appends to the self.
+    #[must_use]
+    pub fn sink_spec(&self, connector: &str) -> SinkSpec {
+        SinkSpec {
+            id: OperatorId(0),
+            table: self.table.clone(),
+            target: SinkTarget::Connector {
+                connector: connector.to_owned(),
+                options: self.options.clone(),
+                overwrite: false,
+                partition_by: self.partition_by.clone(),
+                primary_key: self.primary_key.clone(),
+            },
+            schema: Arc::clone(&self.table_schema),
+            changelog: ChangelogMode::AppendOnly,
+            upsert_key: None,
+        }
     }
 }

@@ -24,9 +24,8 @@
 //!
 //! # Registering a connector
 //!
-//! Add an entry with the connector's name, options and constructors to `ENTRIES` in `registry.rs`.
-//! Constructors validate the options and do no I/O, because the planner calls them too. [`values`]
-//! is a small example of a source, and [`blackhole`] of a sink.
+//! Implement [`Connector`] and list it in `BUILT_IN` in `registry/mod.rs`, or [`register`] it from
+//! another crate. [`values`] is a small example of a source, and [`blackhole`] of a sink.
 
 pub mod blackhole;
 pub mod datagen;
@@ -62,10 +61,15 @@ pub use details::{
 pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
 pub use error_policy::ErrorPolicy;
 pub use layout::{PRIMARY_KEY, TableLayout};
-pub use options::{DIALECT, POSITIONS, dialect_of, supplies_positions};
+pub use options::{
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, DIALECT, EMIT_STRATEGY,
+    IDLE_TIMEOUT, POSITIONS, SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS,
+    dialect_of, parallelism_of,
+};
 pub use registry::{
-    ConnectorInfo, awaits_watermark, describe, enforces, is_read_once, names, overlap, sink,
-    source, validate,
+    AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,
+    describe, enforces, is_read_once, named, names, overlap, register, sink, source,
+    supplies_positions, validate,
 };
 
 use crate::batch::Batch;

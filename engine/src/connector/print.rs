@@ -12,17 +12,37 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
 
-use super::{CommitId, Committable, Sink, SinkWriter};
+use super::{
+    Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
+    SinkWriter, TableOptions,
+};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::is_unread;
-use crate::connector::options::{OptionError, OptionResult, check_keys, option};
+use crate::connector::options::{OptionError, OptionResult, check_keys, keys_of, option};
 use crate::function::shown_in_zone;
+use crate::graph::{SinkSpec, SinkTarget};
+use crate::option::{OptionSpec, OptionType};
 use crate::time::{Watermark, Zone};
 use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
 
-/// The options of the connector.
-pub const OPTIONS: &[&str] = &["print-identifier", "standard-error", TIME_ZONE];
+const SPECS: &[OptionSpec] = &[
+    OptionSpec::new("print-identifier", OptionType::String, "A prefix for each line."),
+    OptionSpec::new(
+        "standard-error",
+        OptionType::Boolean,
+        "Write to standard error instead of standard output.",
+    )
+    .or("false"),
+    OptionSpec::new(
+        TIME_ZONE,
+        OptionType::String,
+        "The zone in which TIMESTAMP_LTZ values are printed. By default it is the session's.",
+    ),
+];
+
+/// The keys of the connector's options.
+pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
 
 /// The option for the zone in which instants are printed. The planner defaults it to the session's.
 pub const TIME_ZONE: &str = "local-time-zone";
@@ -38,6 +58,36 @@ static IS_OUTPUT_CLOSED: AtomicBool = AtomicBool::new(false);
 /// head` does.
 pub fn is_output_closed() -> bool {
     IS_OUTPUT_CLOSED.load(Ordering::Relaxed)
+}
+
+/// The `print` connector.
+#[derive(Debug)]
+pub(super) struct Print;
+
+impl Connector for Print {
+    fn name(&self) -> &'static str {
+        "print"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        SPECS
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        PrintSink::from_options(&table.options, None)?;
+        Ok(Capabilities { sink: Some(SinkMode::Changelog), ..Capabilities::default() })
+    }
+
+    fn sink(&self, spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
+        let SinkTarget::Connector { options, .. } = &spec.target else {
+            return Err(Error::Internal("the client's sink is not a connector".to_owned()).into());
+        };
+        Ok(Arc::new(PrintSink::from_options(options, spec.upsert_key.clone())?))
+    }
+
+    fn time_zone_option(&self) -> Option<&'static str> {
+        Some(TIME_ZONE)
+    }
 }
 
 /// The output stream, shared by the writers of all subtasks.
@@ -66,7 +116,7 @@ impl PrintSink {
         Ok(Self::from_options(options, upsert_key)?)
     }
 
-    pub(super) fn from_options(
+    fn from_options(
         options: &BTreeMap<String, String>,
         upsert_key: Option<Vec<usize>>,
     ) -> OptionResult<Self> {

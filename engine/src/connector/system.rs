@@ -13,25 +13,73 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Lit
 use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
 
-use super::{ConnectorContext, Read, Source, Split, SplitReader, TableOptions};
+use super::{
+    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
+    TableOptions,
+};
 use crate::batch::size::held_bytes;
-use crate::connector::options::{OptionError, OptionResult, option};
+use crate::connector::options::{OptionError, OptionResult, keys_of, option};
 use crate::graph::SourceSpec;
+use crate::option::{OptionSpec, OptionType};
 use crate::storage::{Storage, SystemRows, SystemScan};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// The options of the connector.
-pub const OPTIONS: &[&str] = &["table", "follow"];
+const SPECS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "table",
+        OptionType::String,
+        "Required. The system table to read, such as `logs`.",
+    ),
+    OptionSpec::new(
+        "follow",
+        OptionType::Boolean,
+        "Also read the rows that are added, which makes the table unbounded.",
+    )
+    .or("false"),
+];
+
+/// The keys of the connector's options.
+pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
 
 /// The position before the first row.
 const BEGIN: &str = "";
 /// The position after the first rows of a table that is not followed.
 const READ: &str = "read";
 
+/// The `system` connector.
+#[derive(Debug)]
+pub(super) struct System;
+
+impl Connector for System {
+    fn name(&self) -> &'static str {
+        "system"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        SPECS
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(Arc::new(SystemSource::from_spec(spec, context)?))
+    }
+
+    fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
+        enforces(table, filter)
+    }
+
+    fn is_system(&self) -> bool {
+        true
+    }
+}
+
 /// Returns whether a filter can be pushed down: it compares columns with constants, and the table
 /// is not followed.
-pub(super) fn enforces(table: &TableOptions, filter: &Expr) -> bool {
+fn enforces(table: &TableOptions, filter: &Expr) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, Or};
     let is_column = |expr: &Expr| matches!(expr, Expr::Column(_));
     let is_constant = |expr: &Expr| matches!(expr, Expr::Literal(..));

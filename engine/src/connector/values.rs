@@ -13,25 +13,78 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 
-use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
-use super::{ConnectorContext, Read, Source, Split, SplitReader};
+use super::{
+    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
+    TableOptions,
+};
 use crate::batch::size::held_bytes;
-use crate::connector::options::{OptionError, OptionResult, has_order_columns, option};
+use crate::connector::options::{
+    CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION, OptionError, OptionResult, has_order_columns,
+    keys_of, option,
+};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
+use crate::option::{OptionSpec, OptionType};
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 
-/// The options of the connector.
-pub const OPTIONS: &[&str] = &[
-    "rows",
-    "bounded",
-    "first-batch-after-ms",
-    "batch-interval-ms",
-    "stays-open-ms",
-    CHANGELOG_COLUMN,
-    CHANGELOG_MODE,
+const SPECS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "rows",
+        OptionType::String,
+        "Required. The rows as JSON lines. A blank line starts a new batch.",
+    ),
+    OptionSpec::new(
+        "bounded",
+        OptionType::Boolean,
+        "If false, the table is planned as unbounded and stays open.",
+    )
+    .or("true"),
+    OptionSpec::new(
+        "first-batch-after-ms",
+        OptionType::Integer,
+        "The delay before the first batch.",
+    )
+    .or("0"),
+    OptionSpec::new("batch-interval-ms", OptionType::Integer, "The delay between batches.").or("0"),
+    OptionSpec::new(
+        "stays-open-ms",
+        OptionType::Integer,
+        "How long the table stays open after its last batch. By default a bounded table ends at \
+         once, and an unbounded one never.",
+    ),
+    CHANGELOG_COLUMN_OPTION,
+    CHANGELOG_MODE_OPTION,
 ];
+
+/// The keys of the connector's options.
+pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
+
+/// The `values` connector.
+#[derive(Debug)]
+pub(super) struct Values;
+
+impl Connector for Values {
+    fn name(&self) -> &'static str {
+        "values"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        SPECS
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(Arc::new(ValuesSource::from_spec(spec, context)?))
+    }
+
+    fn supplies_positions(&self) -> bool {
+        true
+    }
+}
 
 /// Emits the rows of a table definition.
 #[derive(Debug)]

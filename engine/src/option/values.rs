@@ -135,6 +135,21 @@ impl Options {
         })
     }
 
+    /// Checks that an option's value has the declared type.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn check(&self, option: &OptionSpec) -> OptionResult<()> {
+        match option.kind {
+            OptionType::Boolean => self.boolean(option).map(drop),
+            OptionType::Integer => self.integer::<i128>(option).map(drop),
+            OptionType::Duration => self.duration(option).map(drop),
+            OptionType::Size => self.size(option).map(drop),
+            OptionType::Choice(_) => self.choice(option).map(drop),
+            OptionType::String | OptionType::List | OptionType::Path => Ok(()),
+        }
+    }
+
     /// Returns an option that `parse` converts. It gets the value without surrounding spaces.
     ///
     /// # Errors

@@ -11,22 +11,127 @@ mod values;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use self::column::Column;
 use self::options::Options;
 use super::row_numbers::{Counter, Next, RateLimiter, Stripe, block_size};
-use super::{ConnectorContext, Read, Source, Split, SplitReader};
+use super::{
+    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
+    TableOptions,
+};
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::options::OptionResult;
+use crate::connector::options::{OptionError, OptionResult, keys_of};
 use crate::graph::SourceSpec;
+use crate::option::{OptionSpec, OptionType};
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
-/// The connector's options, other than those of columns.
-pub const OPTIONS: &[&str] = &["rows-per-second", "number-of-rows", "seed"];
+const SPECS: &[OptionSpec] = &[
+    OptionSpec::new("rows-per-second", OptionType::Integer, "The rate of all tasks together.")
+        .or("10000"),
+    OptionSpec::new(
+        "number-of-rows",
+        OptionType::Integer,
+        "The number of rows. Without it or a sequence, the table is unbounded.",
+    ),
+    OptionSpec::new("seed", OptionType::Integer, "Selects other random values.").or("0"),
+    OptionSpec::new(
+        "fields.*.kind",
+        OptionType::Choice(&["random", "sequence"]),
+        "How a column is generated. Numbers and strings can be sequences.",
+    )
+    .or("random"),
+    OptionSpec::new(
+        "fields.*.start",
+        OptionType::Integer,
+        "The first integer of a sequence, which requires it.",
+    ),
+    OptionSpec::new(
+        "fields.*.end",
+        OptionType::Integer,
+        "The last integer of a sequence, which requires it.",
+    ),
+    OptionSpec::new(
+        "fields.*.min",
+        OptionType::String,
+        "The lowest random number. By default it is the lowest of the column's type.",
+    ),
+    OptionSpec::new(
+        "fields.*.max",
+        OptionType::String,
+        "The highest random number. By default it is the highest of the column's type.",
+    ),
+    OptionSpec::new(
+        "fields.*.length",
+        OptionType::Integer,
+        "The length of strings and bytes, by default 100, or the number of elements of arrays \
+         and maps, by default 3. Duplicate keys make a map smaller.",
+    ),
+    OptionSpec::new(
+        "fields.*.var-len",
+        OptionType::Boolean,
+        "Vary the length of strings and bytes up to `length`.",
+    )
+    .or("false"),
+    OptionSpec::new(
+        "fields.*.max-past",
+        OptionType::Duration,
+        "A timestamp is the current time less a random duration up to this.",
+    )
+    .or("0 s"),
+    OptionSpec::new(
+        "fields.*.null-rate",
+        OptionType::String,
+        "The fraction of NULLs in a random column, from 0 to 1.",
+    )
+    .or("0"),
+];
+
+/// The keys of the connector's options, other than those of columns.
+pub const OPTIONS: &[&str] = &keys_of::<3>(SPECS);
 /// The prefix of column options, as in `fields.price.min`.
 pub const FIELD_OPTIONS_PREFIX: &str = "fields.";
+
+/// The `datagen` connector.
+#[derive(Debug)]
+pub(super) struct Datagen;
+
+impl Connector for Datagen {
+    fn name(&self) -> &'static str {
+        "datagen"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        SPECS
+    }
+
+    fn refusal(&self, key: &str, _options: &BTreeMap<String, String>) -> Option<OptionError> {
+        let is_of_column = key.starts_with(FIELD_OPTIONS_PREFIX);
+        is_of_column.then(|| OptionError::unknown_key(self.name(), key, " for this table"))
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(Arc::new(DatagenSource::from_spec(spec, context)?))
+    }
+
+    fn add_declared_length(
+        &self,
+        options: &mut BTreeMap<String, String>,
+        column: &str,
+        length: u64,
+    ) {
+        let key = |option| format!("{FIELD_OPTIONS_PREFIX}{column}.{option}");
+        if options.get(&key("kind")).is_none_or(|kind| kind != "sequence") {
+            options.entry(key("length")).or_insert_with(|| length.to_string());
+        }
+    }
+}
 
 /// Generates the rows of a table.
 #[derive(Debug)]

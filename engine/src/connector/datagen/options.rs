@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::connector::options::{DIALECT, OptionError, OptionResult, option, parse_millis};
+use crate::connector::options::{OptionError, OptionResult, is_for_others, option, parse_millis};
 
 /// The options of a table, and the keys that have been read.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl<'a> Options<'a> {
     /// Rejects the first option that was never read.
     pub(super) fn finish(self) -> OptionResult<()> {
         let asked = self.asked.into_inner();
-        match self.options.keys().find(|key| *key != DIALECT && !asked.contains(*key)) {
+        match self.options.keys().find(|key| !is_for_others(key) && !asked.contains(*key)) {
             None => Ok(()),
             Some(unknown) => Err(OptionError::unknown_key("datagen", unknown, " for this table")),
         }

@@ -9,6 +9,7 @@
 //! - `partition` maps rows to `column=value` directories.
 
 mod commit;
+mod declaration;
 mod options;
 mod overlap;
 mod partition;
@@ -24,6 +25,7 @@ mod watch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::filesystem_comes_once as comes_once;
 pub use commit::overwrite::{OverwriteClause, TargetRead};
+pub(super) use declaration::Filesystem;
 pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, is_read_once};
 pub use overlap::overlap;
 pub use partition::commit::{PREFIXES, awaits_watermark};

@@ -5,20 +5,54 @@ use std::time::Duration;
 
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 
-use crate::connector::options::{OptionError, OptionResult, check_keys, option};
+use crate::connector::options::{OptionError, OptionResult, check_keys, keys_of, option};
+use crate::option::{OptionSpec, OptionType};
 use crate::time::TimestampMs;
 
-/// The options of the connector.
-pub const OPTIONS: &[&str] = &[
-    "events",
-    "rate",
-    "base-time",
-    "seed",
-    "rows-per-second",
-    "splits",
-    "out-of-order-group-size",
-    "stays-open-ms",
+pub(super) const SPECS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "events",
+        OptionType::Integer,
+        "The number of events of all types. Without it the table is unbounded.",
+    ),
+    OptionSpec::new("rate", OptionType::Integer, "Events per second of event time.").or("10000"),
+    OptionSpec::new(
+        "base-time",
+        OptionType::String,
+        "The time of the first event, as a timestamp or in milliseconds since 1970.",
+    )
+    .or("2024-01-01 00:00:00"),
+    OptionSpec::new(
+        "seed",
+        OptionType::Integer,
+        "Selects other values with the same distributions.",
+    )
+    .or("0"),
+    OptionSpec::new(
+        "rows-per-second",
+        OptionType::Integer,
+        "A limit of events per second of wall-clock time, for all tasks together.",
+    ),
+    OptionSpec::new(
+        "splits",
+        OptionType::Integer,
+        "The number of splits, capped at 1,024. By default each task has one.",
+    ),
+    OptionSpec::new(
+        "out-of-order-group-size",
+        OptionType::Integer,
+        "Shuffle events within groups of this size.",
+    )
+    .or("1"),
+    OptionSpec::new(
+        "stays-open-ms",
+        OptionType::Integer,
+        "How long the source stays open after its last event.",
+    ),
 ];
+
+/// The keys of the connector's options.
+pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
 
 /// 2024-01-01 00:00:00 UTC.
 const DEFAULT_BASE_TIME_MS: TimestampMs = 1_704_067_200_000;

@@ -18,7 +18,10 @@ mod selection;
 mod tests;
 mod texts;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
+use datafusion::logical_expr::Expr;
 
 pub use config::OPTIONS;
 pub use filter::enforces;
@@ -28,15 +31,44 @@ use self::filter::Kinds;
 use self::generator::ROUND;
 use self::reader::{ColumnPlan, NexmarkReader};
 use super::row_numbers::{Counter, Linger, RateLimiter, Stripe, block_size};
-use super::{ConnectorContext, Source, Split, SplitReader};
+use super::{
+    Capabilities, Connector, ConnectorContext, Source, SourceRef, Split, SplitReader, TableOptions,
+};
 use crate::Result;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::connector::options::OptionResult;
 use crate::graph::SourceSpec;
+use crate::option::OptionSpec;
 use crate::time::ClockRef;
 
 /// A block holds whole rounds and fits a batch.
 const FULL_BLOCK: u64 = TARGET_BATCH_ROWS as u64 / ROUND * ROUND;
+
+/// The `nexmark` connector.
+#[derive(Debug)]
+pub(super) struct Nexmark;
+
+impl Connector for Nexmark {
+    fn name(&self) -> &'static str {
+        "nexmark"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        config::SPECS
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(Arc::new(NexmarkSource::from_spec(spec, context)?))
+    }
+
+    fn enforces(&self, _table: &TableOptions, filter: &Expr) -> bool {
+        enforces(filter)
+    }
+}
 
 /// The type of an event: the value of the column `event_type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,12 +1,21 @@
 //! The options that the planner sets, and parsing of table options.
 
+mod generic;
+
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
 use rainstorm_base::units::parse_duration;
 
+pub use self::generic::{
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
+    SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, parallelism_of,
+};
+pub(super) use self::generic::{check_generic, is_generic};
+use super::layout::PRIMARY_KEY;
 pub(super) use crate::option::{OptionError, OptionResult, OptionSubject, suggest};
+use crate::option::{OptionSpec, OptionType};
 use crate::semantics::Dialect;
 
 /// Parses the option `key`, if it is set. `expected` describes valid values for the error.
@@ -33,10 +42,40 @@ pub const DIALECT: &str = "sql-dialect";
 /// columns. See [`ORDER_COLUMNS`](super::filesystem::ORDER_COLUMNS).
 pub const POSITIONS: &str = "order columns";
 
-/// Returns whether a connector accepts [`POSITIONS`].
-#[must_use]
-pub fn supplies_positions(connector: &str) -> bool {
-    matches!(connector, "filesystem" | "values")
+/// Returns whether the planner adds an option to a table's definition.
+pub(super) fn is_set_by_planner(key: &str) -> bool {
+    [DIALECT, POSITIONS, PRIMARY_KEY].contains(&key)
+}
+
+/// Returns whether an option is for the planner or the task, so that a connector may ignore it.
+pub(super) fn is_for_others(key: &str) -> bool {
+    // Only the planner's own keys have spaces.
+    is_set_by_planner(key) || is_generic(key) || key.contains(' ')
+}
+
+/// The option that makes a table a changelog. To the connector, the column is an ordinary one.
+pub(super) const CHANGELOG_COLUMN_OPTION: OptionSpec = OptionSpec::new(
+    "changelog.column",
+    OptionType::String,
+    "The field that holds the kind of change, which makes the table a changelog.",
+);
+
+/// The option that selects the kind of changelog.
+pub(super) const CHANGELOG_MODE_OPTION: OptionSpec = OptionSpec::new(
+    crate::graph::CHANGELOG_MODE_OPTION,
+    OptionType::Choice(&["all", "upsert"]),
+    "With `upsert`, a row of the changelog replaces the row that has its PRIMARY KEY.",
+)
+.or("all");
+
+/// Returns the keys of the first `N` options.
+pub(super) const fn keys_of<const N: usize>(options: &[OptionSpec]) -> [&'static str; N] {
+    let (mut keys, mut index) = ([""; N], 0);
+    while index < N {
+        keys[index] = options[index].key;
+        index += 1;
+    }
+    keys
 }
 
 /// Returns whether a table ends with the columns that order its rows, as upsert tables do.
@@ -57,7 +96,8 @@ pub(super) fn check_keys(
     options: &BTreeMap<String, String>,
     known: &[&str],
 ) -> OptionResult<()> {
-    let Some(key) = options.keys().find(|key| *key != DIALECT && !known.contains(&key.as_str()))
+    let Some(key) =
+        options.keys().find(|key| !is_for_others(key) && !known.contains(&key.as_str()))
     else {
         return Ok(());
     };

@@ -1,0 +1,193 @@
+//! The declaration of the `filesystem` connector and its options.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::logical_expr::Expr;
+
+use super::partition::commit::{PREFIXES, PartitionCommit};
+use super::{FilesystemSink, FilesystemSource};
+use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
+use crate::connector::{
+    Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef, SourceRef,
+    TableOptions,
+};
+use crate::graph::{SinkSpec, SourceSpec};
+use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
+use crate::option::{OptionError, OptionResult, OptionSpec};
+
+type Values = BTreeMap<String, String>;
+
+const fn string(key: &'static str, description: &'static str) -> OptionSpec {
+    OptionSpec::new(key, OptionType::String, description)
+}
+
+/// Declares an option of Flink that is accepted only with its default value.
+const fn fixed(key: &'static str, value: &'static [&'static str]) -> OptionSpec {
+    OptionSpec::new(key, Choice(value), "Accepted for Flink's table definitions, with this value.")
+        .or(value[0])
+}
+
+const SPECS: &[OptionSpec] = &[
+    OptionSpec::new("path", Path, "Required. A file, a directory or a pattern."),
+    string("format", "Required. The format of the files."),
+    OptionSpec::new(
+        "compression",
+        Choice(&["auto", "none", "gzip", "zstd"]),
+        "With `auto`, files are read as their extension says, and written uncompressed.",
+    )
+    .or("auto"),
+    // Listed here because it feeds the operator ids of this connector.
+    ON_ERROR,
+    CHANGELOG_COLUMN_OPTION,
+    CHANGELOG_MODE_OPTION,
+    OptionSpec::new(
+        "source.monitor-interval",
+        Duration,
+        "How often to look for new files, which makes the table unbounded. It is 1 s if the files \
+         are followed.",
+    ),
+    OptionSpec::new(
+        "source.follow",
+        Boolean,
+        "Also read the lines that are appended to files, which makes the table unbounded.",
+    )
+    .or("false"),
+    OptionSpec::new(
+        "csv.header",
+        Choice(&["auto", "true", "false"]),
+        "Whether the first line of a CSV file is a header.",
+    )
+    .or("auto"),
+    OptionSpec::new(
+        "csv.write-header",
+        Boolean,
+        "Whether CSV files are written with a header. By default `csv.header` decides.",
+    ),
+    string("csv.field-delimiter", "One ASCII character. `\\t` is a tab.").or(","),
+    string("csv.array-element-delimiter", "One ASCII character between the elements of a field."),
+    OptionSpec::new("csv.empty-string-as-null", Boolean, "Whether an empty string field is NULL.")
+        .or("true"),
+    string("csv.null-literal", "The field that means NULL. By default it is the empty field."),
+    string("csv.quote-character", "One ASCII character.").or("\""),
+    string("csv.escape-character", "One ASCII character that makes the next one literal."),
+    OptionSpec::new("csv.ignore-parse-errors", Boolean, "Skip malformed rows.").or("false"),
+    OptionSpec::new("json.ignore-parse-errors", Boolean, "Skip malformed rows.").or("false"),
+    fixed("csv.allow-comments", &["false"]),
+    fixed("json.fail-on-missing-field", &["false"]),
+    fixed("json.timestamp-format.standard", &["SQL"]),
+    OptionSpec::new("sink.rolling-policy.file-size", Size, "Start a new file at this size.")
+        .or("128 mb"),
+    OptionSpec::new(
+        "sink.rolling-policy.rollover-interval",
+        Duration,
+        "Start a new file after this time. Every checkpoint also starts one.",
+    ),
+    OptionSpec::new(
+        "sink.rolling-policy.check-interval",
+        Duration,
+        "Accepted for Flink's table definitions. The age of a file is checked at every batch.",
+    ),
+    OptionSpec::new(
+        super::commit::overwrite::MODE,
+        Choice(&["static", "dynamic"]),
+        "Which partitions INSERT OVERWRITE replaces. The default is `dynamic` in the Flink dialect.",
+    )
+    .or("static"),
+    OptionSpec::new(
+        "sink.partition-commit.policy.kind",
+        Choice(&["success-file"]),
+        "Mark each complete partition with a file.",
+    ),
+    string("sink.partition-commit.success-file.name", "The name of the marker.").or("_SUCCESS"),
+    OptionSpec::new(
+        "sink.partition-commit.trigger",
+        Choice(&["process-time", "partition-time"]),
+        "Whether the clock or the watermark decides that a partition is complete.",
+    )
+    .or("process-time"),
+    OptionSpec::new(
+        "sink.partition-commit.delay",
+        Duration,
+        "How long to wait before marking a partition.",
+    )
+    .or("0 s"),
+    string(
+        "sink.partition-commit.watermark-time-zone",
+        "The zone of the partitions' times. Set it to the session's zone if the event time is a \
+         TIMESTAMP_LTZ.",
+    )
+    .or("UTC"),
+    string(
+        "partition.time-extractor.timestamp-pattern",
+        "Builds a partition's time from its columns, such as `$dt $hr:00:00`. By default it is the \
+         first partition column.",
+    ),
+    fixed("partition.time-extractor.kind", &["default"]),
+    fixed("partition.time-extractor.timestamp-formatter", &["yyyy-MM-dd HH:mm:ss"]),
+    fixed("partition.default-name", &["__DEFAULT_PARTITION__"]),
+    fixed("auto-compaction", &["false"]),
+];
+
+/// The `filesystem` connector.
+#[derive(Debug)]
+pub(in crate::connector) struct Filesystem;
+
+impl Connector for Filesystem {
+    fn name(&self) -> &'static str {
+        "filesystem"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        SPECS
+    }
+
+    fn formats(&self) -> &'static [FormatSlot] {
+        &[FormatSlot { option: "format", prefix: "" }]
+    }
+
+    fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {
+        let is_about_commits = PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+        PartitionCommit::parse(options).err().filter(|_| is_about_commits)
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Ok(Capabilities { sink: Some(SinkMode::Insert), ..Capabilities::of_source(self, table)? })
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(Arc::new(FilesystemSource::from_spec(spec, context)?))
+    }
+
+    fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+        Ok(Arc::new(FilesystemSink::new(spec, context)?))
+    }
+
+    fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
+        super::enforces(table, filter)
+    }
+
+    fn overlap(&self, one: &Values, other: &Values) -> bool {
+        super::overlap(one, other)
+    }
+
+    fn supplies_positions(&self) -> bool {
+        true
+    }
+
+    fn prefers_batch_mode(&self) -> bool {
+        true
+    }
+
+    fn is_read_once(&self, options: &Values) -> bool {
+        super::is_read_once(options)
+    }
+
+    fn can_overwrite(&self) -> bool {
+        true
+    }
+
+    fn awaits_watermark(&self, options: &Values) -> bool {
+        super::awaits_watermark(options)
+    }
+}
