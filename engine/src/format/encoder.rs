@@ -178,7 +178,7 @@ pub fn json_text(rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
     let mut text = Vec::with_capacity(128 * rows.num_rows());
     let mut writer = arrow::json::WriterBuilder::new()
         .with_explicit_nulls(true)
-        .with_encoder_factory(Arc::new(JsonValues))
+        .with_encoder_factory(Arc::new(JsonValues::default()))
         .build::<_, LineDelimited>(&mut text);
     writer.write(rows)?;
     writer.finish()?;

@@ -4,12 +4,14 @@
 
 mod compression;
 mod csv;
+mod decimal_text;
 mod encoder;
 mod field;
 mod json;
 mod limits;
 pub mod message;
 mod parquet;
+mod raw;
 mod record_ends;
 mod registry;
 #[cfg(test)]
@@ -17,7 +19,7 @@ pub(crate) mod testing;
 mod time_text;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::Field;
 
 pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, names};
 pub(crate) use self::csv::reader::CsvDecoder;
@@ -35,8 +37,7 @@ pub(crate) use record_ends::RecordEnds;
 pub use registry::{message_format, message_formats};
 pub(crate) use time_text::{TimestampFormatter, column_as_text};
 
-use crate::wording::type_sql;
-use crate::{Error, Result};
+use crate::Result;
 
 /// The encoding of the rows of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,28 +70,9 @@ impl Format {
                 Ok(())
             }
             Self::Csv => check_type("csv", field),
-            Self::Json if !keys_are_text(field.data_type()) => Err(Error::Invalid(format!(
-                "column '{}' of type {} cannot be stored in json: its keys are not STRING",
-                field.name(),
-                type_sql(field.data_type())
-            ))),
-            Self::Json | Self::Parquet => Ok(()),
+            Self::Json => json::options::check_column(field),
+            Self::Parquet => Ok(()),
         }
-    }
-}
-
-/// Returns whether all maps in a type have string keys, as JSON objects do.
-fn keys_are_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Map(entries, _) => match entries.data_type() {
-            DataType::Struct(entry) => {
-                entry[0].data_type().is_string() && keys_are_text(entry[1].data_type())
-            }
-            _ => false,
-        },
-        DataType::Struct(fields) => fields.iter().all(|field| keys_are_text(field.data_type())),
-        DataType::List(item) => keys_are_text(item.data_type()),
-        _ => true,
     }
 }
 
@@ -140,14 +122,15 @@ impl Default for ValueRules {
     }
 }
 
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// Returns the length of the byte order mark at the start of a file (0 if there is none), or `None`
 /// if `content` is too short to tell. `ended` is true if no more input follows.
 pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
-    const MARK: &[u8] = "\u{feff}".as_bytes();
-    if content.starts_with(MARK) {
-        return Some(MARK.len());
+    if content.starts_with(BYTE_ORDER_MARK) {
+        return Some(BYTE_ORDER_MARK.len());
     }
-    (ended || !MARK.starts_with(content)).then_some(0)
+    (ended || !BYTE_ORDER_MARK.starts_with(content)).then_some(0)
 }
 
 /// Buffers the records of a text file and decodes them into batches.

@@ -4,7 +4,7 @@ use super::message::MessageFormat;
 use crate::option::{OptionError, OptionResult, suggest};
 
 /// All formats, in the order of their names.
-const FORMATS: &[&dyn MessageFormat] = &[];
+const FORMATS: &[&dyn MessageFormat] = &[&super::json::JsonFormat, &super::raw::RawFormat];
 
 /// Returns all message formats.
 pub fn message_formats() -> impl Iterator<Item = &'static dyn MessageFormat> {

@@ -14,9 +14,9 @@ pub use self::generic::{
 };
 pub(super) use self::generic::{check_generic, is_generic};
 use super::layout::PRIMARY_KEY;
+pub use crate::option::{DIALECT, dialect_of};
 pub(super) use crate::option::{OptionError, OptionResult, OptionSubject, suggest};
 use crate::option::{OptionSpec, OptionType};
-use crate::semantics::Dialect;
 
 /// Parses the option `key`, if it is set. `expected` describes valid values for the error.
 pub(super) fn option<T: FromStr>(
@@ -33,10 +33,6 @@ pub(super) fn option<T: FromStr>(
 pub(super) fn parse_millis(text: &str) -> Option<Duration> {
     parse_duration(text).filter(|duration| duration.subsec_nanos().is_multiple_of(1_000_000))
 }
-
-/// The option with a table's dialect, which every connector accepts. The planner sets it for a
-/// table that is created in another dialect than the default.
-pub const DIALECT: &str = "sql-dialect";
 
 /// The option with which the planner asks for the position of each row, in the table's last three
 /// columns. See [`ORDER_COLUMNS`](super::filesystem::ORDER_COLUMNS).
@@ -82,12 +78,6 @@ pub(super) const fn keys_of<const N: usize>(options: &[OptionSpec]) -> [&'static
 pub(crate) fn has_order_columns(options: &BTreeMap<String, String>) -> bool {
     let mode = options.get(crate::graph::CHANGELOG_MODE_OPTION);
     options.contains_key(POSITIONS) || mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
-}
-
-/// Returns the dialect of a table, which decides the defaults of its other options.
-#[must_use]
-pub fn dialect_of(options: &BTreeMap<String, String>) -> Dialect {
-    options.get(DIALECT).and_then(|name| Dialect::named(name)).unwrap_or_default()
 }
 
 /// Rejects the first option that is not among `known`.

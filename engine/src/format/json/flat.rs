@@ -11,14 +11,10 @@ use arrow::datatypes::{DataType, SchemaRef};
 use crate::format::field::parse_column;
 use crate::json::scan::skip_value;
 
-/// Decodes the lines that end at the offsets `ends`. Returns `None` if a column is nested, a
-/// requested string has escapes, or a value is invalid.
-pub(crate) fn decode(
-    schema: &SchemaRef,
-    text: &[u8],
-    ends: impl ExactSizeIterator<Item = usize>,
-) -> Option<RecordBatch> {
-    let count = ends.len();
+/// Decodes objects. Returns `None` if a column is nested, a requested string has escapes, or a
+/// value is invalid.
+pub(crate) fn decode(schema: &SchemaRef, objects: &[&[u8]]) -> Option<RecordBatch> {
+    let count = objects.len();
     let columns = schema.fields().iter().map(|field| {
         Some(Column {
             name: field.name(),
@@ -27,15 +23,14 @@ pub(crate) fn decode(
         })
     });
     let mut columns: Vec<Column<'_>> = columns.collect::<Option<_>>()?;
-    let (text, mut begin) = (std::str::from_utf8(text).ok()?, 0);
     let mut layout = Vec::new();
-    for (row, end) in ends.enumerate() {
-        let mut line = Scanner { text: text.get(begin..end)?, at: 0 };
+    for (row, object) in objects.iter().enumerate() {
+        let mut line = Scanner { text: std::str::from_utf8(object).ok()?, at: 0 };
         if line.row_like(&layout, &mut columns, row).is_none() {
             line.at = 0;
             line.any_row(&mut layout, &mut columns, row)?;
         }
-        begin = line.peek().is_none().then_some(end)?;
+        line.peek().is_none().then_some(())?;
     }
     let mut fits = true;
     let arrays = schema.fields().iter().zip(columns).map(|(field, column)| {

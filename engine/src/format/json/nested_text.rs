@@ -8,29 +8,30 @@ use crate::json::scan::{Kind, elements, members, validated};
 use crate::json::string::{quote, unquoted};
 use crate::json::write::range_in;
 
-/// Quotes the objects and arrays that are the values of string fields, at any depth. Invalid lines
+/// Quotes the objects and arrays that are the values of string fields, at any depth. Invalid rows
 /// are unchanged. Returns `None` if there is nothing to quote.
-pub(super) fn quote_nested(lines: &[u8], fields: &Fields) -> Option<Vec<u8>> {
+pub(super) fn quote_nested(rows: &[&[u8]], fields: &Fields) -> Option<Vec<Vec<u8>>> {
     let row_type = DataType::Struct(fields.clone());
-    let (mut out, mut has_changed) = (Vec::with_capacity(lines.len()), false);
-    let (mut values, mut string) = (Vec::new(), String::new());
-    for line in lines.split_inclusive(|byte| *byte == b'\n') {
-        let text = std::str::from_utf8(line).unwrap_or_default();
+    let (mut values, mut string, mut has_changed) = (Vec::new(), String::new(), false);
+    let mut quoted = Vec::with_capacity(rows.len());
+    for row in rows {
+        let text = std::str::from_utf8(row).unwrap_or_default();
         if let Some(row) = validated(text) {
             find_nested(row, &row_type, &mut string, &mut values);
         }
-        let mut copied = 0;
+        let (mut out, mut copied) = (Vec::with_capacity(row.len() + row.len() / 4), 0);
         for value in values.drain(..) {
             let range = range_in(text, value);
             string.clear();
             quote(value, &mut string);
-            out.extend_from_slice(&line[copied..range.start]);
+            out.extend_from_slice(&row[copied..range.start]);
             out.extend_from_slice(string.as_bytes());
             (copied, has_changed) = (range.end, true);
         }
-        out.extend_from_slice(&line[copied..]);
+        out.extend_from_slice(&row[copied..]);
+        quoted.push(out);
     }
-    has_changed.then_some(out)
+    has_changed.then_some(quoted)
 }
 
 /// Collects the objects and arrays in a value for which its type has a string, in their order.

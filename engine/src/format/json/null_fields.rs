@@ -7,10 +7,10 @@ use crate::json::string::unquoted;
 use crate::json::write::range_in;
 
 /// Returns whether a JSON value can be read as a type.
-pub(super) type Fits = fn(&str, &DataType) -> bool;
+pub(super) type Fits<'a> = &'a dyn Fn(&str, &DataType) -> bool;
 
 /// Returns the line with the innermost misfits replaced, or `None` if it is not a JSON object.
-pub(super) fn with_nulls(line: &[u8], fields: &Fields, fits: Fits) -> Option<Vec<u8>> {
+pub(super) fn with_nulls(line: &[u8], fields: &Fields, fits: Fits<'_>) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(line).ok()?;
     let row = validated(text).filter(|row| Kind::of(row) == Kind::Object)?;
     let mut misfits = Vec::new();
@@ -27,7 +27,12 @@ pub(super) fn with_nulls(line: &[u8], fields: &Fields, fits: Fits) -> Option<Vec
 }
 
 /// Collects the values that do not fit, in their order.
-fn find_misfits<'a>(value: &'a str, data_type: &DataType, fits: Fits, found: &mut Vec<&'a str>) {
+fn find_misfits<'a>(
+    value: &'a str,
+    data_type: &DataType,
+    fits: Fits<'_>,
+    found: &mut Vec<&'a str>,
+) {
     let mut inside = |value: &'a str, data_type: &DataType| {
         if !fits(value, data_type) {
             find_misfits(value, data_type, fits, found);

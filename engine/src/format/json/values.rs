@@ -12,19 +12,28 @@ use arrow::json::writer::{Encoder, EncoderFactory, EncoderOptions, NullableEncod
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::format::decimal_text::scientific_texts;
 use crate::format::time_text::column_as_text;
+use crate::json::string::quote;
 
 /// Makes Arrow's JSON writer use these encodings, also in nested values. By default it writes
 /// binary as hexadecimal and non-finite numbers as null.
-#[derive(Debug)]
-pub(crate) struct JsonValues;
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct JsonValues {
+    /// Whether a `T` separates the date from the time, instead of a space.
+    pub(crate) has_iso_timestamps: bool,
+    /// Whether decimals are written without trailing zeros, and with an exponent if Java has one.
+    pub(crate) has_scientific_decimals: bool,
+    /// Whether the NULL fields of rows are left out.
+    pub(crate) omits_null_fields: bool,
+}
 
 impl EncoderFactory for JsonValues {
     fn make_default_encoder<'a>(
         &self,
         field: &'a FieldRef,
         array: &'a dyn Array,
-        _options: &'a EncoderOptions,
+        options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
         let encoder: Option<Box<dyn Encoder>> = match array.data_type() {
             DataType::Binary => {
@@ -40,7 +49,20 @@ impl EncoderFactory for JsonValues {
             }
             DataType::Timestamp(..) => {
                 let texts = column_as_text(&make_array(array.to_data()))?;
-                Some(Box::new(Times(texts.as_string().clone())))
+                let separator = if self.has_iso_timestamps { b'T' } else { b' ' };
+                Some(Box::new(Times(texts.as_string().clone(), separator)))
+            }
+            DataType::Decimal128(..) if self.has_scientific_decimals => {
+                Some(Box::new(Decimals(scientific_texts(array.as_primitive()))))
+            }
+            DataType::Struct(fields) if self.omits_null_fields => {
+                let mut members = Vec::with_capacity(fields.len());
+                for (field, column) in fields.iter().zip(array.as_struct().columns()) {
+                    let mut key = String::new();
+                    quote(field.name(), &mut key);
+                    members.push((key + ":", make_encoder(field, column, options)?));
+                }
+                Some(Box::new(SparseRows(members)))
             }
             _ => None,
         };
@@ -48,14 +70,47 @@ impl EncoderFactory for JsonValues {
     }
 }
 
-/// Encodes timestamps with the precision of their type.
-struct Times(StringArray);
+/// Encodes timestamps with the precision of their type, and this byte between date and time.
+struct Times(StringArray, u8);
 
 impl Encoder for Times {
     fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
         out.push(b'"');
+        let start = out.len();
         out.extend_from_slice(self.0.value(row).as_bytes());
+        if self.1 != b' '
+            && let Some(space) = out[start..].iter_mut().find(|byte| **byte == b' ')
+        {
+            *space = self.1;
+        }
         out.push(b'"');
+    }
+}
+
+/// Encodes decimals that have been formatted.
+struct Decimals(StringViewArray);
+
+impl Encoder for Decimals {
+    fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.0.value(row).as_bytes());
+    }
+}
+
+/// Encodes rows without their NULL fields. Arrow's own option would drop entries of maps too.
+struct SparseRows<'a>(Vec<(String, NullableEncoder<'a>)>);
+
+impl Encoder for SparseRows<'_> {
+    fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
+        out.push(b'{');
+        let present = self.0.iter_mut().filter(|(_, values)| !values.is_null(row));
+        for (index, (key, values)) in present.enumerate() {
+            if index > 0 {
+                out.push(b',');
+            }
+            out.extend_from_slice(key.as_bytes());
+            values.encode(row, out);
+        }
+        out.push(b'}');
     }
 }
 

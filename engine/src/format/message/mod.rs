@@ -6,19 +6,25 @@
 //! To add a format, implement [`MessageFormat`] in a folder of its own and list it in
 //! `format/registry.rs`.
 
-use std::fmt::Debug;
+mod errors;
+#[cfg(test)]
+pub(crate) mod testing;
 
-use arrow::array::{BinaryArray, UInt32Array};
-use arrow::datatypes::SchemaRef;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use arrow::array::{BinaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 use async_trait::async_trait;
 
-use crate::Result;
+pub use self::errors::{IGNORE_PARSE_ERRORS, nulls_misfits, tolerates_errors};
 use crate::batch::Batch;
 use crate::option::{
-    MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options,
+    MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options, metadata_key,
 };
 use crate::storage::Storage;
 use crate::time::ClockRef;
+use crate::{Error, Result};
 
 /// How a file holds the messages of a format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +55,39 @@ pub struct CodecSpec {
     pub storage: Storage,
     /// The clock, for pauses between retries.
     pub clock: ClockRef,
+}
+
+impl CodecSpec {
+    /// Returns whether the job continues after a malformed message.
+    #[must_use]
+    pub fn tolerates_errors(&self) -> bool {
+        tolerates_errors(&self.options)
+    }
+
+    /// Returns whether an invalid field is NULL, instead of making its message malformed.
+    #[must_use]
+    pub fn nulls_misfits(&self) -> bool {
+        nulls_misfits(&self.options)
+    }
+
+    /// Returns [`output`](Self::output) without the metadata columns.
+    #[must_use]
+    pub fn physical_output(&self) -> SchemaRef {
+        let fields = self.output.fields().iter().filter(|field| metadata_key(field).is_none());
+        Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>()))
+    }
+
+    /// Returns the [physical output](Self::physical_output). If errors are tolerated, all other
+    /// columns follow, so that the set of rows does not depend on the columns that a query uses.
+    #[must_use]
+    pub fn validated_columns(&self) -> SchemaRef {
+        let output = self.physical_output();
+        if !self.tolerates_errors() {
+            return output;
+        }
+        let others = self.columns.fields().iter().filter(|it| output.index_of(it.name()).is_err());
+        Arc::new(Schema::new(output.fields().iter().chain(others).cloned().collect::<Vec<_>>()))
+    }
 }
 
 /// A format, named by an option such as `'format'`. No method does I/O.
@@ -101,10 +140,32 @@ pub struct DecodedMessages {
     pub malformed: Vec<(usize, String)>,
 }
 
+impl DecodedMessages {
+    /// Collects inserted rows, given the message of each. A malformed message loses the rows that
+    /// it has, and keeps its first reason.
+    pub(crate) fn of_rows(
+        rows: RecordBatch,
+        mut messages: Vec<u32>,
+        mut malformed: Vec<(usize, String)>,
+    ) -> Result<Self> {
+        malformed.sort_by_key(|(message, _)| *message);
+        malformed.dedup_by_key(|(message, _)| *message);
+        let is_sound = |message: &u32| {
+            malformed.binary_search_by_key(&(*message as usize), |(index, _)| *index).is_err()
+        };
+        let mut batch = Batch::insert(rows);
+        if !messages.iter().all(is_sound) {
+            batch = batch.filter(&messages.iter().map(is_sound).collect::<Vec<_>>().into())?;
+            messages.retain(is_sound);
+        }
+        Ok(Self { batch, messages: messages.into(), malformed })
+    }
+}
+
 /// Turns messages into rows.
 #[async_trait]
 pub trait MessageDecoder: Send {
-    /// Decodes messages. A NULL message has no rows and is not malformed.
+    /// Decodes messages. A NULL message is not malformed. It has no rows, except in `raw`.
     ///
     /// The call may wait for a schema, so the caller keeps the future until it completes.
     ///
@@ -121,4 +182,16 @@ pub trait MessageEncoder: Send {
     /// # Errors
     /// `MalformedRow` if a value does not fit the format, `External` or `Storage` for a schema.
     async fn encode(&mut self, batch: &Batch) -> Result<BinaryArray>;
+}
+
+/// Returns the rows of a batch with the names of `columns`, instead of the query's.
+pub(crate) fn named_rows(batch: &Batch, columns: &Schema) -> Result<RecordBatch> {
+    let arrays = batch.rows().columns();
+    let fields = columns.fields().iter().zip(arrays);
+    let fields =
+        fields.map(|(field, array)| Field::new(field.name(), array.data_type().clone(), true));
+    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(schema, arrays.to_vec(), &options)
+        .map_err(|error| Error::compute("name the columns of messages", error))
 }

@@ -1,0 +1,255 @@
+//! Decodes JSON objects into rows. Files, messages and the envelopes of changes share it.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
+use arrow::error::ArrowError;
+use arrow::json::ReaderBuilder;
+use arrow::json::reader::Decoder;
+
+use super::flat;
+use super::missing::missing_field;
+use super::nested_text::quote_nested;
+use super::null_fields::with_nulls;
+use super::options::{check_columns, fails_on_missing_field};
+use super::reason::reason;
+use super::text_first::{decoded_field, parse_numbers};
+use crate::batch::map_entries::{has_maps, last_entries};
+use crate::format::limits::{ExceededLimit, is_nested_too_deeply};
+use crate::format::message::CodecSpec;
+use crate::option::OptionResult;
+use crate::{Error, Result};
+
+/// How many objects are tried together while the malformed ones of a batch are searched.
+const PROBED_OBJECTS: usize = 32;
+
+/// Decodes objects. Unknown keys are ignored, and missing keys are NULL. Any other value than a
+/// string keeps its text in a string column.
+pub(crate) struct JsonRows {
+    schema: SchemaRef,
+    /// The schema that Arrow decodes. An empty schema gets a placeholder column, so that rows are
+    /// still validated and counted.
+    decoded: SchemaRef,
+    /// The leading columns of `schema` that are returned. The others are only validated.
+    output: SchemaRef,
+    has_maps: bool,
+    /// Whether a value that does not fit its type is read as NULL.
+    nulls_misfits: bool,
+    /// Whether a boolean may be written as a string or as `1` or `0`.
+    has_loose_booleans: bool,
+    /// The fields that each object must have.
+    required: Option<Fields>,
+}
+
+/// The rows of some objects.
+#[derive(Debug)]
+pub(crate) struct DecodedObjects {
+    /// One row for each object that is not malformed.
+    pub(crate) rows: RecordBatch,
+    /// The index of each malformed object, in order, with the reason.
+    pub(crate) malformed: Vec<(usize, String)>,
+    /// The same for the objects in which a value was replaced with NULL.
+    pub(crate) nulled: Vec<(usize, String)>,
+}
+
+impl JsonRows {
+    /// Creates a decoder for the columns of `schema`.
+    pub(crate) fn new(schema: &SchemaRef) -> Self {
+        Self::with_booleans(schema, false)
+    }
+
+    /// Creates the decoder of a message format. It produces the physical columns of `spec.output`.
+    pub(crate) fn of_spec(spec: &CodecSpec) -> OptionResult<Self> {
+        check_columns(&spec.columns)?;
+        let required = fails_on_missing_field(&spec.options)?;
+        Ok(Self {
+            output: spec.physical_output(),
+            nulls_misfits: spec.nulls_misfits(),
+            required: required.then(|| spec.columns.fields().clone()),
+            ..Self::with_booleans(&spec.validated_columns(), true)
+        })
+    }
+
+    fn with_booleans(schema: &SchemaRef, has_loose_booleans: bool) -> Self {
+        let decoded = |field| decoded_field(field, has_loose_booleans);
+        let mut decoded: Vec<_> = schema.fields().iter().map(decoded).collect();
+        if decoded.is_empty() {
+            decoded.push(Arc::new(Field::new("", DataType::Boolean, true)));
+        }
+        Self {
+            schema: Arc::clone(schema),
+            decoded: Arc::new(Schema::new(decoded)),
+            output: Arc::clone(schema),
+            has_maps: has_maps(schema),
+            nulls_misfits: false,
+            has_loose_booleans,
+            required: None,
+        }
+    }
+
+    /// Sets whether a value that does not fit its type is read as NULL.
+    pub(crate) fn with_nulled_misfits(self, nulls_misfits: bool) -> Self {
+        Self { nulls_misfits, ..self }
+    }
+
+    /// Decodes objects. A malformed one does not affect the others.
+    pub(crate) fn decode(&self, objects: &[&[u8]]) -> Result<DecodedObjects> {
+        let failed = |error| Error::compute("read rows of json", error);
+        let is_complete = self.required.is_none()
+            || objects.iter().all(|object| self.missing_field(object).is_none());
+        let rows = is_complete
+            .then(|| flat::decode(&self.schema, objects).or_else(|| self.decode_all(objects).ok()));
+        let mut decoded = match rows.flatten() {
+            Some(rows) => DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() },
+            None => self.sort_out(objects).map_err(failed)?,
+        };
+        let columns = decoded.rows.columns()[..self.output.fields().len()].to_vec();
+        let options = RecordBatchOptions::new().with_row_count(Some(decoded.rows.num_rows()));
+        decoded.rows =
+            RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)
+                .map_err(failed)?;
+        Ok(decoded)
+    }
+
+    fn missing_field(&self, object: &[u8]) -> Option<String> {
+        missing_field(object, self.required.as_ref()?)
+    }
+
+    /// Decodes objects, and fails if one is malformed.
+    fn decode_all(&self, objects: &[&[u8]]) -> Result<RecordBatch, ArrowError> {
+        self.decode_with_arrow(objects).or_else(|error| {
+            let quoted = quote_nested(objects, self.decoded.fields()).ok_or(error)?;
+            self.decode_with_arrow(&quoted)
+        })
+    }
+
+    fn decode_with_arrow(&self, objects: &[impl AsRef<[u8]>]) -> Result<RecordBatch, ArrowError> {
+        let mut decoder = ReaderBuilder::new(Arc::clone(&self.decoded))
+            .with_batch_size(objects.len().max(1))
+            .with_coerce_primitive(true)
+            .build_decoder()?;
+        let has_more = tokenize(&mut decoder, objects)?;
+        let rows = match decoder.flush()? {
+            Some(rows) => rows,
+            None => RecordBatch::new_empty(Arc::clone(&self.decoded)),
+        };
+        if has_more {
+            return Err(ArrowError::JsonError("there is more than one object".to_owned()));
+        }
+        if rows.num_rows() < objects.len() {
+            return Err(ArrowError::JsonError("there is no object".to_owned()));
+        }
+        self.with_last_entries(self.with_numbers(rows)?)
+    }
+
+    /// Parses the numbers that have been decoded as strings.
+    fn with_numbers(&self, rows: RecordBatch) -> Result<RecordBatch, ArrowError> {
+        if self.schema.fields().is_empty() {
+            return Ok(rows);
+        }
+        let column = |(column, field): (&ArrayRef, &FieldRef)| parse_numbers(column, field);
+        let columns = rows.columns().iter().zip(self.schema.fields()).map(column);
+        RecordBatch::try_new(Arc::clone(&self.schema), columns.collect::<Result<_, _>>()?)
+    }
+
+    /// Keeps only the last entry for each duplicate map key.
+    fn with_last_entries(&self, rows: RecordBatch) -> Result<RecordBatch, ArrowError> {
+        if !self.has_maps {
+            return Ok(rows);
+        }
+        let columns = rows.columns().iter().map(last_entries).collect::<Result<_, _>>()?;
+        RecordBatch::try_new(rows.schema(), columns)
+    }
+
+    /// Finds the malformed objects, then decodes the valid ones together.
+    fn sort_out(&self, objects: &[&[u8]]) -> Result<DecodedObjects, ArrowError> {
+        let mut sound = Vec::with_capacity(objects.len());
+        let (mut malformed, mut nulled) = (Vec::new(), Vec::new());
+        for (group, first) in objects.chunks(PROBED_OBJECTS).zip((0..).step_by(PROBED_OBJECTS)) {
+            let is_sound = self.decode_all(group).is_ok();
+            for (object, index) in group.iter().copied().zip(first..) {
+                if let Some(reason) = self.missing_field(object) {
+                    malformed.push((index, reason));
+                    continue;
+                }
+                let error = if is_sound { None } else { self.decode_all(&[object]).err() };
+                let Some(error) = error else {
+                    sound.push(Cow::Borrowed(object));
+                    continue;
+                };
+                let repaired = self.repaired(object);
+                let list = if repaired.is_some() { &mut nulled } else { &mut malformed };
+                list.push((index, reason(error)));
+                sound.extend(repaired.map(Cow::Owned));
+            }
+        }
+        let sound: Vec<&[u8]> = sound.iter().map(|object| &**object).collect();
+        Ok(DecodedObjects { rows: self.decode_all(&sound)?, malformed, nulled })
+    }
+
+    /// Returns a malformed object with NULL for its misfits, if that is allowed and makes it valid.
+    fn repaired(&self, object: &[u8]) -> Option<Vec<u8>> {
+        let fits = |value: &str, data_type: &DataType| {
+            let schema = Arc::new(Schema::new(vec![Field::new("v", data_type.clone(), true)]));
+            let rows = Self::with_booleans(&schema, self.has_loose_booleans);
+            rows.decode_all(&[format!("{{\"v\":{value}}}").as_bytes()]).is_ok()
+        };
+        let repaired = self.nulls_misfits.then(|| with_nulls(object, self.schema.fields(), &fits));
+        repaired.flatten().filter(|object| self.decode_all(&[object.as_slice()]).is_ok())
+    }
+}
+
+/// Feeds objects to Arrow's decoder, and returns whether input is left over. They are fed one by
+/// one, so that no value can span two of them and evade the nesting limit.
+fn tokenize(decoder: &mut Decoder, objects: &[impl AsRef<[u8]>]) -> Result<bool, ArrowError> {
+    for (count, object) in objects.iter().map(AsRef::as_ref).enumerate() {
+        if decoder.has_partial_record() || decoder.len() != count {
+            return Err(ArrowError::JsonError("a line is not one object".to_owned()));
+        }
+        if is_nested_too_deeply(object) {
+            return Err(ArrowError::JsonError(ExceededLimit::JsonDepth.to_string()));
+        }
+        let taken = decoder.decode(object)?;
+        if taken < object.len() {
+            return Ok(count + 1 < objects.len() || !object[taken..].trim_ascii().is_empty());
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_read_in_one_pass_is_what_arrow_reads() {
+        let values = r#"1|-0|007|1.|-.5|1e3|1.005|-|1e999|99999999999999999999|true|null|nul|""|"7"|" é"|"a\"b"|"\x"|"\ud800"|"1969-12-31 23:59:59.9999"|"2001-02-03T04:05:06+01:00"|" 2001-02-03"|[]|[1,{"a":"}"}]|[1,]|{"a"}"#;
+        let lines = [
+            "{\"a\":$}",
+            " { \"x\" : $ , \"a\" : null }\r\n",
+            "{\"a\":1,\"a\":$}",
+            "{\"a\":$",
+            "{\"a\":$}{}",
+            "$",
+        ];
+        let mut read = 0;
+        for kind in ["int", "float", "text", "bool", "ts", "dec"] {
+            let schema = crate::operator::testing::schema(&format!("a:{kind}"));
+            for line in
+                values.split('|').flat_map(|value| lines.map(|line| line.replace('$', value)))
+            {
+                if let Some(rows) = flat::decode(&schema, &[line.as_bytes()]) {
+                    assert_eq!(
+                        Some(rows),
+                        JsonRows::new(&schema).decode_all(&[line.as_bytes()]).ok(),
+                        "{kind} {line}"
+                    );
+                    read += 1;
+                }
+            }
+        }
+        assert!(read > 150, "{read}");
+    }
+}

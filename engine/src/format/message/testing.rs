@@ -1,0 +1,47 @@
+//! Test support for message formats.
+
+use arrow::array::BinaryArray;
+use futures::FutureExt;
+
+use super::{CodecSpec, MessageFormat};
+use crate::format::testing::{rows_as_text, schema};
+use crate::option::Options;
+use crate::storage::Storage;
+use crate::time::SystemClock;
+
+/// Describes columns such as `a INT, b STRING`. The keys of the options have no prefix.
+pub(crate) fn spec(columns: &str, options: &[(&str, &str)]) -> CodecSpec {
+    let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    CodecSpec {
+        options: Options::new(&options.collect()),
+        columns: schema(columns),
+        output: schema(columns),
+        subject: None,
+        storage: Storage::default(),
+        clock: std::sync::Arc::new(SystemClock),
+    }
+}
+
+/// Returns `MESSAGE: ROW` for each row, and then `MESSAGE! REASON` for each malformed message.
+pub(crate) fn decode(format: &dyn MessageFormat, spec: &CodecSpec, input: &[&[u8]]) -> Vec<String> {
+    let messages = BinaryArray::from_iter_values(input);
+    let decoded = block_on(format.decoder(spec).unwrap().decode(&messages)).unwrap();
+    assert_eq!(decoded.batch.schema(), spec.output);
+    assert_eq!(decoded.batch.num_rows(), decoded.messages.len());
+    let rows = decoded.messages.values().iter().zip(rows_as_text(decoded.batch.rows()));
+    let rows = rows.map(|(message, row)| format!("{message}: {row}"));
+    rows.chain(decoded.malformed.iter().map(|(message, why)| format!("{message}! {why}"))).collect()
+}
+
+/// Decodes a message with one row and encodes it again.
+pub(crate) fn transcode(format: &dyn MessageFormat, spec: &CodecSpec, message: &[u8]) -> Vec<u8> {
+    let messages = BinaryArray::from_iter_values([message]);
+    let decoded = block_on(format.decoder(spec).unwrap().decode(&messages)).unwrap();
+    assert_eq!(decoded.malformed, []);
+    block_on(format.encoder(spec).unwrap().encode(&decoded.batch)).unwrap().value(0).to_vec()
+}
+
+/// Returns the output of a codec that does not wait.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
+    future.now_or_never().unwrap()
+}
