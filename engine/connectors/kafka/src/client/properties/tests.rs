@@ -1,0 +1,117 @@
+use super::jaas::Login;
+use super::*;
+
+const PLAIN: &str = "org.apache.flink.kafka.shaded.org.apache.kafka.common.security.plain.\
+                     PlainLoginModule required";
+
+fn written(properties: &[(&str, &str)]) -> Written {
+    properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+fn translated(properties: &[(&str, &str)], name: &str) -> String {
+    translate(&written(properties)).unwrap()[name].1.clone()
+}
+
+fn refusal(properties: &[(&str, &str)]) -> String {
+    translate(&written(properties)).unwrap_err().to_string()
+}
+
+#[test]
+fn java_names_and_units_are_translated() {
+    for (java, value, own, expected) in [
+        ("max.request.size", "5000000", "message.max.bytes", "5000000"),
+        ("fetch.max.wait.ms", " 20 ", "fetch.wait.max.ms", "20"),
+        ("buffer.memory", "33554432", "queue.buffering.max.kbytes", "32768"),
+        ("send.buffer.bytes", "-1", "socket.send.buffer.bytes", "0"),
+        ("group.id", "007", "group.id", "007"),
+        ("ssl.truststore.location", "/etc/ca.pem", "ssl.ca.location", "/etc/ca.pem"),
+        ("ssl.keystore.location", "/me.p12", "ssl.keystore.location", "/me.p12"),
+    ] {
+        assert_eq!(translated(&[(java, value)], own), expected, "{java}");
+    }
+    let name = "ssl.endpoint.identification.algorithm";
+    assert_eq!(translated(&[(name, "")], name), "none");
+}
+
+#[test]
+fn librdkafka_knows_every_name_that_is_passed() {
+    let config = rdkafka::ClientConfig::new().set("acks", "all").create_native_config().unwrap();
+    for (name, role) in names::all().filter_map(names::passed) {
+        let error = config.get(name).err().filter(|_| role != Role::Connector);
+        let is_unknown = error.is_some_and(|error| error.to_string().contains("Unknown"));
+        assert!(!is_unknown, "{name}");
+    }
+}
+
+#[test]
+fn java_tuning_is_ignored_with_a_warning() {
+    let properties = written(&[("max.poll.records", "10"), ("enable.auto.commit", "false")]);
+    assert_eq!(
+        run(Translation::new(properties, false)).unwrap().warnings,
+        ["option 'properties.max.poll.records' is ignored: only the Java client has it"]
+    );
+}
+
+#[test]
+fn what_is_not_supported_is_refused_by_name() {
+    let oauth = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
+    for (name, value, expected) in [
+        ("ssl.truststore.location", "/trust.jks", "JKS"),
+        ("ssl.keystore.type", "JKS", "JKS"),
+        ("ssl.truststore.location", "/trust.p12", "PKCS12"),
+        ("sasl.mechanism", "OAUTHBEARER", "OAUTHBEARER"),
+        ("sasl.jaas.config", oauth, "OAUTHBEARER"),
+        ("security.protocol", "SASL_SSL", "GSSAPI"),
+        ("plugin.library.paths", "x.so", "libraries cannot be loaded"),
+        ("bootstrap.server", "x", "did you mean 'properties.bootstrap.servers'?"),
+        ("linger.ms", "soon", "'properties.linger.ms' = 'soon'"),
+    ] {
+        let refusal = refusal(&[(name, value)]);
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+}
+
+#[test]
+fn a_login_has_javas_quotes_escapes_and_comments() {
+    for (options, expected) in [
+        (r#"username="u" password="a b;c=d";"#, "a b;c=d"),
+        (r#"username=u /* note */ password = 'it\'s "x"' ;"#, r#"it's "x""#),
+        (r#"username="u" password="a\\b\"c\101//d""#, r#"a\b"cA//d"#),
+    ] {
+        let config = format!("{PLAIN} {options}");
+        for config in [Login::parse(&config).unwrap().to_config(), config] {
+            let properties = [("security.protocol", "sasl_ssl"), (sasl::JAAS_CONFIG, &config)];
+            assert_eq!(translated(&properties, "sasl.password"), expected);
+            assert_eq!(translated(&properties, "sasl.mechanism"), "PLAIN");
+        }
+    }
+}
+
+#[test]
+fn a_malformed_login_is_not_quoted() {
+    for config in ["hunter2", "hunter2 required;", "M required password=\"hunter2", "M hunter2"] {
+        let refusal = refusal(&[(sasl::JAAS_CONFIG, config)]);
+        assert!(refusal.contains("is invalid") && !refusal.contains("hunter2"), "{refusal}");
+    }
+}
+
+#[test]
+fn pem_text_on_one_line_is_broken_into_lines() {
+    let text = "-----BEGIN CERTIFICATE----- AAAA BBBB -----END CERTIFICATE-----";
+    assert_eq!(
+        translated(&[("ssl.truststore.certificates", text)], "ssl.ca.pem"),
+        "-----BEGIN CERTIFICATE-----\nAAAABBBB\n-----END CERTIFICATE-----\n"
+    );
+}
+
+#[test]
+fn values_with_references_are_checked_after_planning() {
+    let properties = written(&[
+        ("security.protocol", "SASL_SSL"),
+        ("sasl.jaas.config", "{{secret:login}}"),
+        ("linger.ms", "{{env:LINGER}}"),
+        ("ssl.truststore.location", "{{env:TRUST}}"),
+    ]);
+    assert!(run(Translation::new(properties.clone(), false)).is_ok());
+    assert!(translate(&properties).is_err());
+}

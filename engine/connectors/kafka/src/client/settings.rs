@@ -1,0 +1,152 @@
+//! The configuration of clients, with its references resolved.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+
+use rainstorm_engine::secret::Resolved;
+use rainstorm_engine::storage::Storage;
+use rainstorm_engine::{Error, Result};
+use rdkafka::ClientConfig;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::KafkaError;
+
+use super::error::{ClientError, ClientErrorKind};
+use super::properties::{Properties, Role, is_secret, translate};
+
+const DEFAULTS: &[(&str, &str)] = &[
+    ("client.id", "rainstorm"),
+    // Java's value. librdkafka waits ten times as long.
+    ("reconnect.backoff.max.ms", "1000"),
+    ("socket.keepalive.enable", "true"),
+    ("enable.metrics.push", "false"),
+];
+
+/// Java's defaults, where librdkafka has others.
+const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
+    ("acks", "all"),
+    ("allow.auto.create.topics", "true"),
+    ("message.max.bytes", "1048576"),
+    ("partitioner", "murmur2_random"),
+    ("queue.buffering.max.kbytes", "32768"),
+];
+
+const CONSUMER_DEFAULTS: &[(&str, &str)] = &[
+    // Java's defaults.
+    ("isolation.level", "read_uncommitted"),
+    ("check.crcs", "true"),
+];
+
+/// A table's properties under librdkafka's names. It is cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Settings(Arc<Inner>);
+
+struct Inner {
+    values: BTreeMap<&'static str, (Role, String)>,
+    references: Vec<Resolved>,
+}
+
+// Written by hand because values may be passwords.
+impl Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.values.keys()).finish()
+    }
+}
+
+impl Settings {
+    /// Resolves the references in a table's properties.
+    ///
+    /// # Errors
+    /// `Invalid` if a reference or its value is invalid, and `Storage`.
+    pub(crate) async fn resolve(properties: &Properties, storage: &Storage) -> Result<Self> {
+        let (written, references) = properties.resolve(storage).await?;
+        match translate(&written) {
+            Ok(values) => Ok(Self(Arc::new(Inner { values, references }))),
+            Err(error) => Err(Error::Invalid(without_references(&references, &error.to_string()))),
+        }
+    }
+
+    /// Returns a property that the table sets, by librdkafka's name.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.values.get(name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the brokers, for messages.
+    pub(crate) fn brokers(&self) -> String {
+        self.redact(self.get("bootstrap.servers").unwrap_or_default())
+    }
+
+    /// Returns the configuration of a producer.
+    pub(super) fn producer_config(&self) -> ClientConfig {
+        let mut config = self.config(Role::Producer, PRODUCER_DEFAULTS);
+        // As in Java, properties that rule out idempotence turn it off, unless it is asked for.
+        let number = |name| self.get(name).and_then(|value| value.parse::<i64>().ok());
+        let is_ruled_out = number("acks").is_some_and(|acks| acks != -1)
+            || number("retries") == Some(0)
+            || number("max.in.flight.requests.per.connection").is_some_and(|count| count > 5);
+        if self.get("enable.idempotence").is_none() && !is_ruled_out {
+            config.set("enable.idempotence", "true");
+        }
+        config
+    }
+
+    /// Returns the configuration of a consumer that commits nothing by itself.
+    pub(super) fn consumer_config(&self) -> ClientConfig {
+        let mut config = self.config(Role::Consumer, CONSUMER_DEFAULTS);
+        config.set("enable.auto.commit", "false").set("enable.auto.offset.store", "false");
+        config.set("auto.offset.reset", "error").set("allow.auto.create.topics", "false");
+        config
+    }
+
+    fn config(&self, role: Role, defaults: &[(&str, &str)]) -> ClientConfig {
+        let mut config = ClientConfig::new();
+        for (name, value) in DEFAULTS.iter().chain(defaults) {
+            config.set(*name, *value);
+        }
+        if self.get("ssl.ca.pem").is_none() {
+            // The linked OpenSSL does not know where this system keeps its certificates.
+            let named =
+                ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().find_map(|it| std::env::var(it).ok());
+            config.set("ssl.ca.location", named.as_deref().unwrap_or("probe"));
+        }
+        for (name, (own_role, value)) in &self.0.values {
+            if *own_role == role || *own_role == Role::Both {
+                config.set(*name, value);
+            }
+        }
+        let is_debugged = self.get("debug").is_some();
+        config.set_log_level(if is_debugged {
+            RDKafkaLogLevel::Debug
+        } else {
+            RDKafkaLogLevel::Warning
+        });
+        config
+    }
+
+    /// Removes passwords and referenced values from a text of librdkafka or a broker.
+    pub(super) fn redact(&self, text: &str) -> String {
+        let secrets = self.0.values.iter().filter(|(name, _)| is_secret(name));
+        let secrets = secrets.map(|(_, (_, value))| value).filter(|value| !value.is_empty());
+        let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "******"));
+        without_references(&self.0.references, &text)
+    }
+
+    /// Converts an error of librdkafka.
+    pub(super) fn error(&self, error: &KafkaError) -> ClientError {
+        let (kind, text) = match (error, error.rdkafka_error_code()) {
+            (KafkaError::ClientConfig(_, reason, ..) | KafkaError::ClientCreation(reason), _) => {
+                (ClientErrorKind::Permanent, reason.clone())
+            }
+            (KafkaError::Transaction(error), _) => {
+                (ClientErrorKind::of(error.code()), error.to_string())
+            }
+            (_, Some(code)) => (ClientErrorKind::of(code), code.to_string()),
+            (_, None) => (ClientErrorKind::Permanent, error.to_string()),
+        };
+        ClientError::new(kind, self.redact(&text))
+    }
+}
+
+fn without_references(references: &[Resolved], text: &str) -> String {
+    references.iter().fold(text.to_owned(), |text, reference| reference.redact(&text))
+}

@@ -1,0 +1,120 @@
+//! The two connectors.
+
+use std::collections::BTreeMap;
+
+use rainstorm_engine::connector::{
+    Capabilities, Connector, FormatSlot, SinkMode, SourceMode, TableOptions,
+};
+use rainstorm_engine::option::{
+    MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options,
+};
+
+use crate::client::Properties;
+use crate::options::{KEY_SLOT, SHORT_VALUE_SLOT, TOPIC, TOPIC_PATTERN, VALUE_SLOT, scan};
+use crate::table::{KafkaTable, TableKind, value_format};
+use crate::{metadata, options};
+
+type Values = BTreeMap<String, String>;
+
+/// The connector `kafka`: a message holds rows, or changes if its format has them.
+#[derive(Debug, Clone, Copy)]
+pub struct Kafka;
+
+/// The connector `upsert-kafka`: a message replaces the row with its key, and a message without a
+/// value deletes it.
+#[derive(Debug, Clone, Copy)]
+pub struct UpsertKafka;
+
+impl Connector for Kafka {
+    fn name(&self) -> &'static str {
+        TableKind::Plain.connector()
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        &options::KAFKA
+    }
+
+    fn formats(&self) -> &'static [FormatSlot] {
+        &[SHORT_VALUE_SLOT, KEY_SLOT, VALUE_SLOT]
+    }
+
+    fn metadata(&self, options: &Values) -> Vec<MetadataColumn> {
+        metadata::columns(value_format(TableKind::Plain, &Options::new(options)))
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        describe(TableKind::Plain, table)
+    }
+
+    fn identifies_data(&self, key: &str) -> bool {
+        identifies_data(key)
+    }
+
+    fn warnings(&self, options: &Values) -> Vec<String> {
+        warnings(TableKind::Plain, options)
+    }
+}
+
+impl Connector for UpsertKafka {
+    fn name(&self) -> &'static str {
+        TableKind::Upsert.connector()
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        &options::UPSERT_KAFKA
+    }
+
+    fn formats(&self) -> &'static [FormatSlot] {
+        &[KEY_SLOT, VALUE_SLOT]
+    }
+
+    fn metadata(&self, options: &Values) -> Vec<MetadataColumn> {
+        metadata::columns(value_format(TableKind::Upsert, &Options::new(options)))
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        describe(TableKind::Upsert, table)
+    }
+
+    fn identifies_data(&self, key: &str) -> bool {
+        identifies_data(key)
+    }
+
+    fn warnings(&self, options: &Values) -> Vec<String> {
+        warnings(TableKind::Upsert, options)
+    }
+}
+
+fn describe(kind: TableKind, definition: &TableOptions) -> OptionResult<Capabilities> {
+    let TableOptions { options, table_schema, primary_key, .. } = definition;
+    let table = KafkaTable::parse(kind, options, table_schema, primary_key)?;
+    let format = table.value.format;
+    let (source, sink) = match kind {
+        TableKind::Upsert => (SourceMode::Upsert, SinkMode::Upsert),
+        TableKind::Plain if format.has_changes() => (SourceMode::Changelog, SinkMode::Changelog),
+        TableKind::Plain if primary_key.is_empty() => (SourceMode::Insert, SinkMode::Insert),
+        TableKind::Plain => {
+            let message = format!(
+                "connector 'kafka' with format '{}' cannot keep a PRIMARY KEY unique: use \
+                 connector 'upsert-kafka', or remove the key",
+                format.name()
+            );
+            return Err(OptionError::new(OptionSubject::Connector, message));
+        }
+    };
+    let bounded = table.options.choice(&scan::BOUNDED_MODE)? != scan::BOUNDED_MODE.default;
+    Ok(Capabilities { source: Some(source), sink: Some(sink), bounded })
+}
+
+/// The ends of a bounded scan count, because positions store them. The addresses of the brokers,
+/// the formats and the start do not: a job resumes at its offsets after they have changed.
+fn identifies_data(key: &str) -> bool {
+    [TOPIC, TOPIC_PATTERN, scan::BOUNDED_MODE, scan::BOUNDED_OFFSETS, scan::BOUNDED_TIMESTAMP]
+        .iter()
+        .any(|option| option.key == key)
+}
+
+fn warnings(kind: TableKind, options: &Values) -> Vec<String> {
+    let properties = Properties::parse(kind.connector(), &Options::new(options));
+    properties.map(|properties| properties.warnings().to_vec()).unwrap_or_default()
+}
