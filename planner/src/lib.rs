@@ -53,6 +53,7 @@ mod lower;
 mod normalize;
 mod options;
 mod parse;
+pub mod passwords;
 mod planner;
 mod query;
 mod resolve;

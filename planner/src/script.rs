@@ -9,6 +9,8 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph};
 use rainstorm_engine::semantics::Semantics;
 
+use crate::statement::SecretCommand;
+
 /// A SQL script with the context that is needed to interpret it.
 #[derive(Debug, Clone, Default)]
 pub struct Script {
@@ -49,6 +51,8 @@ pub enum Step {
         /// The new number of subtasks per stage.
         parallelism: usize,
     },
+    /// A statement about secrets, which the master stores.
+    Secret(SecretCommand),
     /// EXPLAIN ANALYZE JOB, for which the master shows the job's metrics.
     AnalyzeJob {
         /// The job, as in SHOW JOBS.

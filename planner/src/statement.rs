@@ -56,6 +56,41 @@ pub enum Statement {
     Filtered(Box<Statement>, NameFilter),
     /// USE of the only catalog or database.
     Use,
+    /// CREATE SECRET, DROP SECRET or SHOW SECRETS.
+    Secret(SecretCommand),
+}
+
+/// A statement about the cluster's secrets. Names are in lower case.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecretCommand {
+    /// CREATE SECRET.
+    Create {
+        /// The name.
+        name: String,
+        /// The value.
+        value: SecretValue,
+        /// OR REPLACE and IF NOT EXISTS.
+        mode: CreateMode,
+    },
+    /// DROP SECRET.
+    Drop {
+        /// The name.
+        name: String,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
+    /// SHOW SECRETS.
+    Show,
+}
+
+/// The value of a secret, which `Debug` does not print.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SecretValue(pub String);
+
+impl std::fmt::Debug for SecretValue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(rainstorm_engine::secret::MASK)
+    }
 }
 
 /// `[NOT] LIKE 'pattern'` after SHOW.

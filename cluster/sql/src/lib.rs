@@ -23,6 +23,7 @@ mod planning;
 mod planning_threads;
 mod rescale;
 mod script;
+mod secrets;
 mod session;
 pub mod show;
 mod statements;

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use rainstorm_engine::secret::MASK;
+use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::ExecuteRequest;
 
 use super::args::{ScriptOptions, Sql};
@@ -51,7 +53,9 @@ fn current_directory() -> Result<PathBuf> {
 }
 
 /// Returns the command line that resumes an interrupted command: the same, with `--restore`.
-pub(crate) fn resume_command(words: impl Iterator<Item = String>) -> String {
+/// The passwords of `script` are masked.
+pub(crate) fn resume_command(words: impl Iterator<Item = String>, script: &str) -> String {
+    let passwords = Passwords::find(script);
     let mut command = Vec::new();
     let mut words = words.peekable();
     while let Some(word) = words.next() {
@@ -59,11 +63,24 @@ pub(crate) fn resume_command(words: impl Iterator<Item = String>) -> String {
             // Its value is optional.
             words.next_if(|value| value.parse::<u64>().is_ok());
         } else if word != "--fresh" && !word.starts_with("--restore=") {
-            command.push(quoted(&word));
+            command.push(quoted(&masked(&word, &passwords)));
         }
     }
     command.push("--restore".to_owned());
     command.join(" ")
+}
+
+/// Masks a word of the command line that is SQL, or that sets a variable used as a password.
+fn masked(word: &str, passwords: &Passwords<'_>) -> String {
+    let mut equals = word.match_indices('=').map(|(index, _)| index);
+    let variable = equals.find(|index| {
+        let name = word[..*index].rsplit('=').next().unwrap_or_default();
+        passwords.has_variable(name.strip_prefix("-D").unwrap_or(name))
+    });
+    match variable {
+        Some(index) => format!("{}={MASK}", &word[..index]),
+        None => Passwords::find(word).masked(),
+    }
 }
 
 /// Quotes a word for the shell.
@@ -82,8 +99,10 @@ mod tests {
     #[test]
     fn the_resume_command_is_the_same_with_restore() {
         let check = |words: &[&str], expected: &str| {
-            assert_eq!(resume_command(words.iter().map(ToString::to_string)), expected);
+            let script = "WITH ('password' = '${P}')";
+            assert_eq!(resume_command(words.iter().map(ToString::to_string), script), expected);
         };
+        check(&["r", "-D", "P=a=b", "-DP=c"], "r -D 'P=******' '-DP=******' --restore");
         check(&["rainstorm", "run", "a.sql"], "rainstorm run a.sql --restore");
         check(
             &["rainstorm", "run", "--restore", "7", "my file.sql", "-D", "a=it's"],

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use rainstorm_engine::escape;
+use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::SqlError;
 use unicode_width::UnicodeWidthStr;
 
@@ -10,6 +11,7 @@ use unicode_width::UnicodeWidthStr;
 /// terminal's width, if there is a terminal.
 pub(crate) fn draw(error: &SqlError, name: &str, text: &str, width: Option<usize>) -> String {
     let mut drawn = format!("error[{}]: {}\n", error.code, error.message);
+    let text = Passwords::find(text).starred();
     let line = (error.line as usize).checked_sub(1).and_then(|index| text.lines().nth(index));
     if let Some(line) = line {
         let number = error.line.to_string();

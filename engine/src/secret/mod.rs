@@ -1,5 +1,7 @@
-//! Passwords in table options: references to them, and their removal from text that is shown.
+//! Secrets, and the references to them in table options.
 
 mod reference;
+mod store;
 
-pub use self::reference::{Resolved, has_reference, resolve};
+pub use self::reference::{MASK, Resolved, has_reference, resolve, without_references};
+pub use self::store::SecretStore;

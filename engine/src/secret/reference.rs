@@ -4,16 +4,20 @@
 //! a changed password takes effect at the next connection.
 
 use std::fmt::{self, Debug};
+use std::io;
 use std::sync::LazyLock;
 
-use object_store::ObjectStoreExt;
 use regex::Regex;
+use tokio::io::AsyncReadExt;
 
+use super::SecretStore;
 use crate::storage::Storage;
 use crate::{Error, Result};
 
-/// The directory of the stored secrets, one file for each.
-const DIRECTORY: &str = "sdfs:///catalog/default/secrets";
+/// Stands for a password wherever one would be shown.
+pub const MASK: &str = "******";
+/// The maximum size of a file that an option refers to.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{\s*(secret|env|file):\s*([^{}]*?)\s*\}\}").expect("a valid pattern")
@@ -44,7 +48,7 @@ impl Resolved {
     #[must_use]
     pub fn redact(&self, message: &str) -> String {
         let secrets = self.secrets.iter().filter(|secret| !secret.is_empty());
-        secrets.fold(message.to_owned(), |message, secret| message.replace(secret, "******"))
+        secrets.fold(message.to_owned(), |message, secret| message.replace(secret, MASK))
     }
 }
 
@@ -52,6 +56,12 @@ impl Resolved {
 #[must_use]
 pub fn has_reference(value: &str) -> bool {
     REFERENCE.is_match(value)
+}
+
+/// Returns the text of a value outside its references.
+#[must_use]
+pub fn without_references(value: &str) -> String {
+    REFERENCE.replace_all(value, "").into_owned()
 }
 
 /// Replaces the references in the value of the option `key`.
@@ -82,17 +92,65 @@ pub async fn resolve(key: &str, value: &str, storage: &Storage) -> Result<Resolv
 }
 
 async fn look_up(kind: &str, name: &str, storage: &Storage) -> Result<Option<String>> {
-    let url = match kind {
-        "env" => return Ok(std::env::var(name).ok()),
-        "file" => format!("file://{name}"),
-        _ => format!("{DIRECTORY}/{name}"),
+    match kind {
+        "env" => Ok(std::env::var(name).ok()),
+        "file" => read_file(name).await,
+        _ => SecretStore::open(storage)?.get(name).await,
+    }
+}
+
+/// Returns the content of a local file, without the line breaks at its end.
+async fn read_file(path: &str) -> Result<Option<String>> {
+    let read = async {
+        let mut text = String::new();
+        let file = tokio::fs::File::open(path).await?;
+        file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text).await?;
+        Ok::<_, io::Error>(text)
     };
-    let (store, path) = storage.resolve(&url)?;
-    match async { store.get(&path).await?.bytes().await }.await {
-        Ok(bytes) => {
-            Ok(Some(String::from_utf8_lossy(&bytes).trim_end_matches(['\r', '\n']).to_owned()))
+    match read.await {
+        Ok(text) if text.len() as u64 > FILE_BYTES_MAX => {
+            Err(Error::Invalid(format!("the file {path} is too large for a secret: over 1 MiB")))
         }
-        Err(object_store::Error::NotFound { .. }) => Ok(None),
-        Err(error) => Err(Error::storage(format!("read the {kind} {name}"), error)),
+        Ok(text) => Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Error::io(format!("read the secret in {path}"), error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+    use object_store::{ObjectStore, ObjectStoreExt};
+
+    use super::*;
+
+    fn storage() -> Storage {
+        Storage::new([("sdfs".to_owned(), Arc::new(InMemory::new()) as Arc<dyn ObjectStore>)])
+    }
+
+    #[tokio::test]
+    async fn references_are_replaced_once_and_removed_from_messages() {
+        let (storage, file) = (storage(), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&file, "from a file\n").unwrap();
+        SecretStore::open(&storage).unwrap().put("Inner", "{{env:PATH}}", false).await.unwrap();
+        let value = format!("a={{{{secret:INNER}}}} b={{{{ file: {} }}}}", file.path().display());
+        let resolved = resolve("key", &value, &storage).await.unwrap();
+        assert_eq!(resolved.expose(), "a={{env:PATH}} b=from a file");
+        assert_eq!(resolved.redact("refused: from a file"), "refused: ******");
+        let path = resolve("key", "{{env:PATH}}", &storage).await.unwrap();
+        assert_eq!(path.expose(), std::env::var("PATH").unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_missing_or_newer_secret_is_named() {
+        let storage = storage();
+        let error = async |value| resolve("key", value, &storage).await.unwrap_err().to_string();
+        let missing = "option 'key' refers to the secret 'a', which does not exist";
+        assert_eq!(error("{{secret:a}}").await, missing);
+        let (store, path) = storage.resolve("sdfs:///catalog/_secrets/a").unwrap();
+        store.put(&path, r#"{"version": 2}"#.into()).await.unwrap();
+        assert!(error("{{secret:a}}").await.starts_with("secret 'a' has format version 2"));
     }
 }

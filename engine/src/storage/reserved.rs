@@ -16,7 +16,7 @@ pub fn is_system_path(path: &Path) -> bool {
     matches!(
         (segments.next(), segments.next(), segments.next()),
         (Some("_logs" | "_uploads"), _, _)
-            | (Some("catalog"), Some("default"), _)
+            | (Some("catalog"), Some("default" | "_secrets"), _)
             | (Some("members"), Some("admin-states"), _)
             | (
                 Some("jobs"),
@@ -35,6 +35,7 @@ mod tests {
         let is_system = |path: &str| is_system_path(&Path::from(path));
         for path in [
             "catalog/default",
+            "catalog/_secrets/kafka",
             "jobs/a/_record",
             "jobs/a/run",
             "jobs/a/stopped",

@@ -22,6 +22,8 @@ impl StatementParser<'_> {
             self.parse_create_view(mode)
         } else if self.accept("FUNCTION") {
             self.parse_create_function(mode)
+        } else if self.accept("SECRET") {
+            self.parse_create_secret(mode)
         } else {
             self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }

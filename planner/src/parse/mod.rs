@@ -14,6 +14,7 @@ pub(crate) mod interval;
 pub(crate) mod json;
 pub(crate) mod pin;
 mod query;
+mod secret;
 mod show;
 pub(crate) mod snippet;
 mod source;
@@ -35,7 +36,7 @@ pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::settings::PARALLELISM_MAX;
-use crate::statement::{Drop, ObjectKind, ParsedStatement, Show, Statement};
+use crate::statement::{Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement};
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
 pub(crate) use source::Source;
@@ -170,6 +171,7 @@ impl StatementParser<'_> {
         };
         match word.as_str() {
             "CREATE" => self.parse_create(),
+            "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
             "DROP" => self.parse_drop(),
             "INSERT" => Ok(Statement::Insert(vec![self.parse_insert()?])),
             "BEGIN" if !self.next_is("STATEMENT") => {
@@ -190,6 +192,7 @@ impl StatementParser<'_> {
                 }
                 Ok(Statement::Describe(self.parse_dotted_name()?))
             }
+            "SHOW" if self.accept("SECRETS") => Ok(Statement::Secret(SecretCommand::Show)),
             "SHOW" => self.parse_show(),
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),

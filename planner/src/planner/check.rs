@@ -10,6 +10,7 @@ use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
 use crate::parse::{self, ParseAttempt, Template};
+use crate::passwords::Passwords;
 use crate::query;
 use crate::script::{JobPlan, Script, Step};
 use crate::session::Session;
@@ -34,7 +35,10 @@ impl Planner {
             findings: Vec::new(),
         };
         let mut findings = checker.script();
+        let passwords = Passwords::find(template.text());
         for finding in &mut findings {
+            finding.message =
+                passwords.mask_message(&finding.message, finding.line, finding.column);
             (finding.line, finding.column) = template.original(finding.line, finding.column);
         }
         findings

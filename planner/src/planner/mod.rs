@@ -15,6 +15,7 @@ use crate::catalog::{Catalog, Relation};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::{self, Template};
+use crate::passwords::Passwords;
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_query;
 use crate::restore;
@@ -98,7 +99,11 @@ impl Planner {
         let planned = plan();
         // A rule that was interrupted may have been reported as another error, or ignored.
         check_cancelled()?;
-        let (planned, steps) = planned.map_err(|errors| template.locate(errors))?;
+        let (planned, steps) = planned.map_err(|mut errors| {
+            let passwords = Passwords::find(template.text());
+            errors.0.iter_mut().for_each(|error| passwords.mask_error(error));
+            template.locate(errors)
+        })?;
         *session = planned;
         Ok(steps)
     }
@@ -196,6 +201,11 @@ impl<'a> ScriptPlanner<'a> {
                 self.push(Step::AlterJob { name, parallelism });
                 Ok(())
             }
+            Statement::Secret(command) => {
+                self.flush()?;
+                self.push(Step::Secret(command.clone()));
+                Ok(())
+            }
             Statement::Show(what) => {
                 let rows = show::show(&self.session, &self.planner.functions, *what);
                 self.push(Step::Rows(rows));
@@ -203,6 +213,7 @@ impl<'a> ScriptPlanner<'a> {
             }
             Statement::ShowCreate(name) => {
                 let sql = self.relation(name)?.to_sql_in(self.context().semantics());
+                let sql = Passwords::find(&sql).masked();
                 self.push(Step::Rows(show::text_rows(["sql"], [[sql]])));
                 Ok(())
             }

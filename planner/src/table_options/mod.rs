@@ -4,12 +4,14 @@ mod path;
 
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use rainstorm_engine::connector::{DIALECT, OptionSubject, validate};
+use rainstorm_engine::secret::MASK;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::path::absolute_url;
 use self::path::wrong_scheme;
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::passwords::is_secret_key;
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, TableOption};
 
@@ -67,6 +69,7 @@ pub(crate) fn check_options(
     columns: &[ColumnClause],
     whole: Span,
 ) -> Result<(), SqlErrors> {
+    check_unmasked(options)?;
     let Err(error) = validate(&table.connector, &table.connector_options()) else {
         check_changelog(table, options, whole)?;
         return check_path(table, options, whole);
@@ -84,6 +87,15 @@ pub(crate) fn check_options(
     let span = span.or_else(|| option("connector").map(|option| option.value_span));
     let refused = SqlError::at(SqlErrorCode::InvalidOption, span.unwrap_or(whole), error.message);
     Err(refused.with_suggestion(error.suggestion.as_deref()).into())
+}
+
+/// Rejects a definition that was copied from output in which its password was masked.
+fn check_unmasked(options: &[TableOption]) -> Result<(), SqlErrors> {
+    let is_masked = |it: &&TableOption| it.value == MASK && is_secret_key(&it.key);
+    let Some(option) = options.iter().find(is_masked) else { return Ok(()) };
+    let message = format!("the value of option '{}' is masked", option.key);
+    let error = SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message);
+    Err(error.with_help("write the value, or refer to a secret with '{{secret:NAME}}'").into())
 }
 
 fn check_changelog(

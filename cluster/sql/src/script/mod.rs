@@ -31,6 +31,7 @@ use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{JobPlan, Step};
+use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished};
 use tokio::sync::mpsc;
@@ -41,6 +42,7 @@ use crate::events::{Events, Stop, rows_started, send, show};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
+use crate::secrets;
 use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 use crate::statements::Statements;
@@ -296,6 +298,8 @@ impl ScriptRun {
         self.detached
             && match step {
                 Step::Done { .. } | Step::Warning { .. } | Step::AlterJob { .. } => false,
+                // The earlier leader has applied it, and the secret may have changed since.
+                Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
                 Step::Rows(_)
                 | Step::AnalyzeJob { .. }
                 | Step::ShowJobs
@@ -324,6 +328,9 @@ impl ScriptRun {
             Step::AlterJob { name, parallelism } => {
                 let message = self.scripts.rescaler.rescale(&name, parallelism).await?;
                 send(events, Event::Message(message)).await
+            }
+            Step::Secret(command) => {
+                secrets::execute(&self.scripts.node.connectors.storage, command, events).await
             }
             Step::ShowMembers => {
                 let rows = table_of_members(&self.scripts.admin.members())

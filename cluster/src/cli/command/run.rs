@@ -21,7 +21,7 @@ pub(crate) async fn run(run: Run, context: &Context) -> Result<()> {
     name_after(&run.file, &mut request);
     let mut connection = connect_or_start(&run.target, true, context).await?;
     let mut view = ResultView::new(run.format, &run.file.display().to_string(), false);
-    view.set_resume_command(resume_command(std::env::args()));
+    view.set_resume_command(resume_command(std::env::args(), &request.text));
     let outcome = execute(&mut connection, request, &mut view, &context.interrupt).await;
     connection.close().await;
     outcome.into_result()

@@ -13,6 +13,7 @@ use reedline::{
 };
 
 use super::complete::SqlCompleter;
+use super::history::MaskingHistory;
 use crate::cli::session::{Input, NameCache};
 use crate::cli::stderr::write_stderr;
 
@@ -50,7 +51,7 @@ pub(super) fn editor(names: NameCache) -> Reedline {
     if let Some(home) = std::env::home_dir() {
         let path = home.join(".rainstorm_history");
         match FileBackedHistory::with_file(HISTORY_LINES, path) {
-            Ok(history) => editor = editor.with_history(Box::new(history)),
+            Ok(history) => editor = editor.with_history(Box::new(MaskingHistory(history))),
             Err(error) => write_stderr(&format!("warning: cannot save the history: {error}\n")),
         }
     }

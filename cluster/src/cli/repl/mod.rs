@@ -3,6 +3,7 @@
 mod complete;
 mod edit;
 mod editor;
+mod history;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

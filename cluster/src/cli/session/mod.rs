@@ -186,7 +186,7 @@ impl<'a> Session<'a> {
         let mut view = ResultView::new(self.sql.format, name, self.verbose)
             .with(std::mem::take(&mut self.out), self.records);
         let again = if self.sql.texts.is_empty() { ", and the same statements" } else { "" };
-        view.set_resume_command(resume_command(std::env::args()) + again);
+        view.set_resume_command(resume_command(std::env::args(), &request.text) + again);
         let started = Instant::now();
         let work = execute(&mut self.connection, request, &mut view, &self.context.interrupt);
         let outcome = wait(self.context, &mut self.keys, work);

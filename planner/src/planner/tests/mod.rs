@@ -310,6 +310,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::ShowJobs => "jobs".to_owned(),
         Step::AnalyzeJob { name } => format!("analyze {name}"),
         Step::ShowMembers => "members".to_owned(),
+        Step::Secret(command) => format!("{command:?}"),
         Step::AlterJob { name, parallelism } => format!("{name} with {parallelism}"),
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use rainstorm_engine::secret::MASK;
 use rainstorm_jobs::record::JobRecords;
+use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::client::ExecuteRequest;
 
 use crate::cli::args::{FsTarget, Target};
@@ -26,11 +28,13 @@ pub(super) async fn show_script(name: &str, target: &Target, context: &Context) 
     let ExecuteRequest { text, base_directory, settings, variables, .. } = found
         .ok_or_else(|| CliError::new(format!("no script was submitted under the name {name}")))?;
     let mut note = format!("relative paths are under {base_directory}\n");
+    let passwords = Passwords::find(&text);
     for (flag, values) in [("--set", settings), ("-D", variables)] {
         for (key, value) in values.into_iter().collect::<BTreeMap<_, _>>() {
+            let value = if passwords.has_variable(&key) { MASK } else { &value };
             let _ = writeln!(note, "submitted with {flag} '{key}={value}'");
         }
     }
     write_stderr(&note);
-    write_results(text.as_bytes())
+    write_results(passwords.masked().as_bytes())
 }

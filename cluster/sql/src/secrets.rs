@@ -1,0 +1,54 @@
+//! Runs CREATE SECRET, DROP SECRET and SHOW SECRETS.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, StringArray};
+use rainstorm_engine::secret::SecretStore;
+use rainstorm_engine::storage::Storage;
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::statement::{CreateMode, SecretCommand};
+use rainstorm_proto::client::execute_event::Event;
+
+use crate::events::{Events, Stop, send, show};
+
+pub(crate) async fn execute(
+    storage: &Storage,
+    command: SecretCommand,
+    events: &Events,
+) -> Result<(), Stop> {
+    let secrets = SecretStore::open(storage)?;
+    let message = match command {
+        SecretCommand::Create { name, value, mode } => {
+            create(&secrets, &name, &value.0, mode).await?
+        }
+        SecretCommand::Drop { name, if_exists } => match secrets.remove(&name).await? {
+            true => format!("secret {name} dropped"),
+            false if if_exists => format!("secret {name} does not exist"),
+            false => return Err(Error::Invalid(format!("there is no secret '{name}'")).into()),
+        },
+        SecretCommand::Show => {
+            let names: ArrayRef = Arc::new(StringArray::from(secrets.names().await?));
+            let rows = RecordBatch::try_from_iter([("name", names)])
+                .map_err(|error| Error::compute("list the secrets", error))?;
+            return show(events, rows.schema(), vec![rows]).await;
+        }
+    };
+    send(events, Event::Message(message)).await
+}
+
+/// Creating a secret again with the same value succeeds, so that a script can be run twice.
+async fn create(
+    secrets: &SecretStore,
+    name: &str,
+    value: &str,
+    mode: CreateMode,
+) -> Result<String> {
+    if secrets.put(name, value, mode.or_replace).await? {
+        return Ok(format!("secret {name} created"));
+    }
+    let exists = format!("secret '{name}' already exists");
+    if mode.if_not_exists || secrets.get(name).await?.as_deref() == Some(value) {
+        return Ok(exists);
+    }
+    Err(Error::Invalid(format!("{exists}; change it with CREATE OR REPLACE SECRET")))
+}
