@@ -4,19 +4,20 @@
 //! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
 //! - `worker_channel`: sends the commands for one worker in order
 //! - `store_effects`: writes manifests and `head`
+//! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
 
 mod adoption;
 pub mod attempts;
 mod committer;
 mod preparation;
+mod status;
 mod store_effects;
 pub(crate) mod worker_channel;
 
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -38,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::attempts::LastAttempt;
 use self::committer::Committer;
+use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
 use self::worker_channel::{Command, WorkerChannel};
 use crate::context::Context;
@@ -46,9 +48,6 @@ use crate::nodes::failover::LossWatcher;
 use crate::nodes::workers::Workers;
 use crate::registry::job::Job;
 use crate::registry::jobs::Jobs;
-
-/// The interval between attempts to save the final status of a job.
-const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Everything that a driver needs to run a job.
 pub struct JobRun {
@@ -442,40 +441,6 @@ impl Driver {
             }
             kept.is_ok()
         }
-    }
-}
-
-/// Retries saving a job's final status until the job is removed or started again. An outage of the
-/// store may be the reason why the job ended.
-async fn retry_save_status(runner: JobRunner, job: Arc<Job>) {
-    loop {
-        tokio::select! {
-            () = runner.jobs.resigned() => return,
-            () = runner.node.clock.sleep(SAVE_RETRY_INTERVAL) => {}
-        }
-        let is_newest = runner.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
-        if !is_newest || runner.node.job_records().save_status(&job.describe()).await.is_ok() {
-            return;
-        }
-    }
-}
-
-/// Logs a change of a job's state.
-fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
-    let (job_id, error) = (&job.id, failure.cloned().map(Failure::text));
-    match (state, state.name(), error) {
-        (JobState::Failed | JobState::Suspended, state, error) => {
-            let error = error.unwrap_or_default();
-            tracing::error!(target: EVENTS, %job_id, state, error, "job ended");
-        }
-        // Later states carry the same failure, so it is logged only here.
-        (JobState::Restarting | JobState::Cancelling, state, Some(error)) => {
-            tracing::warn!(target: EVENTS, %job_id, state, error, "job state changed");
-        }
-        (end, state, _) if end.is_end() => {
-            tracing::info!(target: EVENTS, %job_id, state, "job ended");
-        }
-        (_, state, _) => tracing::info!(target: EVENTS, %job_id, state, "job state changed"),
     }
 }
 
