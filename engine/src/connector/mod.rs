@@ -37,6 +37,7 @@ pub mod filesystem;
 mod layout;
 pub mod nexmark;
 mod options;
+pub mod outbox;
 mod position_version;
 pub mod print;
 mod random;
@@ -344,6 +345,12 @@ pub trait Sink: Debug + Send + Sync {
         _is_exact: bool,
     ) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns the sink's [outbox](outbox::Outbox), if it has one. The cluster then publishes the
+    /// committables through it, and [`commit`](Self::commit) has nothing to do.
+    fn outbox(&self) -> Option<&outbox::Outbox> {
+        None
     }
 
     /// Returns the warnings for the user from commits since the last call.

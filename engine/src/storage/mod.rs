@@ -31,13 +31,15 @@ pub struct Storage {
     has_input: bool,
     /// The provider of system tables.
     system: Option<Arc<dyn SystemTables>>,
+    /// The checkpoint store and the directory of the state files, within a job.
+    state: Option<(Arc<dyn ObjectStore>, Path)>,
 }
 
 impl Storage {
     /// Creates a storage from stores by scheme, such as `sdfs` or `file`.
     #[must_use]
     pub fn new(stores: impl IntoIterator<Item = (String, Arc<dyn ObjectStore>)>) -> Self {
-        Self { stores: Arc::new(stores.into_iter().collect()), has_input: false, system: None }
+        Self { stores: Arc::new(stores.into_iter().collect()), ..Self::default() }
     }
 
     /// Creates a storage whose `file` scheme is rooted at the local directory `base`. With `/`,
@@ -60,6 +62,17 @@ impl Storage {
     #[must_use]
     pub fn with_system(self, tables: Arc<dyn SystemTables>) -> Self {
         Self { system: Some(tables), ..self }
+    }
+
+    /// Allows the sinks of a job to stage data beside the directory of its state files.
+    #[must_use]
+    pub fn with_state_directory(self, store: &Arc<dyn ObjectStore>, directory: Path) -> Self {
+        Self { state: Some((Arc::clone(store), directory)), ..self }
+    }
+
+    /// Returns the checkpoint store and the directory of the job's state files.
+    pub(crate) fn state_directory(&self) -> Option<&(Arc<dyn ObjectStore>, Path)> {
+        self.state.as_ref()
     }
 
     /// Returns the provider of system tables.
