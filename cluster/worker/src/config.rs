@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::execution::TaskContext;
 use object_store::ObjectStore;
+use object_store::path::Path;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_net::dial::Caller;
 
@@ -23,4 +24,13 @@ pub struct WorkerConfig {
     pub functions: Arc<TaskContext>,
     /// How it identifies itself to other workers.
     pub caller: Caller,
+}
+
+impl WorkerConfig {
+    /// Returns the context for the connectors of the job with this directory of state files.
+    pub(crate) fn connectors_of(&self, state_directory: Path) -> ConnectorContext {
+        let storage = self.connectors.storage.clone();
+        let storage = storage.with_state_directory(&self.state, state_directory);
+        ConnectorContext { storage, ..self.connectors.clone() }
+    }
 }

@@ -3,7 +3,7 @@
 //! Tasks run on a separate runtime with one thread per slot, so that a busy operator cannot starve
 //! the network and look like a dead node. In the order in which an attempt of a job meets them:
 //!
-//! - `worker`: [`Worker`] and the gRPC service that receives the master's commands
+//! - `worker`: [`Worker`] and the gRPC services that receive the master's commands
 //! - `attempt`: deploys, starts and stops the local tasks of an attempt, and reports on them
 //! - `compute`: the runtime of the tasks
 //! - `exchange`: channels between tasks on different workers, with credit-based flow control
@@ -27,4 +27,4 @@ mod worker;
 pub use self::config::WorkerConfig;
 pub use self::identity::AttemptId;
 pub use self::link::{GrpcMaster, MasterLink};
-pub use self::worker::Worker;
+pub use self::worker::{Publishing, Worker};

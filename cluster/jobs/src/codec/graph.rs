@@ -161,7 +161,11 @@ fn decode_watermark(watermark: &proto::Watermark, decoder: Decoder<'_>) -> Resul
     })
 }
 
-fn encode_sink(sink: &SinkSpec) -> Result<proto::Sink> {
+/// Encodes a sink for the wire.
+///
+/// # Errors
+/// If its schema cannot be encoded.
+pub fn encode_sink(sink: &SinkSpec) -> Result<proto::Sink> {
     let target = match &sink.target {
         SinkTarget::Client => None,
         SinkTarget::Connector { connector, options, overwrite, partition_by, primary_key } => {
@@ -187,7 +191,11 @@ fn encode_sink(sink: &SinkSpec) -> Result<proto::Sink> {
     })
 }
 
-fn decode_sink(sink: &proto::Sink) -> Result<SinkSpec> {
+/// Decodes a sink.
+///
+/// # Errors
+/// If its schema is malformed.
+pub fn decode_sink(sink: &proto::Sink) -> Result<SinkSpec> {
     let target = match &sink.target {
         None => SinkTarget::Client,
         Some(table) => SinkTarget::Connector {

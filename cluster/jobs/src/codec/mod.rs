@@ -14,7 +14,7 @@ mod schema;
 mod settings;
 
 pub use functions::functions;
-pub use graph::{decode_graph, encode_graph};
+pub use graph::{decode_graph, decode_sink, encode_graph, encode_sink};
 pub use pieces::pieces;
 pub use rows::check_size;
 pub use rows::encode_streams;

@@ -258,7 +258,13 @@ impl JobManager {
     pub fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.deadline.is_some_and(|deadline| deadline <= now) {
             self.deadline = None;
+            let is_recommitting =
+                matches!(self.store_operation, Some(StoreOperation::Recommitting { .. }));
             match self.state {
+                // A sink may have much to publish, or wait for its target.
+                JobState::Restoring if is_recommitting && !self.workers.is_empty() => {
+                    self.deadline = Some(now + self.config.scheduling_timeout);
+                }
                 JobState::Scheduling | JobState::Restoring => {
                     let text = if self.prepared.is_some() {
                         "no worker"

@@ -147,7 +147,7 @@ impl Committer {
 }
 
 /// Returns the sinks that are tables.
-fn tables(graph: &JobGraph) -> impl Iterator<Item = &SinkSpec> {
+pub(super) fn tables(graph: &JobGraph) -> impl Iterator<Item = &SinkSpec> {
     let sinks = graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
     sinks.filter(|spec| matches!(spec.target, SinkTarget::Connector { .. }))
 }

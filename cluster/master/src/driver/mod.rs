@@ -6,10 +6,12 @@
 //! - `store_effects`: writes manifests and `head`
 //! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
+//! - `outboxes`: has workers publish the output of sinks that deliver exactly once
 
 mod adoption;
 pub mod attempts;
 mod committer;
+mod outboxes;
 mod preparation;
 mod status;
 mod store_effects;
@@ -39,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::attempts::LastAttempt;
 use self::committer::Committer;
+use self::outboxes::Outboxes;
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
 use self::worker_channel::{Command, WorkerChannel};
@@ -80,6 +83,9 @@ struct Driver {
     store: CheckpointStore,
     held: Option<HeldHead>,
     tables: Arc<Committer>,
+    outboxes: Arc<Outboxes>,
+    /// The failure of a commit that was given up because the job was being stopped.
+    interruption: Option<Failure>,
     /// The path of the last checkpoint, if it is a savepoint.
     savepoint: Option<String>,
     channels: BTreeMap<WorkerId, mpsc::UnboundedSender<Command>>,
@@ -149,6 +155,8 @@ async fn drive_to_end(
         .with_semantics(run.semantics);
     let mut driver = Driver {
         tables: Arc::new(Committer::new(runner.connectors.clone())),
+        outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store)),
+        interruption: None,
         runner,
         job,
         run,
@@ -289,6 +297,9 @@ impl Driver {
                     let now = self.runner.node.clock.now_ms();
                     log_state(&self.job, state, failure.as_ref());
                     self.job.enter(state, failure, now);
+                    if state == JobState::Cancelling {
+                        self.outboxes.stopping.cancel();
+                    }
                     if self.run.is_named && state == JobState::Running {
                         self.channel_tasks
                             .spawn(self.save_status(self.job.describe()).map(|_| Ok(())));
@@ -400,11 +411,16 @@ impl Driver {
         }
         let (state, failure) = match (self.end.take(), lost_rows) {
             (Some((JobState::Finished, _)), Some(lost)) => (JobState::Failed, Some(lost)),
+            // The rest of the checkpoint is published when the job is restored.
+            (Some((JobState::Failed, failure)), _) if failure == self.interruption => {
+                (JobState::Cancelled, None)
+            }
             (Some(end), _) => end,
             (None, lost) => (JobState::Failed, lost),
         };
-        let cannot_resume = state == JobState::Failed && self.cannot_resume(failure.as_ref());
-        let state = if cannot_resume { JobState::Suspended } else { state };
+        self.outboxes.release().await;
+        let suspends = self.outboxes.is_stuck() || self.cannot_resume(failure.as_ref());
+        let state = if state == JobState::Failed && suspends { JobState::Suspended } else { state };
         let failure = failure.map(|failure| self.job.explain(failure, &self.addresses));
         log_state(&self.job, state, failure.as_ref());
         let now = self.runner.node.clock.now_ms();

@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_base::time::Instant;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_engine::batch_query::source_of;
 use rainstorm_engine::connector::{CommitId, SplitState};
 use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::{Epoch, Generation, Result, StageId};
+use rainstorm_engine::{Epoch, Error, Generation, Result, StageId};
 use rainstorm_jobs::{
-    CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, Prepared, RestorePoint, restore,
+    CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, Prepared,
+    RestorePoint, restore,
 };
 
 use super::JobRunner;
 use super::adoption::adopt;
 use super::committer::Committer;
+use super::outboxes::Outboxes;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
 
@@ -25,6 +28,7 @@ const SPLITS_PER_SUBTASK: usize = 4;
 pub(super) struct Preparation {
     pub(super) runner: JobRunner,
     pub(super) tables: Arc<Committer>,
+    pub(super) outboxes: Arc<Outboxes>,
     pub(super) store: CheckpointStore,
     pub(super) graph: SharedGraph,
     pub(super) config: JobConfig,
@@ -48,6 +52,7 @@ impl Preparation {
                 }
                 _ => self.beginning().await?,
             };
+            self.outboxes.keep(&held.head);
             return Ok(with_head(held, Prepared { adopted: Some(adopted), ..start }));
         }
         if !self.config.durable {
@@ -86,9 +91,14 @@ impl Preparation {
             Some(RestorePoint::Epoch(_)) => self.latest().await?,
             _ => None,
         };
+        // Half of the time that the job has to start, so that it fails with the cause.
+        let deadline = self.runner.node.clock.instant() + self.config.scheduling_timeout / 2;
+        self.check_outboxes(deadline).await?;
         let fits = |head: &Head, manifest: &Manifest| restore::check(&self.graph, head, manifest);
         let (held, manifest) =
             self.store.claim(self.runner.jobs.leader_epoch(), self.config.restore, fits).await?;
+        let restored = manifest.as_ref().map(|manifest| manifest.checkpoint);
+        self.outboxes.claim(&held.head, restored, last.as_ref(), deadline).await?;
         let Some(manifest) = manifest else { return Ok((held, None)) };
         if let Some(last) = last.filter(|last| last.checkpoint != manifest.checkpoint) {
             // Completes the last run's commit, so that all of it can be rolled back. Files that no
@@ -105,6 +115,46 @@ impl Preparation {
         }
         self.roll_back(&held.head, &manifest).await?;
         Ok((held, Some(manifest)))
+    }
+
+    /// Checks that the job may write to its sinks that have an outbox.
+    async fn check_outboxes(&self, deadline: Instant) -> Result<()> {
+        let Some(table) = self.outboxes.any_table() else { return Ok(()) };
+        if self.graph.settings.checkpoint_interval.is_none() && !self.is_bounded()? {
+            return Err(Error::Invalid(format!(
+                "table '{table}' would never get a row: exactly-once delivery publishes at \
+                 checkpoints, the input is unbounded, and execution.checkpointing.interval is 0"
+            )));
+        }
+        let run = self.store.head().await?.map(|held| held.head.writes_as(&self.config.job));
+        loop {
+            let restored = self.restore_point().await?;
+            let result = self.outboxes.check(run.as_ref(), restored, deadline).await;
+            // A deposed leader may have committed another checkpoint meanwhile.
+            if result.is_ok() || self.restore_point().await? == restored {
+                return result;
+            }
+        }
+    }
+
+    fn is_bounded(&self) -> Result<bool> {
+        let memory = Arc::new(MemoryBudget::new(self.graph.settings.memory_budget_bytes));
+        let mut sources = self.graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+        sources.try_fold(true, |all, spec| {
+            Ok(all && source_of(spec, &self.runner.connectors, &memory)?.bounded())
+        })
+    }
+
+    /// Returns the checkpoint that a claim would restore now.
+    async fn restore_point(&self) -> Result<Option<CheckpointRef>> {
+        match self.config.restore {
+            None => Ok(None),
+            Some(RestorePoint::Epoch(epoch)) => self.store.find(epoch).await.map(Some),
+            Some(RestorePoint::Latest) => {
+                let held = self.store.head().await?;
+                Ok(held.and_then(|held| held.head.checkpoints.last().copied()))
+            }
+        }
     }
 
     /// Reads the latest checkpoint of a job.

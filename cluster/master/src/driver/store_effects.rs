@@ -24,6 +24,7 @@ impl Driver {
         let preparation = Preparation {
             runner: self.runner.clone(),
             tables: Arc::clone(&self.tables),
+            outboxes: Arc::clone(&self.outboxes),
             store: self.store.clone(),
             graph: Arc::clone(&self.run.graph),
             config: self.run.config.clone(),
@@ -118,8 +119,10 @@ impl Driver {
         let (tables, graph) = (Arc::clone(&self.tables), Arc::clone(&self.run.graph));
         // The path is kept, because a later attempt may have to repeat this commit.
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
+        let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
         self.store_effect.spawn(async move {
             tables.publish(&graph, &id, &committables).await?;
+            outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
             for warning in tables.take_warnings(&graph).await? {
                 job.warn_of_commit(warning);
             }
@@ -154,7 +157,12 @@ impl Driver {
                 self.held = held.or(self.held.take());
                 message
             }
-            Err(error) => Message::StoreFailed(error.into()),
+            Err(error) => {
+                if matches!(error, Error::Cancelled) {
+                    self.interruption = Some(error.clone().into());
+                }
+                Message::StoreFailed(error.into())
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use rainstorm_membership::{Health, Member, Membership, MembershipRef, Role};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::worker::outbox_client::OutboxClient;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 use tokio::sync::watch;
 
@@ -122,20 +123,44 @@ impl Workers {
     /// # Errors
     /// A message if the worker is unknown or its address is malformed.
     pub fn client(&self, worker: &WorkerId) -> Result<WorkerClient<Connection>, String> {
+        Ok(WorkerClient::new(self.connection(worker)?)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    /// Like [`client`](Self::client), for the service that publishes outboxes.
+    pub(crate) fn outbox_client(
+        &self,
+        worker: &WorkerId,
+    ) -> Result<OutboxClient<Connection>, String> {
+        Ok(OutboxClient::new(self.connection(worker)?))
+    }
+
+    /// Lists the workers that respond, or only those among a job's `own` if there are any.
+    pub(crate) fn publishers(&self, own: &BTreeMap<WorkerId, usize>) -> Vec<WorkerId> {
+        let members = self.membership.members().into_iter();
+        let mut workers: Vec<_> = members
+            .filter(|(it, health)| *health == Health::Alive && it.roles.contains(&Role::Worker))
+            .map(|(member, _)| member.id)
+            .collect();
+        if workers.iter().any(|worker| own.contains_key(worker)) {
+            workers.retain(|worker| own.contains_key(worker));
+        }
+        workers.sort();
+        workers
+    }
+
+    fn connection(&self, worker: &WorkerId) -> Result<Connection, String> {
         let address = self.addresses().remove(worker);
         let address = address.ok_or_else(|| format!("worker {worker} is not in the cluster"))?;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let channel = if let Some(channel) = channels.get(&address) {
-            channel.clone()
-        } else {
-            let channel = dial::connection(&address, &self.caller)
-                .map_err(|_| format!("worker {worker} has the invalid address '{address}'"))?;
-            channels.insert(address, channel.clone());
-            channel
-        };
-        Ok(WorkerClient::new(channel)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+        if let Some(channel) = channels.get(&address) {
+            return Ok(channel.clone());
+        }
+        let channel = dial::connection(&address, &self.caller)
+            .map_err(|_| format!("worker {worker} has the invalid address '{address}'"))?;
+        channels.insert(address, channel.clone());
+        Ok(channel)
     }
 
     fn alive(&self) -> impl Iterator<Item = Member> + '_ {

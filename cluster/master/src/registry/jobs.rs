@@ -121,6 +121,14 @@ impl Jobs {
         self.lock().iter().any(|job| job.script == script && job.state() == JobState::Failed)
     }
 
+    /// Returns whether the latest run of one of a script's jobs was suspended under this leader.
+    pub fn has_suspended(&self, script: &str) -> bool {
+        let (jobs, mut seen) = (self.lock(), BTreeSet::new());
+        let mut latest =
+            jobs.iter().rev().filter(|job| job.script == script && seen.insert(&job.id));
+        latest.any(|job| job.state() == JobState::Suspended)
+    }
+
     /// Returns whether this leader or a later one may still adopt the tasks of a job.
     pub(crate) fn may_be_adopted(&self, id: &str) -> bool {
         let here = self.find(id).map(|job| job.is_unplaced());

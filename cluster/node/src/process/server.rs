@@ -122,7 +122,8 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(client_service))
         .add_optional_service(parts.current.clone().map(session_service))
         .add_optional_service(parts.current.clone().map(worker_service))
-        .add_optional_service(parts.worker.as_ref().map(Worker::service));
+        .add_optional_service(parts.worker.as_ref().map(Worker::service))
+        .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
     let stopped = stop.cancelled_owned();
     Ok(tokio::spawn(async move {
         let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));

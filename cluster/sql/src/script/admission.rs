@@ -202,6 +202,14 @@ impl ScriptRun {
         )))
     }
 
+    /// Returns whether a step's job finished under an earlier leader, which then moved on to a
+    /// later step. Such a job keeps its saved status.
+    pub(super) fn has_already_finished(&self, number: usize) -> bool {
+        self.is_resumed
+            && self.restored.keys().any(|later| *later > number)
+            && self.scripts.jobs.had_finished(self.job_ids[number - 1].as_str())
+    }
+
     async fn checkpoint_at(
         &self,
         number: usize,

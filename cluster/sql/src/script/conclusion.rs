@@ -32,8 +32,9 @@ impl ScriptRun {
     /// Records how a script without a client has stopped.
     pub(crate) async fn conclude(&self, result: Result<(), Stop>) {
         let (jobs, name) = (&self.scripts.jobs, self.name.as_str());
+        let is_suspended = self.is_resumed && !jobs.has_failed(name) || jobs.has_suspended(name);
         match result {
-            Err(Stop::Failed(failed)) if self.is_resumed && !jobs.has_failed(name) => {
+            Err(Stop::Failed(failed)) if is_suspended => {
                 tracing::error!(job_id = name, error = failed.message, "script suspended");
                 return jobs.suspend(name, &failed.message);
             }

@@ -285,14 +285,6 @@ impl ScriptRun {
         }
     }
 
-    /// Returns whether a step's job finished under an earlier leader, which then moved on to a
-    /// later step. Such a job keeps its saved status.
-    fn has_already_finished(&self, number: usize) -> bool {
-        self.is_resumed
-            && self.restored.keys().any(|later| *later > number)
-            && self.scripts.jobs.had_finished(self.job_ids[number - 1].as_str())
-    }
-
     /// Returns whether a step only returns rows, which a detached script discards.
     fn is_skipped(&self, step: &Step) -> bool {
         self.detached
@@ -432,7 +424,7 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(JobState, Option<Failure>), Stop> {
         let mut rows_end = false;
-        let mut reported_restarts = 0;
+        let (mut reported_restarts, mut was_waiting) = (0, false);
         let mut next_progress = self.scripts.node.clock.instant();
         let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
         loop {
@@ -462,6 +454,11 @@ impl ScriptRun {
                     if std::mem::replace(&mut reported_restarts, restarts) < restarts {
                         let text = format!("job {} failed and is restarting: {reason}", job.id);
                         send(events, Event::Warning(text)).await?;
+                    }
+                    let cause = job.waits_for_sink();
+                    let is_new = !std::mem::replace(&mut was_waiting, cause.is_some());
+                    if let Some(cause) = cause.filter(|_| is_new) {
+                        send(events, Event::Warning(format!("job {} is {cause}", job.id))).await?;
                     }
                     send(events, Event::Progress(job.progress())).await?;
                 }

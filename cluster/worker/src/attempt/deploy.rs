@@ -84,6 +84,8 @@ pub(crate) fn build(
         },
     );
 
+    let state_directory = Path::parse(&request.state_directory)
+        .map_err(|error| invalid(&format!("state directory: {error}")))?;
     let (mut commands, mut metrics) = (BTreeMap::new(), BTreeMap::new());
     let mut results = Results::default();
     let mut tasks = Vec::with_capacity(channels.len());
@@ -103,14 +105,12 @@ pub(crate) fn build(
             splits: splits.remove(&task).unwrap_or_default(),
             state: BTreeMap::new(),
             commands: receiver,
-            connectors: config.connectors.clone(),
+            connectors: config.connectors_of(state_directory.clone()),
             client: results.sink(&graph, task),
             memory: Arc::clone(&memory),
             metrics: counters,
         });
     }
-    let state_directory = Path::parse(&request.state_directory)
-        .map_err(|error| invalid(&format!("state directory: {error}")))?;
     Ok(Deployment {
         id,
         leader_epoch: request.attempt.map_or(0, |attempt| attempt.leader_epoch),

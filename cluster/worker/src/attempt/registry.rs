@@ -19,7 +19,7 @@ const REMEMBERED_JOBS: usize = 1024;
 /// The state that all attempts on a worker share.
 pub(crate) struct Shared {
     pub(crate) config: WorkerConfig,
-    pub(super) compute: Compute,
+    pub(crate) compute: Compute,
     pub(super) peers: Peers,
     pub(super) master: Arc<dyn MasterLink>,
     jobs: Mutex<HashMap<JobId, LatestAttempt>>,

@@ -1,5 +1,6 @@
 //! The worker and its gRPC service.
 
+mod publishing;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -9,8 +10,10 @@ use std::sync::Arc;
 use rainstorm_engine::{JobId, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::monitor::TaskMeasures;
+use rainstorm_proto::worker::outbox_server::OutboxServer;
 use rainstorm_proto::worker::worker_server::WorkerServer;
 
+pub use self::publishing::Publishing;
 use crate::attempt::{Attempt, Shared};
 use crate::config::WorkerConfig;
 use crate::link::MasterLink;
@@ -36,6 +39,13 @@ impl Worker {
         WorkerServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Returns the gRPC service that publishes the outboxes of sinks.
+    #[must_use]
+    pub fn outbox_service(&self) -> OutboxServer<Publishing> {
+        OutboxServer::new(Publishing::new(&self.shared))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
     }
 
     /// Returns the metrics of each local task, with the id of its job.
