@@ -62,7 +62,8 @@ class Rainstorm:
         names = [f"m{n + 1}" for n in range(masters)] + [f"w{n + 1}" for n in range(workers)]
         ports = free_ports(len(names))
         self.addresses = {it: f"127.0.0.1:{port}" for it, port in zip(names, ports, strict=True)}
-        self.run("init", "--data", "m1")
+        if not (self.directory / "m1").exists():
+            self.run("init", "--data", "m1")
         self.environment["RAINSTORM_MASTER"] = ",".join(list(self.addresses.values())[:masters])
         for name in names:
             self.start_node(name)

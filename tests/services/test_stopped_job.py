@@ -1,0 +1,34 @@
+"""The stopped Kafka jobs of the compatibility corpus resume. stopped_job.py describes them."""
+
+import json
+import shutil
+import subprocess
+
+import pytest
+from broker import HERE, Broker, wait_until
+from stopped_job import send_events, send_price, wait_for_total
+
+
+@pytest.mark.parametrize("entry", ["0.2.0-connectors"])
+def test_a_stopped_job_publishes_its_staged_rows_and_continues(rainstorm, request, entry):
+    broker = Broker(rainstorm.directory)
+    request.addfinalizer(broker.kill)
+    shutil.rmtree(rainstorm.directory / "log")
+    archive = HERE.parent / "compat" / entry / "kafka.tar.xz"
+    subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    broker.start()
+    rainstorm.environment["BROKERS"] = broker.address
+    rainstorm.start_cluster()
+    assert "METADATA FROM 'offset' VIRTUAL" in rainstorm.sql("SHOW CREATE TABLE events")[0]["sql"]
+    assert len(broker.records("copies")) == 10
+
+    rainstorm.run("submit", "copy.sql", "--restore")
+    send_events(broker, range(20, 30))
+    send_price(broker, 1, 100)
+    send_price(broker, 2, None)
+
+    wait_for_total(broker, 130)
+    copies = [tuple(json.loads(it.value).values()) for it in broker.records("copies", 30)]
+    assert sorted(copies) == [(n, n + 1 + n // 10) for n in range(30)]
+    count = "SELECT COUNT(*) AS n FROM rejected"
+    wait_until("three rows are rejected", lambda: rainstorm.sql(count) == [{"n": 3}])
