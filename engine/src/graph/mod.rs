@@ -5,6 +5,7 @@
 //! operator's input, and connectors are given by name and options.
 
 mod aggregate_call;
+mod change_sources;
 mod changelog;
 mod check;
 mod dataflow;
@@ -27,6 +28,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::aggregate_call::AggregateCall;
+pub use self::change_sources::EMITS_CHANGES;
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};
 pub use self::facts::{ColumnOrigins, Facts, RequiredDistribution};

@@ -6,7 +6,7 @@ use datafusion::logical_expr::AggregateUDF;
 use super::check::check_columns;
 use super::explain::{list, terse};
 use super::fields::fields;
-use super::{AggregateCall, JobGraph, SinkTarget};
+use super::{AggregateCall, JobGraph, SinkTarget, SourceSpec};
 use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::{Result, StageId};
 
@@ -60,17 +60,22 @@ const UNORDERED: &[&str] = &[
 ];
 
 impl JobGraph {
-    /// Returns whether the order of a stage's rows is observable: they reach a client, an upsert
-    /// changelog, a `LIMIT` or an order-sensitive aggregate function.
+    /// Returns whether the order of a stage's rows is observable: they are changes, or they reach a
+    /// client, a table of upserts, a `LIMIT` or an order-sensitive aggregate function.
     #[must_use]
     pub fn shows_order(&self, id: StageId) -> bool {
         let stage = self.stage(id);
+        if stage.source.as_ref().is_some_and(SourceSpec::emits_changes) {
+            return true;
+        }
         if let Some(shows) = stage.chain.iter().find_map(|node| node.spec.facts().shows_order) {
             return shows;
         }
         let goes_by_it = |sink: &super::SinkSpec| match &sink.target {
             SinkTarget::Client => true,
-            SinkTarget::Connector { options, .. } => options.contains_key(CHANGELOG_MODE_OPTION),
+            SinkTarget::Connector { options, .. } => {
+                sink.upsert_key.is_some() || options.contains_key(CHANGELOG_MODE_OPTION)
+            }
         };
         stage.sink.as_ref().is_some_and(goes_by_it)
             || self.outputs(id).any(|edge| self.shows_order(edge.to))

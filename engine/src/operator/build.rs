@@ -1,6 +1,8 @@
 //! Builds operators from the nodes of a job graph.
 
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::changelog::drop_update_before::DropUpdateBefore;
+use super::changelog::normalize::ChangelogNormalize;
 use super::join::changelog_join::ChangelogJoin;
 use super::join::interval_join::IntervalJoin;
 use super::join::lookup_join::LookupJoin;
@@ -41,6 +43,10 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::ChangelogEncode(key) => {
             Box::new(TransformOperator(ChangelogEncode::new(key, &node.output)))
         }
+        OperatorSpec::ChangelogNormalize(spec) => {
+            Box::new(ChangelogNormalize::new(spec, node, context)?)
+        }
+        OperatorSpec::DropUpdateBefore(spec) => Box::new(DropUpdateBefore::new(spec)),
         OperatorSpec::ConvertWatermark(spec) => Box::new(ConvertWatermark(*spec)),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::ChangelogSession(spec) => {

@@ -8,11 +8,13 @@
 //! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `rank` | TopN, Sort, Limit, Materialize |
+//! | `changelog` | ChangelogNormalize, DropUpdateBefore |
 //!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
 mod aggregate;
 mod build;
+mod changelog;
 mod join;
 mod late_rows;
 mod over;
@@ -147,6 +149,11 @@ pub trait Operator: Send {
     /// Returns an estimate of the memory in use, which counts against the job's budget. Called
     /// often, so it must not scan the state.
     fn memory_bytes(&self) -> usize;
+
+    /// Announces that the input may retract rows that it never inserted, as a changelog does that is
+    /// read from its middle. An operator that stores rows then drops and counts such retractions,
+    /// instead of waiting for their rows. Called before [`restore`](Self::restore).
+    fn expect_unmatched(&mut self) {}
 
     /// Returns whether the operator is ready for rows from `port`. While it is not, the task
     /// leaves them in their channels. The default is always ready.

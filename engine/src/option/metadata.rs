@@ -18,6 +18,8 @@ pub struct MetadataColumn {
     pub data_type: DataType,
     /// Whether a sink accepts it.
     pub is_writable: bool,
+    /// Whether a retraction has the same value as its row, as with the name of a topic.
+    pub is_constant: bool,
     /// A sentence for the reference pages.
     pub description: &'static str,
 }
@@ -26,13 +28,19 @@ impl MetadataColumn {
     /// Declares a column that can only be read.
     #[must_use]
     pub fn new(key: &str, data_type: DataType, description: &'static str) -> Self {
-        Self { key: key.to_owned(), data_type, is_writable: false, description }
+        Self { key: key.to_owned(), data_type, is_writable: false, is_constant: false, description }
     }
 
     /// Lets sinks write the column too.
     #[must_use]
     pub fn writable(self) -> Self {
         Self { is_writable: true, ..self }
+    }
+
+    /// Declares that a retraction has the same value as its row, so that no state must restore it.
+    #[must_use]
+    pub fn constant(self) -> Self {
+        Self { is_constant: true, ..self }
     }
 
     /// Returns the field that carries the column in a connector's schema.

@@ -103,7 +103,8 @@ impl Changes {
             if slot == next {
                 self.slots.push((batch, row, 0));
             }
-            self.slots[slot].2 += weight;
+            // A changelog that is read from its middle retracts rows that it never inserted.
+            self.slots[slot].2 = (self.slots[slot].2 + weight).max(0);
         }
         self.room = self.room.saturating_sub(rows.num_rows());
         Ok(())
@@ -198,8 +199,8 @@ mod tests {
     }
 
     #[test]
-    fn a_retraction_may_come_before_its_insertion() {
-        assert_eq!(check(&[&[(1, -1)], &[(1, 1), (2, 1)]], &started()), [2]);
+    fn a_retraction_without_a_row_does_not_remove_a_later_row() {
+        assert_eq!(check(&[&[(1, -1)], &[(1, 1), (2, 1)]], &started()), [1, 2]);
     }
 
     #[test]
@@ -210,9 +211,9 @@ mod tests {
     #[test]
     fn retracted_rows_are_dropped_and_the_others_keep_their_counts() {
         let updates = 2 * COMPACTION_ROWS as i64;
-        let mut changes = vec![(-1, 1), (-1, 1), (-2, -1), (0, 1)];
+        let mut changes = vec![(-1, 1), (-1, 1), (-2, 1), (0, 1)];
         changes.extend((0..updates).flat_map(|count| [(count, -1), (count + 1, 1)]));
-        changes.push((-2, 1));
+        changes.push((-2, -1));
         let fold = fold(&changes.chunks(1000).collect::<Vec<_>>(), &started());
         let held: usize = fold.batches.iter().map(RecordBatch::num_rows).sum();
         assert!(held < COMPACTION_ROWS + 2000, "{held} rows are held");

@@ -114,7 +114,7 @@ fn of_source(root: usize, source: &SourceSpec) -> Lineage {
     let column = |field: &Arc<Field>| Term::named(&format!("table {}", field.name()), field.name());
     let read = Lineage {
         root,
-        retracts: source.options.contains_key(CHANGELOG_MODE_OPTION),
+        retracts: source.emits_changes() || source.options.contains_key(CHANGELOG_MODE_OPTION),
         columns: source.schema.fields().iter().map(column).collect(),
         conditions: Vec::new(),
     };
@@ -150,6 +150,7 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
             spec.inputs.contains(&ChangelogMode::Retract)
                 || !matches!(spec.join_type, Inner | LeftSemi | RightSemi)
         }
+        OperatorSpec::ChangelogNormalize(_) => true,
         OperatorSpec::LookupJoin(_) => ports.iter().take(1).flatten().any(|it| it.retracts),
         _ => false,
     }

@@ -5,6 +5,7 @@
 //! below.
 
 mod aggregate;
+mod changelog;
 mod join;
 mod over;
 mod rank;
@@ -16,6 +17,8 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
+pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, Horizon};
 pub use self::join::interval_join::IntervalJoinSpec;
 pub(crate) use self::join::lookup_join::LOOKUP_TABLE;
@@ -151,4 +154,8 @@ operators! {
     Sort(SortSpec),
     /// Converts the watermark between instants and the local time of a zone.
     ConvertWatermark(ConvertWatermarkSpec),
+    /// Stores the rows of a source by key, and turns its upserts into a changelog.
+    ChangelogNormalize(ChangelogNormalizeSpec),
+    /// Turns a changelog into upserts, by dropping the old row of each update.
+    DropUpdateBefore(DropUpdateBeforeSpec),
 }

@@ -129,8 +129,11 @@ impl Materialize {
         let mut is_emitted = vec![true; ids.len()];
         for (row, id) in ids.iter().enumerate() {
             let weight = batch.weights().map_or(1, |weights| weights.value(row));
-            if weight < 0 && self.table.expires() && self.copies[*id as usize].values.is_empty() {
-                self.counts.expired_retractions += 1;
+            if weight < 0
+                && self.table.drops_unknown()
+                && self.copies[*id as usize].values.is_empty()
+            {
+                self.table.count_dropped(&mut self.counts, 1);
                 is_emitted[row] = false;
                 continue;
             }
@@ -204,6 +207,10 @@ impl Operator for Materialize {
             self.table.free(id);
         }
         Ok(None)
+    }
+
+    fn expect_unmatched(&mut self) {
+        self.table.expect_unmatched();
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {

@@ -10,7 +10,7 @@ use crate::Result;
 use crate::hash::key_group;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::TimestampMs;
 
 /// The write time of a key that was saved without a TTL. The first sweep replaces it.
@@ -29,6 +29,7 @@ pub(crate) struct KeyedTable {
     ttl: Option<Ttl>,
     /// The time of each key's last write; empty without a TTL.
     written: Pages<TimestampMs>,
+    expects_unmatched: bool,
 }
 
 impl KeyedTable {
@@ -40,7 +41,15 @@ impl KeyedTable {
         ttl: Option<Duration>,
     ) -> Self {
         let (changed, written) = Default::default();
-        Self { name, version, keys, changed, ttl: ttl.map(Ttl::new), written }
+        Self {
+            name,
+            version,
+            keys,
+            changed,
+            ttl: ttl.map(Ttl::new),
+            written,
+            expects_unmatched: false,
+        }
     }
 
     /// Returns an exclusive upper bound on the ids.
@@ -103,6 +112,25 @@ impl KeyedTable {
     /// TTL a retraction of an unknown row means that the row has expired.
     pub(crate) fn expires(&self) -> bool {
         self.ttl.is_some()
+    }
+
+    /// See [`Operator::expect_unmatched`](crate::operator::Operator::expect_unmatched).
+    pub(crate) fn expect_unmatched(&mut self) {
+        self.expects_unmatched = true;
+    }
+
+    /// Returns whether the retraction of an unknown row is dropped, because its row will not come.
+    pub(crate) fn drops_unknown(&self) -> bool {
+        self.expires() || self.expects_unmatched
+    }
+
+    /// Counts such retractions.
+    pub(crate) fn count_dropped(&self, counts: &mut Counts, dropped: u64) {
+        if self.expires() {
+            counts.expired_retractions += dropped;
+        } else {
+            counts.unmatched_retractions += dropped;
+        }
     }
 
     /// Returns when [`expired`](Self::expired) should next be called.

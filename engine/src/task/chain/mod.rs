@@ -1,6 +1,6 @@
 //! The operator chain of a task: operators that run in sequence without queues between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -86,9 +86,24 @@ impl Chain {
         state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
         memory: &Arc<MemoryBudget>,
     ) -> Result<Self> {
+        Self::build_expecting(nodes, context, state, memory, &BTreeSet::new())
+    }
+
+    /// Like [`build`](Self::build), but the operators in `unmatched`
+    /// [expect unmatched retractions](Operator::expect_unmatched).
+    pub(crate) fn build_expecting(
+        nodes: &[OperatorNode],
+        context: &OperatorContext,
+        state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
+        memory: &Arc<MemoryBudget>,
+        unmatched: &BTreeSet<OperatorId>,
+    ) -> Result<Self> {
         let mut links = Vec::with_capacity(nodes.len());
         for node in nodes {
             let mut operator = operator::build(node, context)?;
+            if unmatched.contains(&node.id) {
+                operator.expect_unmatched();
+            }
             if let Some(tables) = state.remove(&node.id) {
                 let state = StateReader::new(tables, context.key_groups.clone());
                 operator

@@ -141,7 +141,14 @@ impl Running {
             state_ttl: graph.settings.state_ttl,
         };
         let clock = Arc::clone(&task.connectors.clock);
-        let chain = Chain::build(&stage.chain, &context, &mut task.state, &task.memory)?;
+        let unmatched = task.graph.receivers_of_unmatched();
+        let chain = Chain::build_expecting(
+            &stage.chain,
+            &context,
+            &mut task.state,
+            &task.memory,
+            &unmatched,
+        )?;
         task.metrics.chain.get_or_init(|| chain.meters());
         let input = open_input(&mut task, stage, &context)?;
         let output = TaskOutput::open(&mut task, stage).await?;

@@ -47,8 +47,8 @@ const PIECES_MAX: usize = 32;
 /// key is emitted with its first row.
 ///
 /// State: the keyed delta `groups`, version 2. Columns: the row count, whether a result was
-/// emitted, the keys, the state of each accumulator, and, with retractions and a TTL, the group's
-/// [`Membership`].
+/// emitted, the keys, the state of each accumulator, and, if retractions can be dropped, the
+/// group's [`Membership`].
 pub(crate) struct GroupAggregate {
     keys: Vec<usize>,
     input: ChangelogMode,
@@ -61,7 +61,7 @@ pub(crate) struct GroupAggregate {
     /// The maximum number of groups per snapshot piece.
     piece_groups_max: usize,
     groups: GroupStatus,
-    /// Present if an expired row can be retracted.
+    /// Present if a row can be retracted that has expired or was never inserted.
     members: Option<Membership>,
     before: EmittedResults,
     emit: Emit,
@@ -200,8 +200,8 @@ impl GroupAggregate {
         mut weights: Option<&mut [i8]>,
     ) -> Result<()> {
         if let Some(members) = &mut self.members {
-            self.counts.expired_retractions +=
-                members.update(&self.ids, arguments, weights.as_deref_mut())?;
+            let dropped = members.update(&self.ids, arguments, weights.as_deref_mut())?;
+            self.table.count_dropped(&mut self.counts, dropped);
         }
         let mut count = |id: &u32, weight: i8| self.groups.rows[*id as usize] += i64::from(weight);
         match weights {
@@ -472,6 +472,13 @@ impl Operator for GroupAggregate {
             + self.groups.memory_bytes()
             + self.members.as_ref().map_or(0, Membership::memory_bytes)
             + self.before.memory_bytes()
+    }
+
+    fn expect_unmatched(&mut self) {
+        if self.input == ChangelogMode::Retract && self.weights.is_none() {
+            self.members.get_or_insert_default();
+            self.grow();
+        }
     }
 
     fn counts(&self) -> Counts {

@@ -452,10 +452,15 @@ impl Operator for ChangelogJoin {
             + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
     }
 
+    fn expect_unmatched(&mut self) {
+        self.sides.iter_mut().for_each(SideStore::expect_unmatched);
+    }
+
     fn counts(&self) -> Counts {
-        let expired_retractions = self.sides.iter().map(SideStore::expired_retractions).sum();
+        let mut dropped = self.sides[0].counts();
+        dropped += self.sides[1].counts();
         let late_rows = self.eviction.as_ref().map_or(0, |it| it.late_filter.counts.late_rows);
-        Counts { late_rows, expired_retractions, ..Counts::default() }
+        Counts { late_rows, ..dropped }
     }
 }
 

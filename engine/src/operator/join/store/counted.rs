@@ -9,10 +9,10 @@ use crate::batch::columns::cast_to_field;
 use crate::batch::record_batch;
 use crate::hash::hash_columns;
 use crate::operator::join::probe::pairs::Pairs;
-use crate::state::StateWriter;
 use crate::state::memory::hash_chains::HashChains;
 use crate::state::memory::pages::Pages;
 use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{Counts, StateWriter};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
@@ -27,7 +27,7 @@ pub(crate) struct CountedRows {
     /// The present rows, by key hash.
     index: HashChains,
     copies: Pages<Copies>,
-    pub(crate) expired_retractions: u64,
+    pub(crate) counts: Counts,
     /// Scratch space for the current batch.
     hashes: Vec<u64>,
     ids: Vec<u32>,
@@ -50,7 +50,7 @@ impl CountedRows {
             table,
             index: HashChains::default(),
             copies: Pages::default(),
-            expired_retractions: 0,
+            counts: Counts::default(),
             hashes: Vec::new(),
             ids: Vec::new(),
         }
@@ -65,8 +65,8 @@ impl CountedRows {
         self.table.renew(&self.ids, now);
         for (row, id) in self.ids.iter().enumerate() {
             let count = &mut self.copies[*id as usize].count;
-            if *count == 0 && incoming.weight(row) < 0 && self.table.expires() {
-                self.expired_retractions += 1;
+            if *count == 0 && incoming.weight(row) < 0 && self.table.drops_unknown() {
+                self.table.count_dropped(&mut self.counts, 1);
                 continue;
             }
             *count = count.checked_add(incoming.weight(row).into()).ok_or_else(|| {

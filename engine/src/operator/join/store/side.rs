@@ -14,6 +14,7 @@ use super::side_checkpoint::VERSION;
 use super::table::RowTable;
 use crate::graph::ChangelogMode;
 use crate::operator::join::probe::pairs::Stored;
+use crate::state::Counts;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::keyed_table::KeyedTable;
@@ -123,11 +124,18 @@ impl SideStore {
         }
     }
 
-    /// Returns the number of retractions of expired rows.
-    pub(crate) fn expired_retractions(&self) -> u64 {
+    /// See [`Operator::expect_unmatched`](crate::operator::Operator::expect_unmatched).
+    pub(crate) fn expect_unmatched(&mut self) {
+        if let StoredRows::Counted(counted) = &mut self.rows {
+            counted.table.expect_unmatched();
+        }
+    }
+
+    /// Returns the numbers of dropped retractions.
+    pub(crate) fn counts(&self) -> Counts {
         match &self.rows {
-            StoredRows::AppendOnly(_) => 0,
-            StoredRows::Counted(counted) => counted.expired_retractions,
+            StoredRows::AppendOnly(_) => Counts::default(),
+            StoredRows::Counted(counted) => counted.counts,
         }
     }
 

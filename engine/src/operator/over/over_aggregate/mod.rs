@@ -360,6 +360,10 @@ impl Operator for OverAggregate {
             + 2 * self.change_count * size_of::<Change>()
     }
 
+    fn expect_unmatched(&mut self) {
+        self.groups.expect_unmatched();
+    }
+
     fn counts(&self) -> Counts {
         self.groups.counts
     }

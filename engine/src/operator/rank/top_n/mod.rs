@@ -266,6 +266,10 @@ impl Operator for TopN {
             + self.before.capacity() * size_of::<Ranked>()
     }
 
+    fn expect_unmatched(&mut self) {
+        self.groups.expect_unmatched();
+    }
+
     fn counts(&self) -> Counts {
         self.windows.as_ref().map_or(self.groups.counts, |it| it.late_filter.counts)
     }

@@ -151,6 +151,11 @@ impl OrderedGroups {
         Ok(ids)
     }
 
+    /// See [`KeyedTable::expect_unmatched`].
+    pub(crate) fn expect_unmatched(&mut self) {
+        self.table.expect_unmatched();
+    }
+
     /// Returns an exclusive upper bound on the group ids.
     pub(crate) fn bound(&self) -> usize {
         self.table.id_bound()
@@ -179,13 +184,13 @@ impl OrderedGroups {
     }
 
     /// Adds `copies`, which may be negative, of a row of the last batch to its group. Returns the
-    /// row with its new multiplicity, or `None` for the retraction of an expired row.
+    /// row with its new multiplicity, or `None` for a retraction that is dropped.
     pub(crate) fn add(&mut self, id: u32, row: usize, copies: i32) -> Option<RankedRow> {
         self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
         let row = self.format.row(row, &mut self.buffer);
-        if copies < 0 && self.table.expires() && !group.contains(&self.bytes, row) {
-            self.counts.expired_retractions += 1;
+        if copies < 0 && self.table.drops_unknown() && !group.contains(&self.bytes, row) {
+            self.table.count_dropped(&mut self.counts, 1);
             return None;
         }
         self.groups_bytes -= group.memory_bytes();

@@ -1,0 +1,323 @@
+//! `ChangelogNormalize`: turns upserts, or retractions that differ from their rows, into a
+//! changelog.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int8Array, RecordBatch};
+use arrow::datatypes::SchemaRef;
+use arrow::error::ArrowError;
+use arrow::row::{Row, RowConverter, SortField};
+
+use crate::batch::columns::cast_to_field;
+use crate::batch::size::allocated_bytes;
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use crate::graph::{ChangelogNormalizeSpec, OperatorNode};
+use crate::hash::hash_columns;
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::Pages;
+use crate::state::table::columns::unnamed_batch;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+const VERSION: u16 = 1;
+
+/// Stores the rows of each key. A retraction removes the latest row of its key, and is emitted with
+/// the values of that row. If the key has no row, nothing is emitted.
+///
+/// With [`replaces`](ChangelogNormalizeSpec::replaces), an insertion first retracts the row of its
+/// key. An insertion that equals that row is dropped, unless there is a TTL: it must then renew the
+/// state of later operators too. Keys expire silently, as in Flink.
+///
+/// State: the keyed delta `rows`, version 1, with the columns of the input. The rows of a key are
+/// in the order of their arrival.
+pub(crate) struct ChangelogNormalize {
+    keys: Vec<usize>,
+    replaces: bool,
+    schema: SchemaRef,
+    table: KeyedTable,
+    converter: RowConverter,
+    stacks: Pages<RowStack>,
+    stacks_bytes: usize,
+    counts: Counts,
+    key_group_count: u16,
+}
+
+/// The rows of one key in Arrow's row format, each followed by its length. They share one
+/// allocation, which an update reuses.
+#[derive(Default)]
+struct RowStack(Vec<u8>);
+
+impl RowStack {
+    /// Iterates over the rows, the latest first.
+    fn rows(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.0.as_slice();
+        std::iter::from_fn(move || {
+            let (rows, length) = rest.split_last_chunk()?;
+            let (earlier, row) = rows.split_at(rows.len() - u32::from_le_bytes(*length) as usize);
+            rest = earlier;
+            Some(row)
+        })
+    }
+
+    fn last(&self) -> Option<&[u8]> {
+        self.rows().next()
+    }
+
+    fn push(&mut self, row: &[u8]) {
+        if self.0.is_empty() {
+            self.0.reserve_exact(row.len() + size_of::<u32>());
+        }
+        self.0.extend_from_slice(row);
+        self.0.extend((row.len() as u32).to_le_bytes());
+    }
+
+    fn pop(&mut self) {
+        let length = self.last().map_or(0, |row| row.len() + size_of::<u32>());
+        self.0.truncate(self.0.len() - length);
+    }
+
+    fn heap_bytes(&self) -> usize {
+        allocated_bytes(self.0.capacity())
+    }
+}
+
+impl ChangelogNormalize {
+    /// Creates the operator.
+    ///
+    /// # Errors
+    /// `Invalid` or `Compute` if the rows have no row format.
+    pub(crate) fn new(
+        spec: &ChangelogNormalizeSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let fields = node.inputs[0].fields();
+        let keys: Vec<_> = spec.keys.iter().map(|key| Arc::clone(&fields[*key])).collect();
+        let sort_fields = fields.iter().map(|field| SortField::new(field.data_type().clone()));
+        let ttl = context.ttl_of(spec.ttl).filter(|_| !keys.is_empty());
+        Ok(Self {
+            keys: spec.keys.clone(),
+            replaces: spec.replaces,
+            schema: Arc::clone(&node.output),
+            table: KeyedTable::new("rows", VERSION, GroupTable::new(&keys)?, ttl),
+            converter: RowConverter::new(sort_fields.collect()).map_err(failed)?,
+            stacks: Pages::default(),
+            stacks_bytes: 0,
+            counts: Counts::default(),
+            key_group_count: context.key_group_count,
+        })
+    }
+
+    /// Returns the id of each row's key, and marks these keys as changed.
+    fn find(&mut self, rows: &RecordBatch) -> Result<Vec<u32>> {
+        let keys: Vec<_> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(&keys, &mut hashes)?;
+        self.table.intern(rows.num_rows(), &keys, &hashes, &mut ids)?;
+        self.table.mark(&ids);
+        self.stacks.grow(self.table.id_bound(), RowStack::default);
+        Ok(ids)
+    }
+
+    fn store(&mut self, id: u32, row: &[u8]) {
+        let stack = &mut self.stacks[id as usize];
+        self.stacks_bytes -= stack.heap_bytes();
+        stack.push(row);
+        self.stacks_bytes += stack.heap_bytes();
+    }
+
+    fn free(&mut self, id: u32) {
+        self.stacks_bytes -= std::mem::take(&mut self.stacks[id as usize]).heap_bytes();
+        self.table.free(id);
+    }
+
+    fn decode<'a>(&self, rows: impl IntoIterator<Item = Row<'a>>) -> Result<Vec<ArrayRef>> {
+        let columns = self.converter.convert_rows(rows).map_err(failed)?.into_iter();
+        let columns = columns.zip(self.schema.fields());
+        columns.map(|(column, field)| cast_to_field(column, field)).collect()
+    }
+
+    fn write(&self, keys: &[u32], writer: &mut StateWriter) -> Result<()> {
+        let parser = self.converter.parser();
+        let mut stored: Vec<(u32, &[u8])> = Vec::with_capacity(keys.len());
+        for id in keys {
+            let first = stored.len();
+            stored.extend(self.stacks[*id as usize].rows().map(|row| (*id, row)));
+            stored[first..].reverse();
+        }
+        let ids: Vec<u32> = stored.iter().map(|(id, _)| *id).collect();
+        let columns = self.decode(stored.iter().map(|(_, row)| parser.parse(row)))?;
+        let key_groups = self.table.key_groups(&ids, self.key_group_count);
+        self.table.save(&ids, unnamed_batch(columns, ids.len())?, key_groups, writer)
+    }
+}
+
+fn failed(error: ArrowError) -> Error {
+    Error::compute("store the rows of a changelog", error)
+}
+
+impl Operator for ChangelogNormalize {
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        let ids = self.find(batch.rows())?;
+        self.table.renew(&ids, now);
+        let incoming = self.converter.convert_columns(batch.rows().columns()).map_err(failed)?;
+        let parser = self.converter.parser();
+        let mut emitted = self.converter.empty_rows(ids.len(), 0);
+        let mut weights: Vec<i8> = Vec::with_capacity(ids.len());
+        for (index, (id, row)) in ids.iter().zip(&incoming).enumerate() {
+            let inserts = batch.weights().is_none_or(|weights| weights.value(index) > 0);
+            let stack = &mut self.stacks[*id as usize];
+            match stack.last().filter(|_| self.replaces || !inserts) {
+                Some(last) if inserts && last == row.data() && !self.table.expires() => continue,
+                Some(last) => {
+                    emitted.push(parser.parse(last));
+                    weights.push(-1);
+                    stack.pop();
+                }
+                // The deletion of a key without a row is normal in a compacted topic.
+                None if inserts || self.replaces => {}
+                None if self.table.expires() => self.counts.expired_retractions += 1,
+                None => self.counts.unmatched_retractions += 1,
+            }
+            if inserts {
+                emitted.push(row);
+                weights.push(1);
+                self.store(*id, row.data());
+            }
+        }
+        for id in ids {
+            if self.stacks[id as usize].last().is_none() {
+                self.free(id);
+            }
+        }
+        let rows = record_batch(Arc::clone(&self.schema), self.decode(&emitted)?, weights.len());
+        out.push(Batch::changes(rows.map_err(failed)?, Int8Array::from(weights))?)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.table.next_sweep()
+    }
+
+    fn processing_time(
+        &mut self,
+        now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        if self.table.next_sweep().is_some_and(|sweep| sweep <= now) {
+            self.table.expired(now).into_iter().for_each(|id| self.free(id));
+        }
+        Ok(None)
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.stacks.grow(self.table.id_bound(), RowStack::default);
+        let changed = self.table.take_changes(writer)?;
+        changed.chunks(TARGET_BATCH_ROWS).try_for_each(|keys| self.write(keys, writer))
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        let mismatch = || Error::Restore {
+            what: "ChangelogNormalize".to_owned(),
+            reason: "the query uses other columns of the table".to_owned(),
+        };
+        for (times, rows) in self.table.saved(state)? {
+            let stored = self.converter.convert_columns(rows.columns()).map_err(|_| mismatch())?;
+            let ids = self.find(&rows)?;
+            self.table.restore_times(&ids, times.as_ref());
+            ids.iter().zip(&stored).for_each(|(id, row)| self.store(*id, row.data()));
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes() + self.stacks.memory_bytes() + self.stacks_bytes
+    }
+
+    fn counts(&self) -> Counts {
+        self.counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::graph::OperatorSpec;
+    use crate::operator::testing::{Harness, own_key};
+
+    const COLUMNS: &str = "k:int v:text";
+
+    fn harness(replaces: bool, ttl: Option<Duration>) -> Harness {
+        let spec = ChangelogNormalizeSpec { keys: vec![0], replaces, ttl };
+        Harness::new(OperatorSpec::ChangelogNormalize(spec), &[COLUMNS], COLUMNS)
+    }
+
+    #[test]
+    fn upserts_become_changes_of_whole_rows() {
+        let mut test = harness(true, None);
+        test.rows("+ 1 a\n+ 1 a\n+ 1 b\n- 2 x\n- 1 x\n- 1 x\n+ 1 c");
+        assert_eq!(test.lines(), ["+ 1 a", "- 1 a", "+ 1 b", "- 1 b", "+ 1 c"]);
+        assert_eq!(test.operator().counts(), Counts::default());
+    }
+
+    #[test]
+    fn a_retraction_gets_the_latest_row_of_its_key_also_after_a_restore() {
+        let mut test = harness(false, None);
+        test.rows("+ 1 a\n+ 1 b\n+ 1 c\n- 1 x");
+        assert_eq!(test.lines(), ["+ 1 a", "+ 1 b", "+ 1 c", "- 1 c"]);
+        let state = test.snapshot();
+        let mut test = test.restored(&state, 0, 1);
+        test.rows("- 1 x\n- 1 x\n- 1 x");
+        assert_eq!(test.lines(), ["- 1 b", "- 1 a"]);
+        assert_eq!(test.operator().counts().unmatched_retractions, 1);
+        assert!(test.snapshot().is_empty());
+    }
+
+    #[test]
+    fn each_subtask_restores_its_own_keys() {
+        let keys = [own_key(0, 2), own_key(1, 2)];
+        let mut test = harness(true, None);
+        test.rows(&format!("+ {} a\n+ {} a", keys[0], keys[1]));
+        let state = test.snapshot();
+        for (subtask, own) in keys.iter().enumerate() {
+            let mut test = test.restored(&state, subtask, 2);
+            test.rows(&format!("- {} x\n- {} x", keys[0], keys[1]));
+            assert_eq!(test.lines(), [format!("- {own} a")]);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_has_only_the_keys_that_changed() {
+        let mut test = harness(true, None);
+        test.rows(&(0..100).map(|key| format!("+ {key} a")).collect::<Vec<_>>().join("\n"));
+        test.snapshot();
+        test.rows("+ 7 b");
+        assert!(test.delta_rows() <= 2);
+    }
+
+    #[test]
+    fn an_expired_key_is_forgotten_and_its_memory_is_released() {
+        let mut test = harness(true, Some(Duration::from_millis(100)));
+        test.time(0);
+        test.rows(&format!("+ 1 {}\n+ 2 a", "x".repeat(10_000)));
+        test.lines();
+        let full = test.operator().memory_bytes();
+        test.time(90);
+        test.rows("+ 2 a");
+        assert_eq!(test.lines(), ["- 2 a", "+ 2 a"]);
+        test.time(150);
+        assert!(test.operator().memory_bytes() < full - 9_000);
+        test.rows("+ 1 b\n+ 2 b");
+        assert_eq!(test.lines(), ["+ 1 b", "- 2 a", "+ 2 b"]);
+    }
+}
