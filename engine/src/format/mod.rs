@@ -2,13 +2,17 @@
 //!
 //! `csv`, `json` and `parquet` hold the code of each format. `encoder` writes all three.
 
+mod canal;
 mod compression;
 mod csv;
+mod debezium;
 mod decimal_text;
 mod encoder;
+mod envelope;
 mod field;
 mod json;
 mod limits;
+mod maxwell;
 pub mod message;
 mod parquet;
 mod raw;

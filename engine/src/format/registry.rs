@@ -4,7 +4,13 @@ use super::message::MessageFormat;
 use crate::option::{OptionError, OptionResult, suggest};
 
 /// All formats, in the order of their names.
-const FORMATS: &[&dyn MessageFormat] = &[&super::json::JsonFormat, &super::raw::RawFormat];
+const FORMATS: &[&dyn MessageFormat] = &[
+    &super::canal::CanalFormat,
+    &super::debezium::DebeziumFormat,
+    &super::json::JsonFormat,
+    &super::maxwell::MaxwellFormat,
+    &super::raw::RawFormat,
+];
 
 /// Returns all message formats.
 pub fn message_formats() -> impl Iterator<Item = &'static dyn MessageFormat> {
