@@ -279,13 +279,14 @@ impl<'a> Binder<'a> {
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let table = &table.seen_with(self.context.semantics());
+        let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
         let lines = table.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened =
             table.physical_columns().any(|column| coarser_unit(&column.declared).is_some());
-        if !computed && !shortened && table.watermark.is_none() && lines.is_none() {
+        let has_changes = table.emits_changes();
+        if !computed && !shortened && !has_changes && table.watermark.is_none() && lines.is_none() {
             return Ok(source);
         }
         let name = TableReference::bare(table.name.as_str());
@@ -308,6 +309,9 @@ impl<'a> Binder<'a> {
                     self.expression(expr, scan.schema())?.alias(&column.name)
                 }
             });
+        }
+        if has_changes {
+            return Ok(Arc::new(PlannedRelation::new(self.changes(table, &scan, columns)?)));
         }
         let mut builder = LogicalPlanBuilder::from(scan);
         if computed {

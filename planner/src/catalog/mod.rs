@@ -9,7 +9,9 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
-use rainstorm_engine::connector::{POSITIONS, TableOptions, dialect_of, supplies_positions};
+use rainstorm_engine::connector::{
+    POSITIONS, SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
+};
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::{Zone, instant_type, without_instants};
@@ -141,6 +143,16 @@ impl TableDefinition {
         }
     }
 
+    /// Returns the changes that the table's source emits, or `None` if the table cannot be read.
+    pub(crate) fn source_mode(&self) -> Option<SourceMode> {
+        capabilities(&self.connector, &self.connector_options()).ok()?.source
+    }
+
+    /// Returns whether the table's source emits retractions or deletions.
+    pub(crate) fn emits_changes(&self) -> bool {
+        self.source_mode().is_some_and(|mode| mode != SourceMode::Insert)
+    }
+
     /// Returns a changelog table as a plain table of its lines: the row kind, then the physical
     /// columns. Returns `None` for other tables.
     pub(crate) fn lines(&self) -> Option<Self> {
@@ -180,7 +192,7 @@ impl TableDefinition {
     /// Returns the table with the columns that order its rows, if its connector supplies them.
     pub(crate) fn with_positions(&self) -> Option<Self> {
         let is_plain = !self.options.contains_key(CHANGELOG_MODE);
-        if !is_plain || !supplies_positions(&self.connector) {
+        if !is_plain || !supplies_positions(&self.connector) || self.emits_changes() {
             return None;
         }
         let mut table = self.clone();

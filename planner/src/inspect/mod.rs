@@ -13,6 +13,9 @@ use datafusion::logical_expr::Expr;
 use rainstorm_engine::connector::ConnectorInfo;
 use rainstorm_engine::connector::datagen::FIELD_OPTIONS_PREFIX;
 use rainstorm_engine::connector::{self};
+use rainstorm_engine::connector::{PRIMARY_KEY, SourceMode};
+use rainstorm_engine::graph::EMITS_CHANGES;
+use rainstorm_engine::option::metadata_field_name;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
@@ -32,6 +35,15 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
         let message = format!("table '{}': {error}", table.name);
         fail(SqlError::at(SqlErrorCode::InvalidOption, Span::empty(), message))
     })
+}
+
+/// Returns the names of a table's metadata fields in which a retraction differs from its row.
+pub(crate) fn varying_metadata(table: &TableDefinition) -> Vec<String> {
+    let known = connector::named(&table.connector).map(|it| it.metadata(&table.options));
+    let varying = known.into_iter().flatten().filter(|column| !column.is_constant);
+    let schema = table.physical_schema();
+    let names = varying.map(|column| metadata_field_name(&column.key));
+    names.filter(|name| schema.column_with_name(name).is_some()).collect()
 }
 
 /// Returns whether a predicate can be pushed down into a table's source.
@@ -55,6 +67,14 @@ pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
 /// Returns the options for reading a table. For `datagen` they include the declared column lengths.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
     let mut options = table.options.clone();
+    if table.emits_changes() {
+        options.insert(EMITS_CHANGES.to_owned(), String::new());
+    }
+    if table.source_mode() == Some(SourceMode::Upsert) {
+        let key = table.connector_options().primary_key;
+        let key: Vec<String> = key.iter().map(ToString::to_string).collect();
+        options.insert(PRIMARY_KEY.to_owned(), key.join(";"));
+    }
     if table.connector == "datagen" {
         for column in table.physical_columns() {
             if let Some(length) = declared_length(&column.declared) {

@@ -33,8 +33,8 @@ use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
 use crate::stream::{
-    Derived, Results, SessionTable, StateTtl, TemporalTable, TopN, Watermark, WindowPart,
-    WindowTable, derive, node_of, unaliased,
+    ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
+    TopN, Watermark, WindowPart, WindowTable, derive, node_of, unaliased,
 };
 
 /// Lowers one or more plans into a single job graph.
@@ -192,6 +192,12 @@ impl<'a> Lowering<'a> {
         let plan = node.plan;
         if let Some(top) = node_of::<TopN>(plan) {
             return self.top_n(top, node, input);
+        }
+        if let Some(normalize) = node_of::<ChangelogNormalize>(plan) {
+            return self.normalize(normalize, input);
+        }
+        if node_of::<ChangelogLines>(plan).is_some() {
+            return self.changelog_lines(node, input);
         }
         if let Some(table) = node_of::<WindowTable>(plan) {
             return self.window_table(table, input);

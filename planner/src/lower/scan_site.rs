@@ -63,6 +63,7 @@ impl ScanSite {
                 let schema = projection.input.schema();
                 // The source computes a site's columns before it has a watermark.
                 if reads_watermark(plan)
+                    || projection.expr.iter().any(|expr| site.must_remember(expr))
                     || site.repeats_work(&projection.expr, schema)
                     || projection.expr.iter().any(|expr| site.inlines_too_much(expr, schema))
                 {
@@ -100,6 +101,7 @@ impl ScanSite {
                 index.is_ok_and(|index| site.columns[index].is_volatile())
             };
             if holds_subquery(condition)
+                || site.must_remember(condition)
                 || site.inlines_too_much(condition, schema)
                 || condition.column_refs().into_iter().any(is_volatile)
             {
@@ -111,6 +113,11 @@ impl ScanSite {
             filters.push(condition);
         }
         Some(site)
+    }
+
+    /// Returns whether the value of an expression must be stored for the retraction of its row.
+    fn must_remember(&self, expr: &Expr) -> bool {
+        expr.is_volatile() && self.table.emits_changes()
     }
 
     /// Replaces the plan's columns with their definitions over the table's columns.

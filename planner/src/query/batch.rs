@@ -262,7 +262,7 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     Err(fail(unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)))
 }
 
-/// Rejects our extension nodes, which only the streaming engine supports.
+/// Rejects our extension nodes and sources of changes, which only the streaming engine supports.
 fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some() {
@@ -270,6 +270,10 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
         } else if node_of::<WindowTable>(node).is_some() || node_of::<SessionTable>(node).is_some()
         {
             "a windowing function"
+        } else if let LogicalPlan::TableScan(scan) = node
+            && CatalogTable::definition_of(&scan.source).is_some_and(|it| it.emits_changes())
+        {
+            "a source of changes"
         } else {
             return Ok(TreeNodeRecursion::Continue);
         };

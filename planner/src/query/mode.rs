@@ -36,6 +36,8 @@ pub(super) struct Inputs {
     suits_batch: bool,
     /// Whether a table is a pipe or standard input.
     reads_pipe: bool,
+    /// Whether a source emits changes, which only the streaming engine applies.
+    reads_changes: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
 }
@@ -51,6 +53,7 @@ impl Inputs {
             are_files: true,
             suits_batch: false,
             reads_pipe: false,
+            reads_changes: false,
             ordered_calls: Vec::new(),
         };
         plan.apply_with_subqueries(|node| {
@@ -60,6 +63,7 @@ impl Inputs {
                     Some(table) => {
                         let is_pipe = is_read_once(&table.connector, &table.options);
                         inputs.reads_pipe |= is_pipe;
+                        inputs.reads_changes |= table.emits_changes();
                         inputs.are_files &= table.connector == "filesystem" && !is_pipe;
 
                         if !describe(table)?.bounded {
@@ -138,6 +142,7 @@ pub(super) fn choose<S, B>(
     batch: impl FnOnce() -> Result<B, BatchError>,
 ) -> Result<Planned<S, B>, SqlErrors> {
     match (mode, &inputs.unbounded) {
+        (_, None) if inputs.reads_changes => stream(Coverage::All).map(Planned::Stream),
         // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
         (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
         {

@@ -8,6 +8,7 @@ mod batch;
 mod constants;
 mod expression;
 mod grouping_sets;
+mod metadata;
 pub(crate) mod nested_fields;
 mod overrides;
 mod top_n;
@@ -113,7 +114,10 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
             &|expr, schema| Ok(casts::eliminate_casts(expr, schema)),
         ],
     )?;
-    let plan = top_n::drop_unused_ranks(run(last_rules(), plan)?)?;
+    let plan = metadata::drop_unused_normalizations(run(last_rules(), plan)?)?;
+    // Their keys may no longer be needed.
+    let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
+    let plan = top_n::drop_unused_ranks(plan)?;
     Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
 }
 

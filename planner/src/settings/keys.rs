@@ -54,6 +54,7 @@ pub(super) const RUNTIME_MODE: &str = "execution.runtime-mode";
 pub(super) const TIME_ZONE: &str = "table.local-time-zone";
 pub(super) const DIALECT: &str = "table.sql-dialect";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
+pub(super) const CDC_DUPLICATES: &str = "table.exec.source.cdc-events-duplicate";
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
@@ -199,6 +200,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "error",
         kind: Kind::OneOf(&["error", "wrap"]),
         description: "on integer overflow: error fails the query, wrap wraps around as in Flink",
+    },
+    Key {
+        name: CDC_DUPLICATES,
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether changelogs may repeat changes; they are then applied by PRIMARY KEY",
     },
     Key {
         name: IDLE_TIMEOUT,

@@ -220,6 +220,11 @@ impl Settings {
         }
     }
 
+    /// Returns `table.exec.source.cdc-events-duplicate`.
+    pub(crate) fn repeats_changes(&self) -> bool {
+        self.value(keys::CDC_DUPLICATES).eq_ignore_ascii_case("true")
+    }
+
     /// Returns `execution.runtime-mode`.
     pub(crate) fn runtime_mode(&self) -> RuntimeMode {
         match self.value(RUNTIME_MODE).to_ascii_lowercase().as_str() {

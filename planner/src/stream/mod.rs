@@ -8,6 +8,7 @@
 //! own.
 
 mod aggregate;
+mod changes;
 mod check;
 mod deduplication;
 mod interval;
@@ -27,6 +28,7 @@ use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::graph::ChangelogMode;
 
 pub(crate) use aggregate::{GroupWindow, emission};
+pub(crate) use changes::{ChangelogLines, ChangelogNormalize, Normalization};
 pub(crate) use check::check;
 pub(crate) use deduplication::waits_above_deduplication;
 pub(crate) use interval::Bounds;

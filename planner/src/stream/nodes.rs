@@ -19,6 +19,7 @@ use rainstorm_engine::graph::Window;
 use rainstorm_engine::time::{Zone, instant_type};
 use rainstorm_engine::wording::describe_ms;
 
+use super::changes::{ChangelogLines, ChangelogNormalize};
 use super::pinned::{Pinned, Sealed};
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
@@ -100,7 +101,18 @@ macro_rules! known_nodes {
     };
 }
 
-known_nodes!(Watermark, WindowTable, SessionTable, TemporalTable, TopN, StateTtl, Pinned, Sealed);
+known_nodes!(
+    Watermark,
+    WindowTable,
+    SessionTable,
+    TemporalTable,
+    TopN,
+    StateTtl,
+    Pinned,
+    Sealed,
+    ChangelogNormalize,
+    ChangelogLines
+);
 
 /// Wraps a node as a plan.
 pub(crate) fn plan_of(node: impl Node) -> LogicalPlan {

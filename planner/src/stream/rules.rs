@@ -7,7 +7,7 @@ use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable, LogicalPlan, TableScan, Union, Unnest,
 };
 use rainstorm_engine::function::{CURRENT_WATERMARK, sql_name};
-use rainstorm_engine::graph::hash_of;
+use rainstorm_engine::graph::{ChangelogMode, hash_of};
 use rainstorm_engine::time::without_instants;
 
 use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
@@ -27,7 +27,7 @@ pub(super) fn properties(
 ) -> Result<Properties> {
     let columns = plan.schema().fields().len();
     Ok(match plan {
-        LogicalPlan::TableScan(table) => Properties::plain(columns, is_bounded(table)?),
+        LogicalPlan::TableScan(table) => scanned(table)?,
         LogicalPlan::Values(_) | LogicalPlan::EmptyRelation(_) => Properties::plain(columns, true),
         LogicalPlan::Projection(projection) => {
             let known = projected(&projection.expr, projection.input.schema(), only(inputs)?);
@@ -75,11 +75,19 @@ pub(super) fn only<'a>(inputs: &[&'a Properties]) -> Result<&'a Properties> {
 }
 
 /// Views have been inlined by the time that this is called.
-fn is_bounded(table: &TableScan) -> Result<bool> {
-    match CatalogTable::definition_of(&table.source) {
-        Some(definition) => Ok(describe(definition)?.bounded),
-        None => Ok(true),
+fn scanned(scan: &TableScan) -> Result<Properties> {
+    let fields = scan.projected_schema.fields();
+    let Some(table) = CatalogTable::definition_of(&scan.source) else {
+        return Ok(Properties::plain(fields.len(), true));
+    };
+    let mut known = Properties::plain(fields.len(), describe(table)?.bounded);
+    if table.emits_changes() {
+        let place = |name: &String| Some(fields.find(name)?.0);
+        let key: Option<Vec<usize>> = table.primary_key.iter().map(place).collect();
+        known.upsert_keys.extend(key.filter(|key| !key.is_empty()));
+        known.changes = ChangelogMode::Retract;
     }
+    Ok(known)
 }
 
 /// A row is emitted once per element, and keeps its time attributes.

@@ -113,11 +113,15 @@ fn check_changelog(
         .into());
     }
     let Some(name) = table.options.get(CHANGELOG_COLUMN) else { return Ok(()) };
+    let option = options.iter().find(|option| option.key == CHANGELOG_COLUMN);
+    let span = option.map_or(whole, |option| option.value_span);
+    if table.emits_changes() {
+        let message = "'changelog.column' cannot be used with a format whose messages are changes";
+        return Err(SqlError::at(SqlErrorCode::InvalidOption, span, message).into());
+    }
     if !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
         return Ok(());
     }
-    let option = options.iter().find(|option| option.key == CHANGELOG_COLUMN);
-    let span = option.map_or(whole, |option| option.value_span);
     let message = format!(
         "column '{name}' is the 'changelog.column' and cannot be declared as a table column"
     );

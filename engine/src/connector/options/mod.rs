@@ -40,7 +40,7 @@ pub const POSITIONS: &str = "order columns";
 
 /// Returns whether the planner adds an option to a table's definition.
 pub(super) fn is_set_by_planner(key: &str) -> bool {
-    [DIALECT, POSITIONS, PRIMARY_KEY].contains(&key)
+    [DIALECT, POSITIONS, PRIMARY_KEY, crate::graph::EMITS_CHANGES].contains(&key)
 }
 
 /// Returns whether an option is for the planner or the task, so that a connector may ignore it.

@@ -12,7 +12,7 @@ use crate::batch::columns::cast_to_field;
 use crate::batch::size::allocated_bytes;
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogNormalizeSpec, OperatorNode};
-use crate::hash::hash_columns;
+use crate::hash::{hash_columns, hash_keys, key_group};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
@@ -35,6 +35,7 @@ const VERSION: u16 = 1;
 /// in the order of their arrival.
 pub(crate) struct ChangelogNormalize {
     keys: Vec<usize>,
+    partition_by: Vec<usize>,
     replaces: bool,
     schema: SchemaRef,
     table: KeyedTable,
@@ -100,6 +101,7 @@ impl ChangelogNormalize {
         let ttl = context.ttl_of(spec.ttl).filter(|_| !keys.is_empty());
         Ok(Self {
             keys: spec.keys.clone(),
+            partition_by: spec.partition_by.clone(),
             replaces: spec.replaces,
             schema: Arc::clone(&node.output),
             table: KeyedTable::new("rows", VERSION, GroupTable::new(&keys)?, ttl),
@@ -150,8 +152,10 @@ impl ChangelogNormalize {
         }
         let ids: Vec<u32> = stored.iter().map(|(id, _)| *id).collect();
         let columns = self.decode(stored.iter().map(|(_, row)| parser.parse(row)))?;
-        let key_groups = self.table.key_groups(&ids, self.key_group_count);
-        self.table.save(&ids, unnamed_batch(columns, ids.len())?, key_groups, writer)
+        let rows = unnamed_batch(columns, ids.len())?;
+        let hashes = hash_keys(&rows, &self.partition_by)?.into_iter();
+        let key_groups = hashes.map(|hash| key_group(hash, self.key_group_count)).collect();
+        self.table.save(&ids, rows, key_groups, writer)
     }
 }
 
@@ -258,7 +262,7 @@ mod tests {
     const COLUMNS: &str = "k:int v:text";
 
     fn harness(replaces: bool, ttl: Option<Duration>) -> Harness {
-        let spec = ChangelogNormalizeSpec { keys: vec![0], replaces, ttl };
+        let spec = ChangelogNormalizeSpec { keys: vec![0], partition_by: vec![0], replaces, ttl };
         Harness::new(OperatorSpec::ChangelogNormalize(spec), &[COLUMNS], COLUMNS)
     }
 

@@ -2,6 +2,8 @@
 //!
 //! A retract changelog becomes a sum of weights for each distinct row. An upsert table becomes the
 //! last line of each key. Neither depends on the order in which the lines are read.
+//!
+//! A source that emits changes itself is planned in `source`.
 
 use datafusion::common::Column;
 use datafusion::common::tree_node::TreeNode;
@@ -14,6 +16,7 @@ use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
 mod sessions;
+mod source;
 mod windows;
 
 pub(super) use self::windows::window_changelog_lines;

@@ -9,17 +9,20 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
+use super::source::has_source_changes;
 use super::{columns, counts_copies, sessions, standing};
 use crate::inspect::internal_name;
 use crate::stream::{
-    Pinned, TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
+    ChangelogLines, Pinned, TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of,
+    time_of, unaliased,
 };
 use crate::walk::{is_subquery, walk};
 
 const KIND: &str = "kind of the change";
 
 /// Assigns the lines of a changelog to windows and sums them in each, so that a window emits its
-/// net rows once. All other nodes see no watermark, because a row of any age can change.
+/// net rows once. The other nodes above a changelog table see no watermark, because a row of any
+/// age can change.
 pub(in crate::bind) fn window_changelog_lines(
     plan: LogicalPlan,
     functions: &Registry,
@@ -52,7 +55,7 @@ fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<Logi
 
 fn without_watermark(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     Ok(match node_of::<Watermark>(&plan) {
-        Some(watermark) if is_updated(&watermark.input)? => {
+        Some(watermark) if is_updated(&watermark.input)? && !has_source_changes(&plan) => {
             Transformed::yes(watermark.input.clone())
         }
         _ => Transformed::no(plan),
@@ -68,6 +71,10 @@ pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<Logi
 /// Returns the changes of a plan, with the row kind as the last column, if each change derives from
 /// one line of a changelog.
 fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    if has_source_changes(plan) {
+        let kind = internal_name(KIND, &[plan.schema()]);
+        return Ok(Some(plan_of(ChangelogLines::try_new(plan.clone(), kind)?)));
+    }
     if matches!(plan, LogicalPlan::Unnest(_)) {
         return scanned(plan);
     }

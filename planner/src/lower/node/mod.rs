@@ -1,7 +1,8 @@
 //! Lowering of each kind of plan node to operators.
 
 pub(super) mod aggregate;
-pub(super) mod join;
+pub(super) mod changes;
+mod join;
 pub(super) mod join_names;
 pub(super) mod keyed;
 pub(super) mod materialize;

@@ -102,11 +102,13 @@ impl Lowering<'_> {
             spec.watermark = watermark;
         }
         let node_schema = if prepared_at_source { output } else { schema };
+        let changelog =
+            if spec.emits_changes() { ChangelogMode::Retract } else { ChangelogMode::AppendOnly };
         let node = self.flow.add(FlowNode {
             kind: FlowKind::Source(Box::new(spec)),
             ports: Vec::new(),
             schema: node_schema,
-            changelog: ChangelogMode::AppendOnly,
+            changelog,
             parallelism: self.parallelism,
             partitioned: None,
         });

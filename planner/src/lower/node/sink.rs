@@ -18,9 +18,10 @@ use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::inspect::describe;
 use crate::lower::Lowering;
-use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
+use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_of};
+use crate::lower::node::upsert::is_in_key_order;
 use crate::lower::relation::Relation;
-use crate::stream::{Properties, Results, waits_above_deduplication};
+use crate::stream::{Derived, Properties, Results, waits_above_deduplication};
 
 impl Lowering<'_> {
     /// Lowers an INSERT. The plan's columns are the table's physical columns.
@@ -42,22 +43,13 @@ impl Lowering<'_> {
                 .unsupported("LIMIT over an unbounded updating input", "use a bounded source");
         }
         self.check_mode(table, mode, changelog)?;
-        let mut nodes = self.laid_out(&input, plan.schema())?;
+        let nodes = self.laid_out(&input, plan.schema())?;
         let mut spec = SinkSpec {
             changelog,
             upsert_key: upsert_key(&derived.properties),
             ..sink_of(table, overwrite)
         };
-        // All changes of one key go through one writer, in their order.
-        let primary_key = table.connector_options().primary_key;
-        let keyed = changelog == ChangelogMode::Retract && !primary_key.is_empty();
-        if keyed && table.has_upserts() {
-            nodes = self.latest_of_keys(nodes, &primary_key, plan.schema())?;
-            spec.upsert_key = Some(primary_key.clone());
-        }
-        let keyed = keyed || table.has_upserts();
-        let distribution =
-            if keyed { Distribution::Keys(primary_key) } else { Distribution::Forward };
+        let (nodes, distribution) = self.in_order(nodes, &derived, (table, mode), &mut spec)?;
         let parallelism = Relation { nodes: nodes.clone(), ..input }.parallelism(&self.flow);
         let port = Port { from: nodes, distribution };
         match table.lines() {
@@ -67,6 +59,45 @@ impl Lowering<'_> {
             None => self.add_sink(spec, port, parallelism),
         }
         Ok(())
+    }
+
+    /// Sends all changes of one key to one writer, in their order, and in the form that the table
+    /// takes. Sets the upsert key of `spec` if the table's key is that of the changes.
+    fn in_order(
+        &mut self,
+        mut nodes: Vec<FlowId>,
+        query: &Derived<'_>,
+        (table, mode): (&TableDefinition, SinkMode),
+        spec: &mut SinkSpec,
+    ) -> Result<(Vec<FlowId>, Distribution)> {
+        let key = table.connector_options().primary_key;
+        let retracts = spec.changelog == ChangelogMode::Retract;
+        // The readers of such a table apply its changes in their order.
+        let is_replayed = mode == SinkMode::Upsert || table.emits_changes();
+        let mut parallelisms = nodes.iter().map(|node| self.flow.node(*node).parallelism);
+        let first = parallelisms.next();
+        let is_redistributed = table.options.contains_key("sink.parallelism")
+            || (is_replayed && parallelisms.any(|other| Some(other) != first));
+        if key.is_empty() && retracts && is_redistributed {
+            // With round robin, a retraction could overtake its row.
+            let row = || (0..query.plan.schema().fields().len()).collect();
+            let key = spec.upsert_key.clone().filter(|key| !key.is_empty()).unwrap_or_else(row);
+            return Ok((nodes, Distribution::Keys(key)));
+        }
+        if key.is_empty() || !(retracts || is_replayed || table.has_upserts()) {
+            return Ok((nodes, Distribution::Forward));
+        }
+        if retracts && (table.has_upserts() || (is_replayed && !is_in_key_order(query, &key))) {
+            nodes = self.latest_of_keys(nodes, &key, query.plan.schema())?;
+            spec.upsert_key = Some(key.clone());
+        }
+        if retracts && mode == SinkMode::Upsert {
+            nodes = self.upserts(&nodes, &key);
+        }
+        if is_replayed {
+            spec.upsert_key = Some(key.clone());
+        }
+        Ok((nodes, Distribution::Keys(key)))
     }
 
     /// Lowers an INSERT whose query runs in batch mode. The query's columns are the table's

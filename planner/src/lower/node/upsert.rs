@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use datafusion::common::{DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
-use datafusion::logical_expr::Operator;
+use datafusion::logical_expr::{LogicalPlan, Operator};
 use datafusion::physical_expr::expressions::{Column, binary, lit};
 use rainstorm_engine::RowKind;
 use rainstorm_engine::graph::ChangelogMode::Retract;
-use rainstorm_engine::graph::{Emit, OperatorSpec, Ranking, SortKey, TopNSpec};
+use rainstorm_engine::graph::{
+    DropUpdateBeforeSpec, Emit, OperatorSpec, Ranking, SortKey, TopNSpec,
+};
 
 use crate::lower::Lowering;
 use crate::lower::flow::FlowId;
 use crate::lower::relation::Relation;
+use crate::stream::{ChangelogNormalize, Derived, StateTtl, TopN, Watermark, column_of, node_of};
 
 impl Lowering<'_> {
     /// Emits the most recent live row of each key. If that row is retracted, the previous one
@@ -44,6 +47,16 @@ impl Lowering<'_> {
         self.laid_out(&latest, schema)
     }
 
+    /// Turns changes into upserts. This precedes any exchange, which may separate the two rows of
+    /// an update.
+    pub(in crate::lower) fn upserts(&mut self, nodes: &[FlowId], keys: &[usize]) -> Vec<FlowId> {
+        let upserts = |node: &FlowId| {
+            let spec = OperatorSpec::DropUpdateBefore(DropUpdateBeforeSpec { keys: keys.to_vec() });
+            self.flow.chain(*node, spec, Arc::clone(self.flow.schema(*node)), Some)
+        };
+        nodes.iter().map(upserts).collect()
+    }
+
     /// Drops the `-U` lines, which an upsert table does not need.
     pub(in crate::lower) fn without_replaced(&mut self, lines: FlowId) -> Result<FlowId> {
         let schema = Arc::clone(self.flow.schema(lines));
@@ -51,5 +64,35 @@ impl Lowering<'_> {
         let replaced = lit(ScalarValue::new_utf8view(RowKind::UpdateBefore.symbol()));
         let filter = OperatorSpec::Filter(binary(kind, Operator::NotEq, replaced, &schema)?);
         Ok(self.flow.chain(lines, filter, schema, Some))
+    }
+}
+
+/// Returns whether a node has at most one row for each value of `key`, and emits the changes of
+/// that value in order. A unique key is not enough: behind a join, the new row of an update can
+/// overtake the retraction of the old one.
+pub(super) fn is_in_key_order(node: &Derived<'_>, key: &[usize]) -> bool {
+    let is_covered = |columns: &Vec<usize>| columns.iter().all(|column| key.contains(column));
+    let is_unique = node.properties.upsert_keys.iter().any(is_covered);
+    match (node.plan, node.inputs.as_slice()) {
+        (LogicalPlan::TableScan(_) | LogicalPlan::Aggregate(_), _) => is_unique,
+        (LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_), [input]) => {
+            is_in_key_order(input, key)
+        }
+        (LogicalPlan::Projection(select), [input]) => {
+            let origin = |column: &usize| column_of(&select.expr[*column], select.input.schema());
+            is_in_key_order(input, &key.iter().filter_map(origin).collect::<Vec<_>>())
+        }
+        (plan, [input]) => {
+            if let Some(top) = node_of::<TopN>(plan) {
+                let keys = top.keys.iter().map(|it| column_of(it, top.input.schema()));
+                let is_local = keys.collect::<Option<Vec<_>>>().as_ref().is_some_and(is_covered);
+                return is_local && is_unique && top.ranking == Ranking::RowNumber && top.last == 1;
+            }
+            let passes =
+                node_of::<Watermark>(plan).is_some() || node_of::<StateTtl>(plan).is_some();
+            (passes && is_in_key_order(input, key))
+                || (is_unique && node_of::<ChangelogNormalize>(plan).is_some())
+        }
+        _ => false,
     }
 }
