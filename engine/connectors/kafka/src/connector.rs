@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 
 use rainstorm_engine::connector::{
-    Capabilities, Connector, FormatSlot, SinkMode, SourceMode, TableOptions,
+    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SourceMode, SourceRef,
+    TableOptions,
 };
+use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::option::{
     MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options,
 };
 
 use crate::client::Properties;
 use crate::options::{KEY_SLOT, SHORT_VALUE_SLOT, TOPIC, TOPIC_PATTERN, VALUE_SLOT, scan};
-use crate::table::{KafkaTable, TableKind, value_format};
-use crate::{metadata, options};
+use crate::table::{KafkaTable, TableKind, Topics, value_format};
+use crate::{metadata, options, source};
 
 type Values = BTreeMap<String, String>;
 
@@ -46,12 +48,20 @@ impl Connector for Kafka {
         describe(TableKind::Plain, table)
     }
 
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        source::create(TableKind::Plain, spec, context)
+    }
+
     fn identifies_data(&self, key: &str) -> bool {
         identifies_data(key)
     }
 
     fn warnings(&self, options: &Values) -> Vec<String> {
         warnings(TableKind::Plain, options)
+    }
+
+    fn overlap(&self, one: &Values, other: &Values) -> bool {
+        overlap(TableKind::Plain, one, other)
     }
 }
 
@@ -72,8 +82,24 @@ impl Connector for UpsertKafka {
         metadata::columns(value_format(TableKind::Upsert, &Options::new(options)))
     }
 
+    fn refusal(&self, key: &str, _options: &Values) -> Option<OptionError> {
+        let reason = match key {
+            "format" => "; set 'key.format' and 'value.format'",
+            "key.fields" => ": the key of its messages is the PRIMARY KEY",
+            _ if key.starts_with("scan.startup.") => {
+                ": it reads from the earliest offset, because it needs the row of every key"
+            }
+            _ => return None,
+        };
+        Some(OptionError::unknown_key(self.name(), key, reason))
+    }
+
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
         describe(TableKind::Upsert, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        source::create(TableKind::Upsert, spec, context)
     }
 
     fn identifies_data(&self, key: &str) -> bool {
@@ -82,6 +108,10 @@ impl Connector for UpsertKafka {
 
     fn warnings(&self, options: &Values) -> Vec<String> {
         warnings(TableKind::Upsert, options)
+    }
+
+    fn overlap(&self, one: &Values, other: &Values) -> bool {
+        overlap(TableKind::Upsert, one, other)
     }
 }
 
@@ -102,7 +132,7 @@ fn describe(kind: TableKind, definition: &TableOptions) -> OptionResult<Capabili
             return Err(OptionError::new(OptionSubject::Connector, message));
         }
     };
-    let bounded = table.options.choice(&scan::BOUNDED_MODE)? != scan::BOUNDED_MODE.default;
+    let bounded = source::validate(&table)?;
     Ok(Capabilities { source: Some(source), sink: Some(sink), bounded })
 }
 
@@ -112,6 +142,17 @@ fn identifies_data(key: &str) -> bool {
     [TOPIC, TOPIC_PATTERN, scan::BOUNDED_MODE, scan::BOUNDED_OFFSETS, scan::BOUNDED_TIMESTAMP]
         .iter()
         .any(|option| option.key == key)
+}
+
+/// Only a bounded scan waits for an earlier INSERT into its topic. An unbounded one runs beside it.
+fn overlap(kind: TableKind, read: &Values, written: &Values) -> bool {
+    let (read, written) = (Options::new(read), Options::new(written));
+    let is_bounded =
+        read.choice(&scan::BOUNDED_MODE).is_ok_and(|it| it != scan::BOUNDED_MODE.default);
+    let is_read = |topic| Topics::parse(kind, &read).is_ok_and(|topics| topics.contains(topic));
+    is_bounded
+        && read.string(&options::BOOTSTRAP_SERVERS) == written.string(&options::BOOTSTRAP_SERVERS)
+        && written.list(&TOPIC).into_iter().any(is_read)
 }
 
 fn warnings(kind: TableKind, options: &Values) -> Vec<String> {

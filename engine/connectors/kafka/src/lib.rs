@@ -8,6 +8,7 @@ mod client;
 mod connector;
 mod metadata;
 mod options;
+mod source;
 mod table;
 
 pub use self::connector::{Kafka, UpsertKafka};

@@ -69,6 +69,8 @@ impl ClientContext for Diagnostics {
     fn error(&self, error: KafkaError, reason: &str) {
         let code = error.rdkafka_error_code();
         let kind = match code {
+            // The connection broke during the login. `Local:` begins librdkafka's own causes.
+            Some(Code::Authentication) if reason.contains("Local: ") => ClientErrorKind::Transient,
             Some(Code::Authentication) => ClientErrorKind::Denied,
             Some(Code::SSL | Code::BrokerTransportFailure)
                 if CERTIFICATE_FAILURES.iter().any(|failure| reason.contains(failure)) =>

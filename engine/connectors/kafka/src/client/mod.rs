@@ -5,11 +5,17 @@
 //! when a client is dropped, so those happen on threads of their own (`background`).
 
 mod background;
+mod consuming;
 mod diagnostics;
 mod error;
+#[cfg(test)]
+pub(crate) mod mock;
 mod properties;
 mod settings;
 
+pub(crate) use self::consuming::{
+    Cluster, Consumer, Contents, LogEnd, MessageTime, Messages, OffsetQuery, PartitionId, Stop,
+};
 pub(crate) use self::error::{ClientError, ClientErrorKind, ClientResult};
 pub(crate) use self::properties::Properties;
 pub(crate) use self::settings::Settings;

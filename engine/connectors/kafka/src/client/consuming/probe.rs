@@ -1,0 +1,136 @@
+//! The thread that asks for the ends of a consumer's partitions.
+//!
+//! librdkafka repeats a failed fetch for ever and says little about it. The probe therefore also
+//! finds outages, deleted topics and revoked credentials.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rdkafka::consumer::Consumer as _;
+use rdkafka::error::{KafkaError, KafkaResult};
+
+use super::cluster::{OffsetQuery, list_offsets, partition_count};
+use super::context::{Client, lock};
+use super::events::Assignment;
+use super::partition::{LogEnd, PartitionId, Watched};
+use crate::client::{ClientError, ClientErrorKind};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The timeout of a request, beside the wait of the fetch that precedes it on its connection.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a topic is missing or access is denied before that counts. A broker that has just
+/// started may not know every topic and user yet.
+const GRACE: Duration = Duration::from_secs(5);
+
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(super) struct Probe<'a> {
+    client: &'a Client,
+    timeout: Duration,
+    /// When the latest warning was logged, if the latest probe failed.
+    warned_at: Option<Instant>,
+    denied_since: Option<Instant>,
+    missing_since: BTreeMap<PartitionId, Instant>,
+}
+
+impl<'a> Probe<'a> {
+    pub(super) fn new(client: &'a Client) -> Self {
+        let wait =
+            client.context().settings.get("fetch.wait.max.ms").and_then(|it| it.parse().ok());
+        let timeout = TIMEOUT + Duration::from_millis(wait.unwrap_or(0));
+        Self {
+            client,
+            timeout,
+            warned_at: None,
+            denied_since: None,
+            missing_since: BTreeMap::new(),
+        }
+    }
+
+    /// Probes at each interval and at each signal, until the sender is dropped.
+    pub(super) fn run(mut self, assignment: &Mutex<Assignment>, signals: &Receiver<()>) {
+        while signals.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Disconnected) {
+            let partitions = lock(assignment).active.clone();
+            let Some(first) = partitions.first() else { continue };
+            let result = self.probe(&partitions);
+            if lock(assignment).is_closed {
+                return;
+            }
+            match result {
+                Ok(()) => self.succeed(&first.id),
+                Err(error) => self.fail(&partitions, &error),
+            }
+            self.client.context().wake.notify_one();
+        }
+    }
+
+    fn probe(&mut self, partitions: &[Arc<Watched>]) -> KafkaResult<()> {
+        if self.warned_at.is_some() || !self.missing_since.is_empty() {
+            self.find_missing(partitions)?;
+        }
+        let present = || partitions.iter().filter(|it| !self.missing_since.contains_key(&it.id));
+        let ids: Vec<_> = present().map(|partition| partition.id.clone()).collect();
+        let ends = list_offsets(self.client, &ids, OffsetQuery::Latest, self.timeout)?;
+        for (partition, end) in present().zip(ends) {
+            partition.set_log_end(end.map_or(LogEnd::Unknown, LogEnd::At));
+        }
+        Ok(())
+    }
+
+    fn find_missing(&mut self, partitions: &[Arc<Watched>]) -> KafkaResult<()> {
+        let settings = &self.client.context().settings;
+        let mut counts = BTreeMap::new();
+        for partition in partitions {
+            let PartitionId { topic, number } = &partition.id;
+            if !counts.contains_key(topic) {
+                let count = match partition_count(self.client, topic, self.timeout) {
+                    Err(error) if settings.error(&error).kind() == ClientErrorKind::Missing => 0,
+                    count => count?,
+                };
+                counts.insert(topic, count);
+            }
+            if (*number as usize) < counts[topic] {
+                self.missing_since.remove(&partition.id);
+            } else {
+                let since = self.missing_since.entry(partition.id.clone());
+                let is_deleted = since.or_insert_with(Instant::now).elapsed() >= GRACE;
+                partition.set_log_end(if is_deleted { LogEnd::Deleted } else { LogEnd::Unknown });
+            }
+        }
+        Ok(())
+    }
+
+    fn succeed(&mut self, partition: &PartitionId) {
+        self.client.context().diagnostics.clear();
+        self.denied_since = None;
+        if self.warned_at.take().is_some() && self.missing_since.is_empty() {
+            tracing::info!("topic {} can be read again", partition.topic);
+        }
+    }
+
+    fn fail(&mut self, partitions: &[Arc<Watched>], error: &KafkaError) {
+        let context = self.client.context();
+        for partition in partitions {
+            partition.forget_log_end();
+        }
+        let mut topics: Vec<_> = partitions.iter().map(|partition| &*partition.id.topic).collect();
+        topics.sort_unstable();
+        topics.dedup();
+        let action = format!("read topic {} at {}", topics.join(", "), context.settings.brokers());
+        let error = context.diagnostics.explain(error).during(action);
+        if error.kind() != ClientErrorKind::Denied {
+            self.denied_since = None;
+        } else if self.denied_since.get_or_insert_with(Instant::now).elapsed() >= GRACE {
+            // A restart resolves the references again, and so finds a changed password.
+            context.fail(ClientError::new(ClientErrorKind::Transient, error.to_string()));
+        }
+        if self.warned_at.is_none_or(|time| time.elapsed() >= WARNING_INTERVAL) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!("{error}; trying again");
+        }
+    }
+}

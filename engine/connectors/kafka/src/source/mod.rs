@@ -1,0 +1,18 @@
+//! The source of both connectors. A split is a partition.
+//!
+//! `scan` parses where reading starts and ends, `offsets` asks the brokers where that is, and
+//! `enumerator` makes splits of the answer. `reader` takes the messages of its splits from the
+//! client, and `decoder` turns them into rows.
+
+mod columns;
+mod decoder;
+mod enumerator;
+mod offsets;
+mod position;
+mod reader;
+mod scan;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::enumerator::create;
+pub(crate) use self::scan::validate;

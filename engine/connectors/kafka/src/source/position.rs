@@ -1,0 +1,75 @@
+//! A split as checkpoints store it.
+//!
+//! Its id is `TOPIC-PARTITION`. Its position is `{"version":1,"offset":42}`, with `end` if the scan
+//! is bounded, and with `topic_id` once that is known.
+
+use rainstorm_engine::connector::Split;
+use rainstorm_engine::{Error, Result};
+use serde_json::{Value, json};
+
+use crate::client::PartitionId;
+use crate::table::is_topic_name;
+
+const VERSION: u64 = 1;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) partition: PartitionId,
+    /// The next offset to read.
+    pub(super) offset: i64,
+    /// The first offset not to read.
+    pub(super) end: Option<i64>,
+    /// Tells the topic from a later one of the same name, in which the offset means nothing.
+    pub(super) topic_id: Option<String>,
+}
+
+impl Position {
+    pub(super) fn parse(split: &Split) -> Result<Self> {
+        let refuse = |reason: String| Error::Restore {
+            what: format!("the position in Kafka partition {}", split.id),
+            reason,
+        };
+        let stored: Value = serde_json::from_str(&split.position).unwrap_or_default();
+        if let Some(version) = stored["version"].as_u64().filter(|version| *version > VERSION) {
+            return Err(refuse(format!(
+                "it has version {version}, and this release reads up to version {VERSION}: resume \
+                 the job with the release that stopped it, or a later one"
+            )));
+        }
+        let parse = || {
+            let (topic, number) = split.id.rsplit_once('-').filter(|it| is_topic_name(it.0))?;
+            Some(Self {
+                partition: PartitionId { topic: topic.into(), number: number.parse().ok()? },
+                offset: stored["offset"].as_i64().filter(|offset| *offset >= 0)?,
+                end: stored["end"].as_i64(),
+                topic_id: stored["topic_id"].as_str().map(str::to_owned),
+            })
+        };
+        parse().ok_or_else(|| refuse(format!("'{}' is malformed", split.position)))
+    }
+
+    pub(super) fn encode(&self) -> String {
+        let mut stored = json!({ "version": VERSION, "offset": self.offset });
+        if let Some(end) = self.end {
+            stored["end"] = end.into();
+        }
+        if let Some(id) = &self.topic_id {
+            stored["topic_id"] = id.as_str().into();
+        }
+        stored.to_string()
+    }
+
+    pub(super) fn to_split(&self) -> Split {
+        let PartitionId { topic, number } = &self.partition;
+        Split { id: format!("{topic}-{number}"), position: self.encode() }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.end.is_some_and(|end| self.offset >= end)
+    }
+
+    /// Moves forward to an offset, but not past the end.
+    pub(super) fn advance(&mut self, offset: i64) {
+        self.offset = self.offset.max(offset.min(self.end.unwrap_or(i64::MAX)));
+    }
+}

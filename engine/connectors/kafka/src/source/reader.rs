@@ -1,0 +1,330 @@
+//! Reads the partitions of one subtask with one consumer.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use rainstorm_engine::connector::{Fetch, RowDetails, SourceReader, Split};
+use rainstorm_engine::{Error, Result};
+
+use super::decoder::RowDecoder;
+use super::offsets::{LogRange, Loss, has_group, ranges, reset};
+use super::position::Position;
+use crate::client::{
+    ClientError, ClientErrorKind, Cluster, Consumer, Contents, LogEnd, Messages, Settings, Stop,
+};
+
+struct Partition {
+    position: Position,
+    /// What followed the latest messages. It takes effect after their rows have been returned.
+    stop: Option<Stop>,
+    /// Whether the log may continue after the latest message.
+    may_have_more: bool,
+    /// Whether the caller knows that the lag is zero.
+    is_caught_up: bool,
+    /// Whether a problem has been logged since the latest message.
+    has_warned: bool,
+}
+
+/// The result of work that outlives a call of `read`.
+enum Done {
+    Connected(Consumer),
+    Decoded {
+        split: usize,
+        next_offset: i64,
+        decoder: RowDecoder,
+        rows: RecordBatch,
+        details: RowDetails,
+    },
+    /// The ranges of the partitions of a topic in which `split` has lost its position.
+    Ranges {
+        split: usize,
+        loss: Loss,
+        ranges: Vec<(usize, LogRange)>,
+    },
+}
+
+pub(super) struct KafkaReader {
+    settings: Settings,
+    schema: SchemaRef,
+    contents: Contents,
+    /// Whether the other topics are still read after one is deleted.
+    topics_may_vanish: bool,
+    partitions: Vec<Partition>,
+    /// Created at the first read, when the number of partitions is known.
+    consumer: Option<Consumer>,
+    /// `None` while `work` has it.
+    decoder: Option<RowDecoder>,
+    work: Option<BoxFuture<'static, Result<Done>>>,
+}
+
+impl KafkaReader {
+    pub(super) fn new(settings: Settings, decoder: RowDecoder, topics_may_vanish: bool) -> Self {
+        Self {
+            settings,
+            schema: decoder.schema(),
+            contents: decoder.contents(),
+            topics_may_vanish,
+            partitions: Vec::new(),
+            consumer: None,
+            decoder: Some(decoder),
+            work: None,
+        }
+    }
+
+    fn connect(&mut self) {
+        let consumer = Consumer::connect(self.settings.clone(), self.partitions.len());
+        self.work = Some(async { Ok(Done::Connected(consumer.await?)) }.boxed());
+    }
+
+    fn complete(&mut self, done: Done) -> Result<Option<Fetch>> {
+        match done {
+            Done::Connected(mut consumer) => {
+                for (split, partition) in self.partitions.iter_mut().enumerate() {
+                    let Position { partition: id, offset, .. } = &partition.position;
+                    if !partition.position.has_ended() {
+                        consumer.assign(split, id, *offset)?;
+                    }
+                    (partition.stop, partition.may_have_more) = (None, false);
+                }
+                self.consumer = Some(consumer);
+            }
+            Done::Decoded { split, next_offset, decoder, rows, details } => {
+                self.decoder = Some(decoder);
+                self.partitions[split].position.advance(next_offset);
+                return Ok(Some(self.fetch(split, rows, details)));
+            }
+            Done::Ranges { split, loss, ranges } => {
+                for (index, range) in ranges {
+                    let position = &mut self.partitions[index].position;
+                    if index == split || loss == Loss::Recreated || position.offset < *range.start()
+                    {
+                        reset(&self.settings, position, &range, loss)?;
+                    }
+                }
+                // A new consumer has none of the messages that were fetched at the old positions.
+                self.connect();
+            }
+        }
+        Ok(None)
+    }
+
+    fn fetch(&mut self, split: usize, rows: RecordBatch, details: RowDetails) -> Fetch {
+        let is_last = self.partitions[split].position.has_ended();
+        if let (true, Some(consumer)) = (is_last, &mut self.consumer) {
+            consumer.unassign(split);
+        }
+        self.partitions[split].is_caught_up = self.lag(split) == Some(0);
+        Fetch { split, rows, details, is_last }
+    }
+
+    fn empty_fetch(&mut self, split: usize) -> Fetch {
+        self.fetch(split, RecordBatch::new_empty(self.schema.clone()), RowDetails::default())
+    }
+
+    /// Fails if the consumer has, and looks for topics that were created again.
+    fn check_news(&mut self) -> Result<()> {
+        let Some(news) = self.consumer.as_ref().and_then(Consumer::news) else { return Ok(()) };
+        if let Some(failure) = news.failure {
+            return Err(failure.into());
+        }
+        let mut recreated = None;
+        for (split, Partition { position, .. }) in self.partitions.iter_mut().enumerate() {
+            if let Some(id) = news.topic_ids.get(&*position.partition.topic)
+                && position.topic_id.get_or_insert_with(|| id.clone()) != id
+                && !position.has_ended()
+            {
+                recreated = recreated.or(Some(split));
+            }
+        }
+        if let Some(split) = recreated {
+            self.look_up_ranges(split, Loss::Recreated);
+        }
+        Ok(())
+    }
+
+    fn look_up_ranges(&mut self, split: usize, loss: Loss) {
+        let lost = self.partitions[split].position.clone();
+        let positions = self.partitions.iter().map(|partition| &partition.position).enumerate();
+        let (indices, ids): (Vec<_>, Vec<_>) = positions
+            .filter(|(_, it)| it.partition.topic == lost.partition.topic && !it.has_ended())
+            // A partition that was discovered in the new topic has lost nothing.
+            .filter(|(_, it)| it.topic_id == lost.topic_id)
+            .map(|(index, position)| (index, position.partition.clone()))
+            .unzip();
+        let settings = self.settings.clone();
+        let work = async move {
+            let found = Cluster::ask(&settings, move |cluster| ranges(cluster, &ids)).await;
+            let problem = match loss {
+                Loss::OutOfRange => "is out of range",
+                Loss::Recreated => "belongs to a deleted topic",
+            };
+            let action =
+                format!("replace {}, offset {}, which {problem}", lost.partition, lost.offset);
+            let found = found.map_err(|error| error.during(action))?;
+            Ok(Done::Ranges { split, loss, ranges: indices.into_iter().zip(found).collect() })
+        };
+        self.work = Some(work.boxed());
+    }
+
+    /// Starts work on a split, or returns a fetch if only its lag or its end is to be reported.
+    fn visit(&mut self, split: usize) -> Result<Option<Fetch>> {
+        self.partitions[split].is_caught_up &= self.lag(split) == Some(0);
+        loop {
+            if let Some(stop) = self.partitions[split].stop.take() {
+                self.apply(split, stop)?;
+            }
+            let position = &self.partitions[split].position;
+            if self.work.is_some() {
+                return Ok(None);
+            } else if position.has_ended() {
+                return Ok(Some(self.empty_fetch(split)));
+            }
+            let (contents, limit) = (self.contents, position.end.unwrap_or(i64::MAX));
+            let taken = self.consumer.as_mut().and_then(|it| it.take(split, contents, limit));
+            let Some((messages, stop)) = taken else { break };
+            self.partitions[split].stop = Some(stop);
+            if !messages.offsets.is_empty() {
+                return self.decode(split, messages).map(|()| None);
+            }
+        }
+        if self.consumer.as_ref().is_some_and(|it| it.log_end(split) == LogEnd::Deleted) {
+            let kind = if self.topics_may_vanish {
+                ClientErrorKind::Transient
+            } else {
+                ClientErrorKind::Missing
+            };
+            self.apply(split, Stop::Failed(ClientError::new(kind, "the topic has been deleted")))?;
+        }
+        let is_news = !self.partitions[split].is_caught_up && self.lag(split) == Some(0);
+        Ok(is_news.then(|| self.empty_fetch(split)))
+    }
+
+    fn apply(&mut self, split: usize, stop: Stop) -> Result<()> {
+        let partition = &mut self.partitions[split];
+        match stop {
+            Stop::Paused => {}
+            Stop::Reached(offset) => {
+                partition.position.advance(offset);
+                partition.may_have_more = false;
+            }
+            Stop::OutOfRange => self.look_up_ranges(split, Loss::OutOfRange),
+            Stop::Failed(error) => {
+                let Position { partition: id, offset, .. } = &partition.position;
+                let error = error.during(format_args!("read {id}, offset {offset}"));
+                if error.kind() != ClientErrorKind::Transient {
+                    return Err(error.into());
+                } else if !std::mem::replace(&mut partition.has_warned, true) {
+                    tracing::warn!("{error}; trying again");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn decode(&mut self, split: usize, messages: Messages) -> Result<()> {
+        let failed = || Error::Internal("a Kafka reader was used after it had failed".to_owned());
+        let mut decoder = self.decoder.take().ok_or_else(failed)?;
+        let partition = &mut self.partitions[split];
+        (partition.may_have_more, partition.has_warned) = (true, false);
+        let id = partition.position.partition.clone();
+        let next_offset = messages.offsets.last().map_or(0, |offset| offset + 1);
+        let work = async move {
+            let (rows, details) = decoder.decode(id, messages).await?;
+            Ok(Done::Decoded { split, next_offset, decoder, rows, details })
+        };
+        self.work = Some(work.boxed());
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl SourceReader for KafkaReader {
+    fn add(&mut self, split: &Split) -> Result<()> {
+        let position = Position::parse(split)?;
+        if let (false, Some(consumer)) = (position.has_ended(), &mut self.consumer) {
+            consumer.assign(self.partitions.len(), &position.partition, position.offset)?;
+        }
+        self.partitions.push(Partition {
+            position,
+            stop: None,
+            may_have_more: false,
+            is_caught_up: false,
+            has_warned: false,
+        });
+        Ok(())
+    }
+
+    async fn read(&mut self, wanted: &[usize]) -> Result<Fetch> {
+        loop {
+            while let Some(work) = &mut self.work {
+                let done = work.await;
+                self.work = None;
+                if let Some(fetch) = self.complete(done?)? {
+                    return Ok(fetch);
+                }
+            }
+            self.check_news()?;
+            for split in wanted {
+                if self.work.is_none()
+                    && let Some(fetch) = self.visit(*split)?
+                {
+                    return Ok(fetch);
+                }
+            }
+            match self.consumer.as_ref().map(Consumer::changed) {
+                _ if self.work.is_some() => {}
+                Some(changed) => changed.await,
+                None => self.connect(),
+            }
+        }
+    }
+
+    fn position(&self, split: usize) -> String {
+        self.partitions[split].position.encode()
+    }
+
+    fn lag(&self, split: usize) -> Option<u64> {
+        let Partition { position, may_have_more, .. } = &self.partitions[split];
+        if position.has_ended() {
+            return Some(0);
+        }
+        let consumer = self.consumer.as_ref()?;
+        match consumer.log_end(split) {
+            LogEnd::Unknown => None,
+            LogEnd::Deleted => Some(u64::from(consumer.is_ready(split))),
+            LogEnd::At(log_end) => {
+                // The end of the log is up to a second old.
+                let at_least = i64::from(*may_have_more || consumer.is_ready(split));
+                let end = log_end.min(position.end.unwrap_or(i64::MAX));
+                Some((end - position.offset).max(at_least) as u64)
+            }
+        }
+    }
+
+    fn checkpoint_committed(&mut self, splits: &[Split]) {
+        let option = self.settings.get("commit.offsets.on.checkpoint");
+        let is_wanted = option.is_none_or(|value| value.eq_ignore_ascii_case("true"));
+        let Some(consumer) =
+            self.consumer.as_ref().filter(|_| is_wanted && has_group(&self.settings))
+        else {
+            return;
+        };
+        let positions = splits.iter().filter_map(|split| Position::parse(split).ok());
+        let offsets: Vec<_> = positions.map(|it| (it.partition, it.offset)).collect();
+        if !offsets.is_empty() {
+            consumer.commit(offsets);
+        }
+    }
+
+    async fn close(&mut self) {
+        if let Some(consumer) = &self.consumer {
+            consumer.commits_finished().await;
+        }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.consumer.as_ref().map_or(0, Consumer::memory_bytes)
+    }
+}
