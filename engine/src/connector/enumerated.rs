@@ -89,6 +89,10 @@ pub trait SourceReader: Send {
     /// Reports that a checkpoint with these positions has been committed. It must not wait.
     fn checkpoint_committed(&mut self, _splits: &[Split]) {}
 
+    /// Waits until the last committed positions have been delivered. It is called once, after the
+    /// reader's task has ended, and is dropped after a few seconds.
+    async fn close(&mut self) {}
+
     /// Returns the estimated memory held between reads, in bytes.
     fn memory_bytes(&self) -> usize;
 }
