@@ -443,21 +443,6 @@ impl Driver {
             && !self.has_checkpointed
             && failure.is_some_and(|it| matches!(it.kind, ErrorKind::Invalid | ErrorKind::Bug))
     }
-
-    /// Saves the job's status for the next leader, and returns whether that succeeded.
-    fn save_status(&self, status: client::Job) -> impl Future<Output = bool> + Send + 'static {
-        let records = self.runner.node.job_records();
-        async move {
-            let kept = records.save_status(&status).await;
-            if let Err(error) = &kept {
-                tracing::warn!(
-                    job_id = status.id, %error,
-                    "cannot save the job's status; the next leader may not list it"
-                );
-            }
-            kept.is_ok()
-        }
-    }
 }
 
 /// Returns the slots that an attempt uses on each worker: the largest number of subtasks of one

@@ -1,16 +1,37 @@
-//! Logs the state of a job, and saves it for the next leader.
+//! Logs the state of a job, and saves its status for the next leader.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_jobs::{Failure, JobState};
+use rainstorm_proto::client;
 
-use super::JobRunner;
+use super::{Driver, JobRunner};
 use crate::registry::job::Job;
 
 /// The interval between attempts to save the final status of a job.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Driver {
+    /// Saves the job's status for the next leader, and returns whether that succeeded.
+    pub(super) fn save_status(
+        &self,
+        status: client::Job,
+    ) -> impl Future<Output = bool> + Send + 'static {
+        let records = self.runner.node.job_records();
+        async move {
+            let kept = records.save_status(&status).await;
+            if let Err(error) = &kept {
+                tracing::warn!(
+                    job_id = status.id, %error,
+                    "cannot save the job's status; the next leader may not list it"
+                );
+            }
+            kept.is_ok()
+        }
+    }
+}
 
 /// Retries saving a job's final status until the job is removed or started again. An outage of the
 /// store may be the reason why the job ended.
