@@ -52,6 +52,7 @@ pub(crate) fn deploy_request(
         state: deployment.state.iter().map(state_to_wire).collect(),
         state_directory: state_directory.to_owned(),
         writes_as: writes_as.as_str().to_owned(),
+        known_splits: Vec::new(),
     })
 }
 

@@ -4,7 +4,9 @@ use rainstorm_engine::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
 use rainstorm_proto::master::master_server::Master as MasterService;
 use rainstorm_proto::master::report_request::Report;
-use rainstorm_proto::master::{DrainReply, DrainRequest, ReportReply, ReportRequest};
+use rainstorm_proto::master::{
+    AlignReply, AlignRequest, DrainReply, DrainRequest, ReportReply, ReportRequest,
+};
 use tonic::{Request, Response, Status};
 
 use crate::convert;
@@ -26,6 +28,18 @@ impl MasterService for WorkerService {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
         self.0()?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
         Ok(Response::new(DrainReply {}))
+    }
+
+    async fn align(&self, request: Request<AlignRequest>) -> Result<Response<AlignReply>, Status> {
+        let AlignRequest { worker_id, attempt, groups } = request.into_inner();
+        let attempt =
+            attempt.ok_or_else(|| Status::invalid_argument("the request names no attempt"))?;
+        let id = (Generation(attempt.generation), Attempt(attempt.attempt));
+        let job = self.0()?.jobs.find(&attempt.job_id);
+        let job = job.filter(|job| job.run() == attempt.run && job.runs(id));
+        let job = job.ok_or_else(|| Status::unavailable("the attempt does not run here"))?;
+        let groups = job.sources.align(id, job.slots().keys(), &WorkerId::new(&worker_id), groups);
+        Ok(Response::new(AlignReply { groups }))
     }
 
     async fn report(

@@ -127,6 +127,14 @@ impl worker_server::Worker for FakeWorker {
         Ok(Response::new(wire::TriggerCheckpointReply {}))
     }
 
+    async fn checkpoint_committed(
+        &self,
+        request: Request<wire::CheckpointCommittedRequest>,
+    ) -> Result<Response<wire::CheckpointCommittedReply>, Status> {
+        self.take("committed", &format!(" {}", request.into_inner().epoch)).await?;
+        Ok(Response::new(wire::CheckpointCommittedReply {}))
+    }
+
     async fn end_sources(
         &self,
         request: Request<wire::EndSourcesRequest>,

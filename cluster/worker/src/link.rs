@@ -7,7 +7,7 @@ use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::Route;
 use rainstorm_proto::master::master_client::MasterClient;
-use rainstorm_proto::master::{DrainRequest, ReportRequest};
+use rainstorm_proto::master::{AlignReply, AlignRequest, DrainRequest, ReportRequest};
 use tonic::{Code, Status};
 
 /// Receives a worker's reports.
@@ -18,6 +18,18 @@ pub trait MasterLink: Send + Sync {
     /// # Errors
     /// `FAILED_PRECONDITION` if the attempt has ended. The worker retries transient errors.
     async fn report(&self, request: ReportRequest) -> Result<(), Status>;
+
+    /// Exchanges the watermarks of alignment groups. By default, other workers hold no group back.
+    ///
+    /// # Errors
+    /// If the master cannot be reached or does not run the attempt.
+    async fn align(&self, request: AlignRequest) -> Result<AlignReply, Status> {
+        let mut groups = request.groups;
+        for group in &mut groups {
+            group.watermark_ms = i64::MAX;
+        }
+        Ok(AlignReply { groups })
+    }
 }
 
 /// A link to the leading master over gRPC.
@@ -70,11 +82,23 @@ impl MasterLink for GrpcMaster {
             Err(status) => Err(status),
         }
     }
+
+    async fn align(&self, request: AlignRequest) -> Result<AlignReply, Status> {
+        let (from, mut client) = self.client();
+        tokio::select! {
+            answer = client.align(request) => answer.map(tonic::Response::into_inner),
+            () = self.route.moved(&from) => Err(Status::unavailable("another master leads")),
+        }
+    }
 }
 
 #[async_trait]
 impl<L: MasterLink + ?Sized> MasterLink for Arc<L> {
     async fn report(&self, request: ReportRequest) -> Result<(), Status> {
         (**self).report(request).await
+    }
+
+    async fn align(&self, request: AlignRequest) -> Result<AlignReply, Status> {
+        (**self).align(request).await
     }
 }

@@ -22,10 +22,11 @@ pub trait SplitEnumerator: Debug + Send + Sync {
     /// first checkpoint reads the same rows.
     ///
     /// # Errors
-    /// `External` or `Invalid`.
+    /// `External` or `Invalid`. The master shows a transient error to the user and tries again.
     async fn initial_splits(&self) -> Result<Vec<Split>>;
 
-    /// Returns how often [`discover`](Self::discover) is called, or `None` for never.
+    /// Returns how often [`discover`](Self::discover) is called after the start of a subtask, or
+    /// `None` for never. It is also called once at that start, unless the input is bounded.
     fn discovery_interval(&self) -> Option<Duration> {
         None
     }

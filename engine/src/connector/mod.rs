@@ -62,6 +62,7 @@ pub use details::{
 pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
 pub use error_policy::ErrorPolicy;
 pub use layout::{PRIMARY_KEY, TableLayout};
+pub(crate) use options::WatermarkOptions;
 pub use options::{
     ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, DIALECT, EMIT_STRATEGY,
     IDLE_TIMEOUT, POSITIONS, SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS,

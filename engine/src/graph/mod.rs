@@ -299,7 +299,8 @@ impl JobGraph {
         self.settings.stays_open.filter(|_| !self.is_table_of_lookup(id))
     }
 
-    fn is_table_of_lookup(&self, id: StageId) -> bool {
+    /// Returns whether a stage feeds the input that a lookup join reads to its end first.
+    pub(crate) fn is_table_of_lookup(&self, id: StageId) -> bool {
         let is_lookup = |edge: &Edge| {
             let first = self.stage(edge.to).chain.first();
             first.is_some_and(|node| matches!(node.spec, OperatorSpec::LookupJoin(_)))

@@ -3,12 +3,11 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use super::chain::{Chain, Ports};
+use super::chain::Ports;
 use super::exchange::gate::{Event, Gate};
-use super::source::prepare::Preparer;
-use super::source::{SourceDriver, SourceEvent};
-use super::{Meter, Task};
-use crate::batch_query::source_of;
+use super::source::SourceEvent;
+use super::source::task_source::TaskSource;
+use super::{LocalSources, Meter, Task};
 use crate::graph::Stage;
 use crate::memory::MemoryUsage;
 use crate::operator::OperatorContext;
@@ -33,7 +32,7 @@ pub(super) enum LoopEvent {
 
 pub(super) enum TaskInput {
     Gate(Gate),
-    Source(Box<SourceDriver>),
+    Source(TaskSource),
 }
 
 impl TaskInput {
@@ -64,22 +63,15 @@ impl TaskInput {
     }
 }
 
-pub(super) fn open_input(
+pub(super) async fn open_input(
     task: &mut Task,
     stage: &Stage,
     context: &OperatorContext,
+    sources: &LocalSources,
 ) -> Result<TaskInput> {
+    if let Some(spec) = &stage.source {
+        return TaskSource::open(task, spec, context, sources).await.map(TaskInput::Source);
+    }
     let clock = Arc::clone(&task.connectors.clock);
-    let Some(spec) = &stage.source else {
-        return Ok(TaskInput::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)));
-    };
-    let source = source_of(spec, &task.connectors, &task.memory)?;
-    let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
-    let preparer = Preparer::new(spec, prepare)?;
-    let splits = std::mem::take(&mut task.splits);
-    let idle_timeout = task.graph.settings.idle_timeout;
-    let driver = SourceDriver::new(source, clock, splits, preparer, spec, idle_timeout)
-        .staying_open(task.graph.stays_open(stage.id))
-        .reporting_to(Arc::clone(&task.metrics));
-    Ok(TaskInput::Source(Box::new(driver)))
+    Ok(TaskInput::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)))
 }

@@ -8,7 +8,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::exchange::wire::wire;
-use super::{ClientSink, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics, run, share_splits};
+use super::{
+    ClientSink, KnownSplits, LocalSources, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
+    run_with, share_splits,
+};
 use crate::batch::Batch;
 use crate::batch_query::source_of;
 use crate::connector::{self, CommitId, Committable, ConnectorContext, SplitState};
@@ -45,6 +48,7 @@ pub async fn run_local_to(
 ) -> Result<()> {
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let splits = deal_out_splits(&graph, &connectors, &memory).await?;
+    let sources = Arc::new(local_sources(&graph, &splits)?);
     let mut splits = share_splits(&graph, splits, &connectors, &memory)?;
     let mut tasks = JoinSet::new();
     // Dropping a command sender would cancel its task.
@@ -68,10 +72,24 @@ pub async fn run_local_to(
             memory: Arc::clone(&memory),
             metrics: Arc::new(TaskMetrics::default()),
         };
-        tasks.spawn(run_one(id, task, Arc::clone(&commands)));
+        tasks.spawn(run_one(task, Arc::clone(&sources), Arc::clone(&commands)));
     }
     let committables = join(tasks).await?;
-    commit(&job, &graph, &connectors, committables).await
+    commit(&job, &graph, &connectors, committables).await?;
+    sources.checkpoint_committed(Epoch(1));
+    sources.close(&*connectors.clock).await;
+    Ok(())
+}
+
+fn local_sources(
+    graph: &JobGraph,
+    splits: &BTreeMap<TaskId, Vec<SplitState>>,
+) -> Result<LocalSources> {
+    let mut known = KnownSplits::new();
+    for (task, splits) in splits {
+        known.entry(task.stage).or_default().extend(splits.iter().map(|it| it.split.id.clone()));
+    }
+    LocalSources::new(graph, &splits.keys().copied().collect(), known)
 }
 
 #[derive(Clone, Default)]
@@ -116,7 +134,12 @@ impl Commands {
     }
 }
 
-async fn run_one(id: TaskId, task: Task, commands: Arc<Mutex<Commands>>) -> Outcome {
+async fn run_one(
+    task: Task,
+    sources: Arc<LocalSources>,
+    commands: Arc<Mutex<Commands>>,
+) -> Outcome {
+    let id = task.id;
     let (sender, mut events) = mpsc::unbounded_channel();
     let listen = async {
         let mut made_ready = Vec::new();
@@ -130,7 +153,7 @@ async fn run_one(id: TaskId, task: Task, commands: Arc<Mutex<Commands>>) -> Outc
         }
         Ok(made_ready)
     };
-    let ((), outcome) = tokio::join!(run(task, sender), listen);
+    let ((), outcome) = tokio::join!(run_with(task, &sources, sender), listen);
     (id, outcome)
 }
 

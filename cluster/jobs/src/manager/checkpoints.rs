@@ -35,7 +35,11 @@ impl JobManager {
             let pause = if self.failed_checkpoints == 0 { Duration::ZERO } else { RETRY_INTERVAL };
             return Some(self.last_triggered_at + pause);
         }
-        Some(self.last_triggered_at + self.graph.settings.checkpoint_interval?)
+        let interval = self.graph.settings.checkpoint_interval?;
+        let is_initial = self.takes_initial_checkpoint
+            && self.failed_checkpoints == 0
+            && self.start.as_ref().is_some_and(|start| start.restored.is_none());
+        Some(self.last_triggered_at + if is_initial { Duration::ZERO } else { interval })
     }
 
     pub(super) fn trigger(&mut self, now: Instant, last: bool, effects: &mut Vec<Effect>) {

@@ -102,6 +102,10 @@ pub struct JobManager {
     /// When the wait for workers to appear, or for tasks to stop, times out.
     deadline: Option<Instant>,
     failure: Option<Failure>,
+    /// Whether an attempt that starts from the beginning takes a checkpoint at once.
+    takes_initial_checkpoint: bool,
+    /// What [`Effect::Prepare`] is waiting for, if that is not the store.
+    wait: Option<String>,
 }
 
 /// The starting point of an attempt.
@@ -175,6 +179,8 @@ impl JobManager {
             must_move: false,
             next_graph: None,
             failure: None,
+            takes_initial_checkpoint: false,
+            wait: None,
             outline: Arc::new(Outline::of(&graph)),
             semantics: Semantics::default(),
             graph,
@@ -189,6 +195,18 @@ impl JobManager {
     #[must_use]
     pub fn with_semantics(self, semantics: Semantics) -> Self {
         Self { semantics, ..self }
+    }
+
+    /// Sets whether the first checkpoint is taken as soon as the tasks run. It makes the initial
+    /// positions durable, which matters if they depend on when the splits were listed.
+    #[must_use]
+    pub fn with_initial_checkpoint(self, takes_initial_checkpoint: bool) -> Self {
+        Self { takes_initial_checkpoint, ..self }
+    }
+
+    /// Says what [`Effect::Prepare`] is waiting for, for the error of a job that cannot start.
+    pub fn explain_wait(&mut self, reason: Option<String>) {
+        self.wait = reason;
     }
 
     /// Returns the job's state.
@@ -269,7 +287,7 @@ impl JobManager {
                     let text = if self.prepared.is_some() {
                         "no worker"
                     } else {
-                        "the store did not answer"
+                        self.wait.as_deref().unwrap_or("the store did not answer")
                     };
                     let timeout = self.config.scheduling_timeout;
                     let text = format!("the job could not start within {timeout:?}: {text}");

@@ -11,6 +11,7 @@ use rainstorm_jobs::codec::{self, decode_graph, encode_graph};
 use rainstorm_jobs::{CheckpointStore, Head, json};
 use serde::{Deserialize, Serialize};
 
+use super::sources::InitialSplits;
 use crate::context::Context;
 use crate::convert::SharedGraph;
 use crate::registry::scale::Scale;
@@ -34,6 +35,9 @@ pub struct AttemptRecord {
     /// What determines the job's parallelism.
     pub scale: Scale,
     pub(crate) graph: StoredGraph,
+    /// Empty unless the generation started from the beginning.
+    #[serde(default, skip_serializing_if = "InitialSplits::is_empty")]
+    pub(crate) initial_splits: InitialSplits,
 }
 
 #[derive(Serialize, Deserialize)]

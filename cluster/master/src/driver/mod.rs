@@ -4,6 +4,7 @@
 //! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
 //! - `worker_channel`: sends the commands for one worker in order
 //! - `store_effects`: writes manifests and `head`
+//! - `sources`: lists splits, and announces commits to readers
 //! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
 //! - `outboxes`: has workers publish the output of sinks that deliver exactly once
@@ -13,6 +14,7 @@ pub mod attempts;
 mod committer;
 mod outboxes;
 mod preparation;
+mod sources;
 mod status;
 mod store_effects;
 pub(crate) mod worker_channel;
@@ -42,6 +44,7 @@ use tokio_util::sync::CancellationToken;
 use self::attempts::LastAttempt;
 use self::committer::Committer;
 use self::outboxes::Outboxes;
+use self::sources::{InitialSplits, enumerated_stages};
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
 use self::worker_channel::{Command, WorkerChannel};
@@ -98,6 +101,11 @@ struct Driver {
     store_effect: JoinSet<StoreResult>,
     /// Whether this driver has committed a checkpoint.
     has_checkpointed: bool,
+    /// Whether any source has an enumerator.
+    has_enumerators: bool,
+    initial_splits: InitialSplits,
+    /// Cancelled when the job is being stopped, which ends the wait for its splits.
+    stopping: CancellationToken,
     end: Option<(JobState, Option<Failure>)>,
 }
 
@@ -151,8 +159,10 @@ async fn drive_to_end(
     let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
+    let has_enumerators = !enumerated_stages(&graph, &runner.connectors).is_empty();
     let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects)
-        .with_semantics(run.semantics);
+        .with_semantics(run.semantics)
+        .with_initial_checkpoint(has_enumerators);
     let mut driver = Driver {
         tables: Arc::new(Committer::new(runner.connectors.clone())),
         outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store)),
@@ -169,6 +179,9 @@ async fn drive_to_end(
         channel_tasks: JoinSet::new(),
         store_effect: JoinSet::new(),
         has_checkpointed: false,
+        has_enumerators,
+        initial_splits: InitialSplits::new(),
+        stopping: CancellationToken::new(),
         end: None,
     };
     tracing::info!(
@@ -194,6 +207,7 @@ async fn drive_to_end(
                 if manager.state() == JobState::Restarting {
                     driver.offer_workers(&mut manager, &mut effects);
                 }
+                manager.explain_wait(driver.job.sources.wait().or_else(|| driver.job.waits_for_sink()));
                 manager.handle_timeout(clock.instant(), &mut effects);
             }
         }
@@ -283,7 +297,10 @@ impl Driver {
                     self.has_checkpointed = true;
                     self.swing_head(checkpoint, kept);
                 }
-                Effect::CommitSinks(id, committables) => self.commit_sinks(id, committables),
+                Effect::CommitSinks(id, committables) => {
+                    self.announce_commit(&id);
+                    self.commit_sinks(id, committables);
+                }
                 Effect::CollectGarbage => self.collect_garbage(),
                 Effect::ReportCheckpoint(epoch, failure) => {
                     let error = failure.text();
@@ -299,6 +316,7 @@ impl Driver {
                     self.job.enter(state, failure, now);
                     if state == JobState::Cancelling {
                         self.outboxes.stopping.cancel();
+                        self.stopping.cancel();
                     }
                     if self.run.is_named && state == JobState::Running {
                         self.channel_tasks
@@ -338,7 +356,8 @@ impl Driver {
             directory.as_ref(),
         );
         match request {
-            Ok(request) => {
+            Ok(mut request) => {
+                request.known_splits = self.known_splits(deployment);
                 let has_results = has_client_task(&worker, deployment);
                 self.command(&worker, Command::Deploy(Box::new(request), has_results));
             }

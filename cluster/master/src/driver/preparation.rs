@@ -10,16 +10,19 @@ use rainstorm_engine::connector::{CommitId, SplitState};
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::{Epoch, Error, Generation, Result, StageId};
 use rainstorm_jobs::{
-    CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, Prepared,
-    RestorePoint, restore,
+    CheckpointRef, CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, OperatorKey,
+    Prepared, RestorePoint, restore,
 };
+use tokio_util::sync::CancellationToken;
 
 use super::JobRunner;
 use super::adoption::adopt;
 use super::committer::Committer;
 use super::outboxes::Outboxes;
+use super::sources::{InitialSplits, wait_for_splits};
 use crate::convert::SharedGraph;
 use crate::driver::attempts::LastAttempt;
+use crate::registry::job::Job;
 
 /// With this many splits per subtask, the load is even without subdividing any.
 const SPLITS_PER_SUBTASK: usize = 4;
@@ -32,6 +35,10 @@ pub(super) struct Preparation {
     pub(super) store: CheckpointStore,
     pub(super) graph: SharedGraph,
     pub(super) config: JobConfig,
+    pub(super) job: Arc<Job>,
+    /// The splits that an earlier leader started the job with.
+    pub(super) recorded_splits: InitialSplits,
+    pub(super) stopping: CancellationToken,
 }
 
 impl Preparation {
@@ -207,8 +214,18 @@ impl Preparation {
         let mut splits = BTreeMap::new();
         for stage in &self.graph.stages {
             let Some(spec) = &stage.source else { continue };
+            if let Some(recorded) = self.recorded_splits.get(&OperatorKey(spec.id)) {
+                splits.insert(stage.id, recorded.splits.clone());
+                continue;
+            }
             let source = source_of(spec, &self.runner.connectors, &memory)?;
-            let mut found = source.splits(stage.parallelism).await?;
+            let mut found = match source.enumerator() {
+                Some(enumerator) => {
+                    let (job, clock) = (&self.job, &*self.runner.node.clock);
+                    wait_for_splits(&*enumerator, &spec.table, job, clock, &self.stopping).await?
+                }
+                None => source.splits(stage.parallelism).await?,
+            };
             // With a watermark, the rows of a later part would wait in state until all earlier
             // parts are read.
             let is_ordered = spec.watermark.is_some() || self.graph.shows_order(stage.id);

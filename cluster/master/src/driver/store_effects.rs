@@ -21,6 +21,7 @@ pub(super) type StoreResult = Result<(Option<HeldHead>, Message)>;
 
 impl Driver {
     pub(super) fn prepare(&mut self) {
+        let recorded = self.run.last_attempt.as_ref();
         let preparation = Preparation {
             runner: self.runner.clone(),
             tables: Arc::clone(&self.tables),
@@ -28,6 +29,11 @@ impl Driver {
             store: self.store.clone(),
             graph: Arc::clone(&self.run.graph),
             config: self.run.config.clone(),
+            job: Arc::clone(&self.job),
+            recorded_splits: recorded
+                .map(|it| it.record.initial_splits.clone())
+                .unwrap_or_default(),
+            stopping: self.stopping.clone(),
         };
         let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
         self.store_effect.spawn(async move {
@@ -58,6 +64,7 @@ impl Driver {
         let (node, job) = (self.runner.node.clone(), Arc::clone(&self.job));
         let (store, held) = (self.store.clone(), self.held.clone());
         let submission = self.run.submission.clone().unwrap_or_default();
+        let initial_splits = self.initial_splits.clone();
         self.store_effect.spawn(async move {
             let held = held.ok_or_else(without_head)?;
             let record = AttemptRecord {
@@ -70,6 +77,7 @@ impl Driver {
                 counts,
                 scale: job.scalable().map(|scalable| scalable.scale).unwrap_or_default(),
                 graph: StoredGraph::new(&graph, &node)?,
+                initial_splits,
             };
             let held = store.claim_attempt(&held, attempt, &record).await?;
             Ok((Some(held), Message::AttemptClaimed))
@@ -155,6 +163,9 @@ impl Driver {
         match done.unwrap_or_else(panicked) {
             Ok((held, message)) => {
                 self.held = held.or(self.held.take());
+                if let Message::Prepared(prepared) = &message {
+                    self.keep_initial_splits(prepared);
+                }
                 message
             }
             Err(error) => {

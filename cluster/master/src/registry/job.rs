@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
+use super::sources::SourceStatus;
 use crate::convert::{self, SharedGraph};
 
 /// How many recent checkpoints are listed.
@@ -42,6 +43,7 @@ pub struct Job {
     status: Mutex<JobStatus>,
     /// Its current graph, and the means to plan it for another parallelism.
     scalable: Mutex<Option<Scalable>>,
+    pub(crate) sources: SourceStatus,
 }
 
 /// The mutable status of a job.
@@ -111,6 +113,7 @@ impl Job {
             savepoint: watch::Sender::default(),
             status: Mutex::new(JobStatus { run, started_ms: now, ..JobStatus::default() }),
             scalable: Mutex::default(),
+            sources: SourceStatus::default(),
         };
         (job, receiver)
     }
@@ -464,6 +467,7 @@ impl Job {
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
         let waits = status.waits(state).then(|| "waiting for a worker".to_owned());
         let waits = waits.or_else(|| status.sink_wait.clone());
+        let waits = self.sources.wait().or(waits);
         let mut watermarks = late_rows::by_table(status.tasks.values());
         if state.is_end() {
             for watermark in &mut watermarks {

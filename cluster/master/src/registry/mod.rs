@@ -4,3 +4,4 @@ pub mod job;
 pub mod jobs;
 pub mod late_rows;
 pub mod scale;
+mod sources;

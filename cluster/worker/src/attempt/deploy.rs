@@ -13,10 +13,10 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::state::StateTables;
 use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::task::{
-    ChannelId, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics, share_splits,
-    wire,
+    ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics,
+    share_splits, wire,
 };
-use rainstorm_engine::{Error, JobId, Result};
+use rainstorm_engine::{Error, JobId, Result, StageId};
 use rainstorm_jobs::codec::decode_graph;
 use rainstorm_proto::worker as proto;
 use tokio::sync::mpsc;
@@ -36,6 +36,7 @@ pub(crate) struct Deployment {
     pub(crate) commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     pub(crate) metrics: BTreeMap<TaskId, Arc<TaskMetrics>>,
     pub(crate) memory: Arc<MemoryBudget>,
+    pub(crate) sources: Arc<LocalSources>,
     /// Channels to other workers.
     pub(crate) outgoing: Vec<Outgoing>,
     /// Channels from other workers, which connect to them later.
@@ -64,6 +65,7 @@ pub(crate) fn build(
     let graph = request.graph.as_ref().ok_or_else(|| invalid("no graph"))?;
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
+    let sources = local_sources(&graph, &placement, request.known_splits)?;
     let state = download(&graph, &placement, request.state, config);
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let splits = splits_by_task(&request.splits);
@@ -119,11 +121,21 @@ pub(crate) fn build(
         commands,
         metrics,
         memory,
+        sources,
         outgoing,
         incoming,
         results: results.queue,
         state_directory,
     })
+}
+
+fn local_sources(
+    graph: &JobGraph,
+    placement: &Placement,
+    known: Vec<proto::KnownSplits>,
+) -> Result<Arc<LocalSources>> {
+    let known = known.into_iter().map(|it| (StageId(it.stage), it.ids.into_iter().collect()));
+    LocalSources::new(graph, &placement.tasks_here().collect(), known.collect()).map(Arc::new)
 }
 
 fn invalid(reason: &str) -> Error {

@@ -3,7 +3,9 @@
 //! - [`registry`] decides which attempt of a job is current.
 //! - [`deploy`] builds its tasks and channels, and [`Attempt`] starts and stops them.
 //! - [`reporter`] turns their events into reports, using [`checkpoint`] to store their snapshots.
+//! - [`alignment`] exchanges the watermarks of its sources with other workers.
 
+mod alignment;
 mod checkpoint;
 pub(crate) mod deploy;
 mod registry;
@@ -19,13 +21,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use object_store::path::Path;
-use rainstorm_engine::Error;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::state::StateTables;
 use rainstorm_engine::task::{
-    self, ChannelId, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
+    self, ChannelId, LocalSources, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
+use rainstorm_engine::{Epoch, Error};
 use rainstorm_jobs::Trigger;
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as proto;
@@ -72,6 +74,7 @@ pub(crate) struct Attempt {
     commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     metrics: BTreeMap<TaskId, Arc<TaskMetrics>>,
     memory: Arc<MemoryBudget>,
+    sources: Arc<LocalSources>,
     parts: Mutex<Unclaimed>,
     /// The queue of the reporter. It holds a few events per task and checkpoint.
     reporter_events: mpsc::UnboundedSender<ReporterEvent>,
@@ -125,6 +128,7 @@ impl Attempt {
             commands: deployment.commands,
             metrics: deployment.metrics,
             memory: deployment.memory,
+            sources: deployment.sources,
             parts: Mutex::new(parts),
             reporter_events,
             stop: CancellationToken::new(),
@@ -235,6 +239,7 @@ impl Attempt {
         let aborts = tasks.into_iter().map(|(task, state)| self.spawn_task(task, state)).collect();
         self.parts().aborts = aborts;
         self.tasks.close();
+        tokio::spawn(alignment::exchange_watermarks(Arc::clone(self)));
         for channel in outgoing {
             tokio::spawn(Arc::clone(self).send_outgoing(channel));
         }
@@ -245,7 +250,8 @@ impl Attempt {
         let span = span::of_task(&self.id, self.graph.stage(id.stage), id.subtask);
         let state = self.stop.clone().run_until_cancelled_owned(state);
         let state = state.map(|state| state.unwrap_or(Err(Error::Cancelled)));
-        let run = self.tasks.track_future(run_task(task, state, reporter_events).instrument(span));
+        let run = run_task(task, state, Arc::clone(&self.sources), reporter_events);
+        let run = self.tasks.track_future(run.instrument(span));
         self.shared.compute.spawn(run).abort_handle()
     }
 
@@ -297,6 +303,15 @@ impl Attempt {
         }
     }
 
+    /// Tells the sources that a checkpoint is committed. After the last one they are closed, so
+    /// that their positions are delivered before the job ends.
+    pub(crate) async fn checkpoint_committed(&self, epoch: Epoch, is_last: bool) {
+        self.sources.checkpoint_committed(epoch);
+        if is_last {
+            self.sources.close(&*self.shared.config.connectors.clock).await;
+        }
+    }
+
     /// Has the sources of these stages finish at their current position.
     pub(crate) fn end_sources(&self, stages: &[u32]) {
         for (task, commands) in &self.commands {
@@ -334,12 +349,14 @@ impl Attempt {
         self.tasks.close();
         let clock = &self.shared.config.connectors.clock;
         tokio::select! {
-            () = self.tasks.wait() => return,
-            () = clock.sleep(STOP_TIMEOUT) => {}
+            () = self.tasks.wait() => {}
+            () = clock.sleep(STOP_TIMEOUT) => {
+                tracing::warn!(job_id = %self.id.job, "tasks did not stop in time; aborting them");
+                aborts.iter().for_each(AbortHandle::abort);
+                self.tasks.wait().await;
+            }
         }
-        tracing::warn!(job_id = %self.id.job, "tasks did not stop in time; aborting them");
-        aborts.iter().for_each(AbortHandle::abort);
-        self.tasks.wait().await;
+        self.sources.close(&**clock).await;
     }
 }
 
@@ -347,6 +364,7 @@ impl Attempt {
 async fn run_task(
     mut task: Task,
     state: impl Future<Output = Result<Arc<StateTables>, Error>>,
+    sources: Arc<LocalSources>,
     reporter_events: mpsc::UnboundedSender<ReporterEvent>,
 ) {
     let id = task.id;
@@ -363,7 +381,7 @@ async fn run_task(
     };
     let run = async move {
         match state.await.map(|tables| assign_state(&mut task, &tables)) {
-            Ok(()) => task::run(task, sender).await,
+            Ok(()) => task::run_with(task, &sources, sender).await,
             Err(error) => drop(sender.send(TaskEvent::Failed(error))),
         }
     };

@@ -84,6 +84,16 @@ impl worker_server::Worker for Worker {
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }
 
+    async fn checkpoint_committed(
+        &self,
+        request: Request<proto::CheckpointCommittedRequest>,
+    ) -> Result<Response<proto::CheckpointCommittedReply>, Status> {
+        let request = request.into_inner();
+        let attempt = self.commanded(request.attempt.as_ref())?;
+        attempt.checkpoint_committed(Epoch(request.epoch), request.last).await;
+        Ok(Response::new(proto::CheckpointCommittedReply {}))
+    }
+
     async fn end_sources(
         &self,
         request: Request<proto::EndSourcesRequest>,

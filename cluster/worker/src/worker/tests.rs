@@ -142,6 +142,7 @@ impl Cluster {
             state: state.to_vec(),
             state_directory: "jobs/test/state".into(),
             writes_as: "test".into(),
+            known_splits: Vec::new(),
         };
         for client in &mut self.clients {
             client.deploy(request.clone()).await?;

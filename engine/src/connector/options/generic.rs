@@ -3,44 +3,12 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
+use super::watermark::{
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
+    WatermarkOptions,
+};
 use crate::connector::details::{DEAD_LETTER_TABLE, ON_ERROR};
 use crate::option::{OptionResult, OptionSpec, OptionType, Options};
-
-/// The option that lets a quiet split stop holding back the watermark.
-pub const IDLE_TIMEOUT: OptionSpec = OptionSpec::new(
-    "scan.watermark.idle-timeout",
-    OptionType::Duration,
-    "A split that has had no rows for this long does not hold back the watermark.",
-);
-
-/// The option that names the sources whose watermarks are aligned.
-pub const ALIGNMENT_GROUP: OptionSpec = OptionSpec::new(
-    "scan.watermark.alignment.group",
-    OptionType::String,
-    "The sources of a job that have the same group keep their watermarks together.",
-);
-
-/// The option that limits how far a split may run ahead of its alignment group.
-pub const ALIGNMENT_MAX_DRIFT: OptionSpec = OptionSpec::new(
-    "scan.watermark.alignment.max-drift",
-    OptionType::Duration,
-    "A split pauses if its watermark is this far ahead of the lowest one in its group.",
-);
-
-/// The option that says how often aligned sources compare their watermarks.
-pub const ALIGNMENT_UPDATE_INTERVAL: OptionSpec = OptionSpec::new(
-    "scan.watermark.alignment.update-interval",
-    OptionType::Duration,
-    "How often the sources of a group compare their watermarks.",
-)
-.or("1 s");
-
-/// Flink's option that says when watermarks are emitted.
-pub const EMIT_STRATEGY: OptionSpec = OptionSpec::new(
-    "scan.watermark.emit.strategy",
-    OptionType::Choice(&["on-periodic", "on-event"]),
-    "Accepted for Flink's table definitions. It has no effect.",
-);
 
 /// The option with the number of subtasks that read a table.
 pub const SCAN_PARALLELISM: OptionSpec = OptionSpec::new(
@@ -92,6 +60,7 @@ pub fn parallelism_of(
 pub(in crate::connector) fn check_generic(values: &BTreeMap<String, String>) -> OptionResult<()> {
     parallelism_of(values, &SCAN_PARALLELISM)?;
     parallelism_of(values, &SINK_PARALLELISM)?;
+    WatermarkOptions::of(values)?;
     let options = Options::new(values);
     SOURCE_OPTIONS.iter().chain(SINK_OPTIONS).try_for_each(|option| options.check(option))
 }

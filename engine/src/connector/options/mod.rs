@@ -1,6 +1,7 @@
 //! The options that the planner sets, and parsing of table options.
 
 mod generic;
+mod watermark;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -9,10 +10,13 @@ use std::time::Duration;
 use rainstorm_base::units::parse_duration;
 
 pub use self::generic::{
-    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
     SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, parallelism_of,
 };
 pub(super) use self::generic::{check_generic, is_generic};
+pub(crate) use self::watermark::WatermarkOptions;
+pub use self::watermark::{
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
+};
 use super::layout::PRIMARY_KEY;
 pub use crate::option::{DIALECT, dialect_of};
 pub(super) use crate::option::{OptionError, OptionResult, OptionSubject, suggest};

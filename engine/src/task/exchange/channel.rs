@@ -16,7 +16,7 @@ const CONTROL_BYTES: usize = 64;
 #[must_use]
 pub fn channel(capacity_bytes: usize) -> (Sender, Receiver) {
     let queue = Arc::new(Mutex::new(Queue { capacity_bytes, ..Queue::default() }));
-    (Sender { queue: Arc::clone(&queue), leaves: false }, Receiver { queue })
+    (Sender { queue: Arc::clone(&queue), leaves: false }, Receiver { queue, edge: None })
 }
 
 /// The sending end of a channel. Dropping it without [`Message::End`] means that the sender failed.
@@ -31,6 +31,8 @@ pub struct Sender {
 #[derive(Debug)]
 pub struct Receiver {
     queue: Arc<Mutex<Queue>>,
+    /// The index of its edge in the job graph, if that is known.
+    pub(super) edge: Option<usize>,
 }
 
 #[derive(Debug, Default)]

@@ -210,7 +210,7 @@ impl Gate {
             .channels
             .iter()
             .filter(|channel| !channel.idle || all_idle)
-            .map(|channel| channel.watermark)
+            .map(|channel| if all_idle { self.idle_watermark(channel) } else { channel.watermark })
             .min();
         if let Some(merged) = merged.filter(|merged| *merged > self.watermark) {
             self.watermark = merged;
@@ -220,6 +220,16 @@ impl Gate {
             self.ready.push_back(Event::Idle);
         }
         self.idle = all_idle;
+    }
+
+    /// Returns the watermark with which a channel counts when all are idle: the highest among the
+    /// open channels of its edge. So the order in which the subtasks of a source became idle does not
+    /// matter, and one that never had a row does not hold the watermark back.
+    fn idle_watermark(&self, channel: &Channel) -> Watermark {
+        let edge = channel.input.receiver.edge;
+        let same =
+            self.channels.iter().filter(|it| edge.is_some() && it.input.receiver.edge == edge);
+        same.filter(|it| !it.ended).map(|it| it.watermark).fold(channel.watermark, Watermark::max)
     }
 }
 

@@ -57,7 +57,8 @@ pub fn wire(
             if !sends && !receives {
                 continue;
             }
-            let (mut sender, receiver) = channel(CHANNEL_BYTES);
+            let (mut sender, mut receiver) = channel(CHANNEL_BYTES);
+            receiver.edge = Some(index);
             if !receives {
                 sender.leave();
             }

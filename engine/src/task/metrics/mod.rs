@@ -33,6 +33,8 @@ pub struct TaskMetrics {
     /// The meter of its sink or output channels.
     pub outlet: Meter,
     watermark_splits: Mutex<WatermarkSplits>,
+    /// The lag plus one, or 0 if it is unknown.
+    lag: AtomicU64,
 }
 
 impl TaskMetrics {
@@ -50,6 +52,16 @@ impl TaskMetrics {
     #[must_use]
     pub fn watermark_splits(&self) -> WatermarkSplits {
         self.lock_watermark_splits().clone()
+    }
+
+    /// Returns how many records the task's source has yet to read, if the source knows that.
+    #[must_use]
+    pub fn lag(&self) -> Option<u64> {
+        self.lag.load(Relaxed).checked_sub(1)
+    }
+
+    pub(super) fn set_lag(&self, records: Option<u64>) {
+        self.lag.store(records.map_or(0, |records| records.saturating_add(1)), Relaxed);
     }
 
     pub(super) fn lock_watermark_splits(&self) -> MutexGuard<'_, WatermarkSplits> {

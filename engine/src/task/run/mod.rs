@@ -13,7 +13,7 @@ use super::exchange::writer::FlushWhen;
 use super::input::{Command, LoopEvent, TaskInput, open_input};
 use super::output::TaskOutput;
 use super::source::SourceEvent;
-use super::{Activity, Task, TaskCommand, TaskEvent, TaskMetrics};
+use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
 use crate::hash::key_groups_of;
 use crate::memory::{MemoryBudget, MemoryUsage};
@@ -35,7 +35,18 @@ const EVENTS_PER_YIELD: u32 = 8;
 ///
 /// The future never blocks its thread for longer than one batch takes. Dropping it stops the task
 /// without a report.
-pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
+///
+/// The task's source is not aligned with others and learns of no commits; see [`run_with`].
+pub async fn run(task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
+    run_with(task, &LocalSources::isolated(), events).await;
+}
+
+/// Like [`run`], for a task that shares `sources` with the other local tasks of its attempt.
+pub async fn run_with(
+    mut task: Task,
+    sources: &LocalSources,
+    events: mpsc::UnboundedSender<TaskEvent>,
+) {
     let (order_sender, orders) = mpsc::unbounded_channel();
     let mut commands = std::mem::replace(&mut task.commands, mpsc::unbounded_channel().1);
     let cancelled = async move {
@@ -51,7 +62,7 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
     };
     let metrics = Arc::clone(&task.metrics);
     let result = tokio::select! {
-        result = metrics.times.run(Box::pin(run_to_end(task, orders, &events))) => result,
+        result = metrics.times.run(Box::pin(run_to_end(task, sources, orders, &events))) => result,
         () = cancelled => Err(Error::Cancelled),
     };
     // Sending fails only if nobody is listening.
@@ -63,10 +74,11 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
 
 async fn run_to_end(
     task: Task,
+    sources: &LocalSources,
     mut orders: Commands,
     events: &mpsc::UnboundedSender<TaskEvent>,
 ) -> Result<TaskEvent> {
-    let mut running = Running::start(task).await?;
+    let mut running = Running::start(task, sources).await?;
     running.resume().await?;
     let mut is_satisfied = false;
     loop {
@@ -129,7 +141,7 @@ struct Running {
 }
 
 impl Running {
-    async fn start(mut task: Task) -> Result<Self> {
+    async fn start(mut task: Task, sources: &LocalSources) -> Result<Self> {
         let graph = Arc::clone(&task.graph);
         let stage = graph.stage(task.id.stage);
         let count = graph.settings.key_groups;
@@ -150,7 +162,7 @@ impl Running {
             &unmatched,
         )?;
         task.metrics.chain.get_or_init(|| chain.meters());
-        let input = open_input(&mut task, stage, &context)?;
+        let input = open_input(&mut task, stage, &context, sources).await?;
         let output = TaskOutput::open(&mut task, stage).await?;
         Ok(Self {
             input,

@@ -1,11 +1,17 @@
 //! Drives the source of a task: chooses the next split to read and generates watermarks.
 
+pub(super) mod alignment;
 mod batch_watermark;
+mod checkpointed_reader;
+mod enumerated;
 mod indexed;
+pub(super) mod local_sources;
 pub(super) mod pool;
 pub(super) mod prepare;
+mod progress;
 mod shared_split;
 mod split;
+pub(super) mod task_source;
 pub(super) mod watermark_splits;
 
 use std::sync::Arc;
@@ -16,12 +22,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
+use self::alignment::{Member, UNCONSTRAINED};
 use self::batch_watermark::batch_watermark;
 use self::indexed::Indexed;
 use self::pool::{SplitPool, Taken};
 use self::prepare::{Prepared, Preparer};
 use self::split::{OpenSplit, SplitIndex};
-use super::{SplitWatermark, TaskMetrics, TaskSplits};
+use super::{TaskMetrics, TaskSplits};
 use crate::batch::Batch;
 use crate::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
 use crate::graph::WatermarkSpec;
@@ -69,6 +76,10 @@ pub(crate) struct SourceDriver {
     limit: Option<u64>,
     emitted_watermark: Watermark,
     said_idle: bool,
+    /// The subtask's place in the alignment group of its table.
+    member: Option<Member>,
+    /// Splits with a higher watermark are paused.
+    ceiling: TimestampMs,
     /// The malformed rows that were skipped in pieces that have ended.
     skipped_rows: u64,
     /// The split being read and the pending read. Without a split, a piece is being cut.
@@ -81,8 +92,8 @@ pub(crate) struct SourceDriver {
 enum Waited {
     /// A read of a split, or the cutting of a piece, has finished.
     Read(Option<usize>, Result<Found>),
-    /// There may be new splits, or the pool's watermark may have advanced.
-    PoolChanged,
+    /// There may be new splits, or the watermark of the pool or the group may have advanced.
+    Changed,
     /// The deadline passed.
     TimedOut,
 }
@@ -146,6 +157,8 @@ impl SourceDriver {
             limit: spec.limit,
             emitted_watermark: Watermark::MIN,
             said_idle: false,
+            member: None,
+            ceiling: UNCONSTRAINED,
             skipped_rows: 0,
             reading: None,
             unpolled_since: None,
@@ -155,6 +168,11 @@ impl SourceDriver {
     /// Makes splits stay open for a while after their last row.
     pub(crate) fn staying_open(self, stays_open: Option<Duration>) -> Self {
         Self { stays_open, ..self }
+    }
+
+    /// Makes the subtask a member of an alignment group.
+    pub(crate) fn aligned_as(self, member: Option<Member>) -> Self {
+        Self { member, ..self }
     }
 
     /// Publishes the splits that determine the watermark in these metrics.
@@ -185,6 +203,7 @@ impl SourceDriver {
             {
                 self.splits.update(index, OpenSplit::wake);
             }
+            self.align(now);
             self.ask(now)?;
             if self.splits.index().by_watermark.is_empty() && self.has_ended() {
                 self.metrics.lock_watermark_splits().held_by = None;
@@ -236,11 +255,13 @@ impl SourceDriver {
     /// Takes a piece of a shared split, if one should be read before the subtask's split `own`.
     fn take_piece(&self, own: Option<usize>) -> Result<Taken> {
         let Some(pool) = &self.pool else { return Ok(Taken::Nothing) };
-        if self.splits.index().ready_by_time.len() >= pool.pieces_max() {
+        // If all its pieces are paused, it needs room for a piece of the split that they wait for.
+        if own.is_some() && self.splits.index().ready_by_time.len() >= pool.pieces_max() {
             return Ok(Taken::Nothing);
         }
         let own = own.and_then(|index| self.splits.get(index));
-        pool.take(self.reader, self.epoch, own.map(|split| split.state.watermark))
+        let below = own.map(|split| split.state.watermark).or(self.ceiling.checked_add(1));
+        pool.take(self.reader, self.epoch, below)
     }
 
     /// Returns whether the shared splits are exhausted.
@@ -265,6 +286,7 @@ impl SourceDriver {
                 None => std::future::pending().await,
             }
         };
+        let group = alignment::changed(self.member.as_mut().filter(|_| self.reading.is_none()));
         let time = async {
             if let Some(time) = time {
                 self.clock.sleep_until(time).await;
@@ -280,9 +302,10 @@ impl SourceDriver {
         let found = tokio::select! {
             biased;
             // Checked first, or splits that always have rows would starve split discovery.
-            () = look => return Waited::PoolChanged,
-            () = progress => return Waited::PoolChanged,
+            () = look => return Waited::Changed,
+            () = progress => return Waited::Changed,
             found = read => found,
+            () = group => return Waited::Changed,
             () = time => return Waited::TimedOut,
         };
         self.reading = None;
@@ -345,82 +368,6 @@ impl SourceDriver {
         }
     }
 
-    /// Returns the event, if any, caused by splits that have ended or become idle.
-    fn idle_event(&mut self) -> Option<SourceEvent> {
-        let watermark = self.risen_watermark();
-        let is_idle = self.is_all_idle(self.clock.instant());
-        let idle = is_idle && !std::mem::replace(&mut self.said_idle, is_idle);
-        (idle || watermark.is_some()).then_some(SourceEvent::NoRows { watermark, idle })
-    }
-
-    /// Returns the minimum watermark of the unfinished, non-idle splits, if it has advanced since
-    /// the last call.
-    pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
-        self.watermark.as_ref()?;
-        let held = self.lowest_split();
-        let (watermark, id) = match &held {
-            Some((watermark, id)) => (*watermark, Some(id.clone())),
-            None => self
-                .pool
-                .as_ref()
-                .and_then(|pool| pool.reached())
-                .unwrap_or((TimestampMs::MIN, None)),
-        };
-        let named = |(watermark, id): (TimestampMs, Arc<str>)| SplitWatermark {
-            split: self.source.split_name(&id),
-            watermark,
-        };
-        let mut splits = self.metrics.lock_watermark_splits();
-        splits.held_by = held.map(named);
-        if Watermark(watermark) <= self.emitted_watermark {
-            return None;
-        }
-        splits.advanced_by = id.map(|id| named((watermark, id)));
-        self.emitted_watermark = Watermark(watermark);
-        Some(self.emitted_watermark)
-    }
-
-    /// Returns the watermark and the id of the split that holds the watermark back.
-    fn lowest_split(&self) -> Option<(TimestampMs, Arc<str>)> {
-        let now = self.clock.instant();
-        let mut open = self.splits.index().by_watermark.iter();
-        let own = open.find(|(_, index)| !self.is_idle(*index, now));
-        let own = own.and_then(|(_, index)| self.splits.get(*index));
-        let own = own.map(|split| (split.state.watermark, split.state.split.id.as_str().into()));
-        own.into_iter().chain(self.pool.as_ref().and_then(|pool| pool.watermark())).min()
-    }
-
-    /// Returns whether there are unfinished splits and all of them are idle.
-    fn is_all_idle(&self, now: Instant) -> bool {
-        let mut open = self.splits.index().by_watermark.iter().map(|(_, index)| *index);
-        match &self.pool {
-            Some(pool) if pool.is_idle() => {
-                self.without_until().is_some_and(|since| since <= now)
-                    && open.all(|index| self.is_idle(index, now))
-            }
-            Some(pool) if !pool.has_ended() => false,
-            _ => open.clone().next().is_some() && open.all(|index| self.is_idle(index, now)),
-        }
-    }
-
-    /// Returns when a monitored table without new splits becomes idle.
-    fn without_until(&self) -> Option<Instant> {
-        let timeout = self.idle_timeout?;
-        Some(self.nothing_since? + timeout)
-    }
-
-    fn is_idle(&self, index: usize, now: Instant) -> bool {
-        self.idle_at(index, now).is_some_and(|since| since <= now)
-    }
-
-    fn idle_at(&self, index: usize, now: Instant) -> Option<Instant> {
-        let is_being_read = matches!(&self.reading, Some((reading, _)) if *reading == Some(index));
-        // A split that is merely slow to read is not idle.
-        let is_being_read = is_being_read && self.source.waits();
-        let split = self.splits.get(index).filter(|split| !split.state.finished);
-        split?.idle_at(self.idle_timeout?, is_being_read, now)
-    }
-
     /// Handles a barrier. Returns the positions of the subtask's splits, plus the untaken parts of
     /// shared splits if it is the first subtask at this barrier.
     pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
@@ -444,7 +391,8 @@ impl SourceDriver {
     fn choose(&self) -> Option<usize> {
         let splits = self.splits.index();
         if self.watermark.is_some() {
-            splits.ready_by_watermark.first().map(|(_, index)| *index)
+            let lowest = splits.ready_by_watermark.first();
+            lowest.filter(|(watermark, _)| *watermark <= self.ceiling).map(|(_, index)| *index)
         } else {
             // Without a watermark, splits are read in sequence, so that few files are open at a
             // time. Rate-limited splits take turns by their deadlines.

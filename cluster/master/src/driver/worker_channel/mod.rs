@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rainstorm_engine::{Attempt, ErrorKind, Generation, StageId};
+use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::results_event::Event;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 use rainstorm_proto::worker::{
-    CancelRequest, DeployRequest, EndSourcesRequest, ResultsEvent, ResultsRequest, StartRequest,
-    TriggerCheckpointRequest,
+    CancelRequest, CheckpointCommittedRequest, DeployRequest, EndSourcesRequest, ResultsEvent,
+    ResultsRequest, StartRequest, TriggerCheckpointRequest,
 };
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -35,6 +35,10 @@ pub(crate) enum Command {
     Deploy(Box<DeployRequest>, bool),
     Start,
     Trigger(Trigger),
+    Committed {
+        epoch: Epoch,
+        is_last: bool,
+    },
     EndSources(BTreeSet<StageId>),
     Stop,
     Release,
@@ -129,6 +133,13 @@ impl WorkerChannel {
             }
             Command::Start => self.start().await,
             Command::Trigger(trigger) => self.trigger(trigger).await,
+            Command::Committed { epoch, is_last } => {
+                // No row depends on the notice, and the next one covers it.
+                if let Err(status) = self.committed(epoch, is_last).await {
+                    tracing::debug!(job_id = %self.job.id, %status, "a commit notice was lost");
+                }
+                return None;
+            }
             Command::EndSources(stages) => self.end_sources(&stages).await,
             Command::Stop => {
                 // Counts as stopped in any case. The failure detector handles a worker that does
@@ -167,6 +178,12 @@ impl WorkerChannel {
         let request =
             TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0, full };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
+    }
+
+    async fn committed(&mut self, epoch: Epoch, last: bool) -> Result<(), Status> {
+        let attempt = Some(self.wire_attempt());
+        let request = CheckpointCommittedRequest { attempt, epoch: epoch.0, last };
+        self.client()?.checkpoint_committed(with_timeout(request)).await.map(drop)
     }
 
     async fn end_sources(&mut self, stages: &BTreeSet<StageId>) -> Result<(), Status> {

@@ -1,0 +1,278 @@
+//! Drives a source that has a [`SplitEnumerator`]: one reader reads all splits of a subtask.
+
+mod discovery;
+mod schedule;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedMutexGuard, watch};
+
+use self::discovery::Discovery;
+use self::schedule::{Advance, Schedule};
+use super::SourceEvent;
+use super::alignment::{self, Member, UNCONSTRAINED};
+use super::batch_watermark::batch_watermark;
+use super::checkpointed_reader::CheckpointedReader;
+use super::local_sources::LocalSources;
+use super::prepare::Preparer;
+use crate::connector::{Fetch, Split, SplitEnumerator, SplitState};
+use crate::graph::{SourceSpec, WatermarkSpec};
+use crate::task::{SplitWatermark, TaskId, TaskMetrics};
+use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
+use crate::{Epoch, Error, Result};
+
+/// How often a waiting subtask checks its lag, its idleness and whether discovery is due.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The circumstances of one source subtask.
+pub(crate) struct Subtask<'a> {
+    pub(crate) id: TaskId,
+    pub(crate) parallelism: usize,
+    pub(crate) spec: &'a SourceSpec,
+    pub(crate) idle_timeout: Option<Duration>,
+    /// How long a bounded source stays open after its last row.
+    pub(crate) stays_open: Option<Duration>,
+    pub(crate) sources: &'a LocalSources,
+    pub(crate) clock: ClockRef,
+    pub(crate) metrics: Arc<TaskMetrics>,
+}
+
+/// Reads the splits of one subtask side by side, and generates its watermark.
+pub(crate) struct EnumeratedDriver {
+    reader: OwnedMutexGuard<CheckpointedReader>,
+    schedule: Schedule,
+    /// The splits that had finished before the restore. The reader does not know them.
+    finished: Vec<SplitState>,
+    discovery: Discovery,
+    member: Option<Member>,
+    commits: watch::Receiver<Epoch>,
+    pub(super) preparer: Preparer,
+    watermark: Option<WatermarkSpec>,
+    emitted_watermark: Watermark,
+    said_idle: bool,
+    /// How long the subtask outlasts its splits; `None` if the source is unbounded.
+    ends_after: Option<Duration>,
+    finished_at: Option<Instant>,
+    clock: ClockRef,
+    metrics: Arc<TaskMetrics>,
+}
+
+/// The outcome of a wait.
+enum Waited {
+    Fetched(Result<Fetch>),
+    Discovered(Result<Vec<Split>>),
+    Committed,
+    /// A paused split may be readable again.
+    GroupChanged,
+    TimedOut,
+}
+
+impl EnumeratedDriver {
+    /// Creates the subtask's reader and adds its unfinished splits.
+    ///
+    /// # Errors
+    /// Errors of the connector. `Invalid` if the subtask cannot tell new splits from those of other
+    /// subtasks.
+    pub(crate) async fn open(
+        enumerator: Arc<dyn SplitEnumerator>,
+        splits: Vec<SplitState>,
+        preparer: Preparer,
+        subtask: Subtask<'_>,
+    ) -> Result<Self> {
+        let Subtask { id, parallelism, spec, sources, clock, metrics, .. } = subtask;
+        let known = sources.known_splits(id.stage);
+        if known.is_none() && parallelism > 1 && !enumerator.bounded() {
+            return Err(Error::Invalid(format!(
+                "the subtasks of table '{}' discover splits, so they must run with `LocalSources` \
+                 that list the known splits",
+                spec.table
+            )));
+        }
+        let own = splits.iter().map(|state| &state.split.id);
+        let known = known.into_iter().flatten().chain(own).cloned().collect();
+        let (finished, open): (Vec<_>, Vec<_>) = splits.into_iter().partition(|it| it.finished);
+        let reader = sources.keep(enumerator.reader().await?).await;
+        let mut driver = Self {
+            reader,
+            schedule: Schedule::new(subtask.idle_timeout, spec.limit, clock.instant()),
+            finished,
+            ends_after: enumerator.bounded().then_some(subtask.stays_open.unwrap_or_default()),
+            discovery: Discovery::new(enumerator, known, id.subtask, parallelism),
+            member: sources.alignment().member(id),
+            commits: sources.commits(),
+            preparer,
+            watermark: spec.watermark.clone(),
+            emitted_watermark: Watermark::MIN,
+            said_idle: false,
+            finished_at: None,
+            clock,
+            metrics,
+        };
+        open.into_iter().try_for_each(|state| driver.add(state))?;
+        Ok(driver)
+    }
+
+    fn add(&mut self, state: SplitState) -> Result<()> {
+        self.reader.reader.add(&state.split)?;
+        self.schedule.add(state);
+        Ok(())
+    }
+
+    /// Returns the next event. It is cancel safe.
+    ///
+    /// # Errors
+    /// Errors of the connector or of a computed column.
+    pub(crate) async fn next(&mut self) -> Result<SourceEvent> {
+        loop {
+            let now = self.observe();
+            let aligned =
+                self.member.as_mut().map(|it| it.report(self.schedule.aligned_watermark()));
+            self.schedule.plan(aligned.unwrap_or(UNCONSTRAINED));
+            if self.has_ended(now) {
+                self.metrics.lock_watermark_splits().held_by = None;
+                return Ok(SourceEvent::Ended);
+            }
+            self.discovery.start_if_due(now);
+            // Idleness is announced only after the reader has been polled once more.
+            let has_news = self.has_news();
+            match self.wait_until((!has_news).then_some(now + CHECK_INTERVAL)).await {
+                Waited::Fetched(fetch) => return self.take(fetch?),
+                Waited::Discovered(reply) => {
+                    for split in self.discovery.accept(reply, self.clock.instant())? {
+                        tracing::info!(split = split.id, "a new split is read");
+                        self.add(SplitState::unread(split))?;
+                    }
+                }
+                Waited::Committed => {
+                    let epoch = *self.commits.borrow_and_update();
+                    self.reader.committed(epoch);
+                }
+                Waited::TimedOut if has_news => {
+                    self.observe();
+                    let watermark = self.risen_watermark();
+                    self.said_idle = self.is_idle();
+                    return Ok(SourceEvent::NoRows { watermark, idle: self.said_idle });
+                }
+                Waited::TimedOut => self.publish_holder(),
+                Waited::GroupChanged => {}
+            }
+        }
+    }
+
+    /// Reads the clock and the lag of the splits.
+    fn observe(&mut self) -> Instant {
+        let (now, reader) = (self.clock.instant(), &self.reader.reader);
+        self.schedule.observe(now, |split| reader.lag(split));
+        self.metrics.set_lag(self.schedule.lag());
+        now
+    }
+
+    fn has_ended(&mut self, now: Instant) -> bool {
+        let ends_after = self.ends_after.filter(|_| self.schedule.is_finished());
+        ends_after.is_some_and(|after| *self.finished_at.get_or_insert(now) + after <= now)
+    }
+
+    /// Waits for something to do until `deadline`. Without a deadline it only polls.
+    async fn wait_until(&mut self, deadline: Option<Instant>) -> Waited {
+        let Self { reader, schedule, discovery, member, commits, clock, .. } = self;
+        let (reader, wanted) = (&mut reader.reader, schedule.wanted());
+        let member = member.as_mut().filter(|_| schedule.has_paused_splits());
+        let time = async {
+            if let Some(deadline) = deadline {
+                clock.sleep_until(deadline).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            // The rare events come first, or splits that always have rows would starve them.
+            Ok(()) = commits.changed() => Waited::Committed,
+            reply = discovery.reply() => Waited::Discovered(reply),
+            fetch = async { reader.read(wanted).await }, if !wanted.is_empty() => {
+                Waited::Fetched(fetch)
+            }
+            () = alignment::changed(member) => Waited::GroupChanged,
+            () = time => Waited::TimedOut,
+        }
+    }
+
+    fn take(&mut self, fetch: Fetch) -> Result<SourceEvent> {
+        let Fetch { split, rows, details, is_last } = fetch;
+        if !self.schedule.wanted().contains(&split) {
+            return Err(Error::Internal(format!("a reader returned split {split} unasked")));
+        }
+        let has_input = rows.num_rows() > 0 || !details.rejected.is_empty();
+        let prepared = self.preparer.prepare(rows, details, self.clock.now_ms())?;
+        let watermark = match (&self.watermark, &prepared.batch) {
+            (Some(spec), Some(batch)) => batch_watermark(spec, batch.rows())?,
+            _ => TimestampMs::MIN,
+        };
+        self.observe();
+        let accepted_rows = prepared.accepted_rows;
+        self.schedule.advance(split, Advance { watermark, accepted_rows, has_input, is_last });
+        let watermark = self.risen_watermark();
+        // Both rows and a watermark end the idleness that receivers know of.
+        self.said_idle &= prepared.batch.is_none() && watermark.is_none();
+        Ok(match prepared.batch {
+            Some(batch) => SourceEvent::Rows(batch, watermark),
+            None => SourceEvent::NoRows { watermark, idle: false },
+        })
+    }
+
+    /// Returns whether the watermark has advanced or the subtask has become idle, without rows.
+    fn has_news(&self) -> bool {
+        self.rising_split().is_some() || (!self.said_idle && self.is_idle())
+    }
+
+    /// Returns whether no split holds the watermark back. That includes having no splits.
+    fn is_idle(&self) -> bool {
+        !self.discovery.is_first_pending() && self.schedule.lowest().is_none()
+    }
+
+    /// Returns the split that determines the watermark, if that is above the emitted one. When all
+    /// splits are idle it is the highest, so the order in which they became idle does not matter.
+    fn rising_split(&self) -> Option<&SplitState> {
+        // The backlog of a split that appeared while the job was stopped must not be late.
+        if self.watermark.is_none() || self.discovery.is_first_pending() {
+            return None;
+        }
+        let split = self.schedule.lowest().or_else(|| self.schedule.highest());
+        split.filter(|state| Watermark(state.watermark) > self.emitted_watermark)
+    }
+
+    /// Returns the subtask's watermark, if it has advanced since the last call.
+    pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
+        self.publish_holder();
+        let split = self.rising_split().map(named)?;
+        self.emitted_watermark = Watermark(split.watermark);
+        self.metrics.lock_watermark_splits().advanced_by = Some(split);
+        Some(self.emitted_watermark)
+    }
+
+    fn publish_holder(&self) {
+        if self.watermark.is_some() {
+            self.metrics.lock_watermark_splits().held_by = self.schedule.lowest().map(named);
+        }
+    }
+
+    /// Handles a barrier, and returns the positions of the subtask's splits.
+    pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
+        let mut states = self.finished.clone();
+        for (index, split) in self.schedule.splits().iter().enumerate() {
+            let mut state = split.state.clone();
+            state.split.position = self.reader.reader.position(index);
+            states.push(state);
+        }
+        self.reader.passed(epoch, states.iter().map(|state| state.split.clone()).collect());
+        states
+    }
+
+    /// Returns an estimate of the bytes that the reader holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.reader.reader.memory_bytes()
+    }
+}
+
+fn named(state: &SplitState) -> SplitWatermark {
+    SplitWatermark { split: state.split.id.clone(), watermark: state.watermark }
+}

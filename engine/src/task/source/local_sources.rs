@@ -1,0 +1,122 @@
+//! What the source subtasks of one attempt share within a process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{OwnedMutexGuard, watch};
+
+use super::alignment::Alignment;
+use super::checkpointed_reader::CheckpointedReader;
+use crate::connector::SourceReader;
+use crate::graph::JobGraph;
+use crate::task::TaskId;
+use crate::time::Clock;
+use crate::{Epoch, Result, StageId};
+
+/// How long readers may take to deliver their last positions.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The ids of the splits that all subtasks of an attempt start with, in any process, by source
+/// stage. Only sources with an enumerator need an entry.
+pub type KnownSplits = BTreeMap<StageId, BTreeSet<String>>;
+
+/// A reader, locked by its task for as long as that runs.
+type SharedReader = Arc<tokio::sync::Mutex<CheckpointedReader>>;
+
+/// Connects the source subtasks of an attempt with each other and with whoever runs them. Readers
+/// outlive their tasks here, because the final checkpoint is committed after the tasks have ended.
+pub struct LocalSources {
+    known_splits: KnownSplits,
+    alignment: Alignment,
+    committed: watch::Sender<Epoch>,
+    /// At most one for each subtask.
+    readers: Mutex<Vec<SharedReader>>,
+}
+
+impl std::fmt::Debug for LocalSources {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LocalSources").field("alignment", &self.alignment).finish_non_exhaustive()
+    }
+}
+
+impl LocalSources {
+    /// Creates the shared state of the `local` tasks of a job.
+    ///
+    /// # Errors
+    /// `Invalid` if a table's watermark options are invalid.
+    pub fn new(
+        graph: &JobGraph,
+        local: &BTreeSet<TaskId>,
+        known_splits: KnownSplits,
+    ) -> Result<Self> {
+        Ok(Self { known_splits, alignment: Alignment::new(graph, local)?, ..Self::isolated() })
+    }
+
+    /// Creates the state of a task that knows nothing of the others.
+    pub(crate) fn isolated() -> Self {
+        Self {
+            known_splits: KnownSplits::new(),
+            alignment: Alignment::none(),
+            committed: watch::Sender::new(Epoch::default()),
+            readers: Mutex::default(),
+        }
+    }
+
+    /// Returns the job's watermark alignment.
+    #[must_use]
+    pub fn alignment(&self) -> &Alignment {
+        &self.alignment
+    }
+
+    /// Tells the readers that a checkpoint of this attempt has been committed.
+    pub fn checkpoint_committed(&self, epoch: Epoch) {
+        self.committed.send_modify(|committed| *committed = epoch.max(*committed));
+        for mut reader in self.readers().iter().filter_map(|reader| reader.try_lock().ok()) {
+            reader.committed(epoch);
+        }
+    }
+
+    /// Closes the readers after their tasks have ended. It waits a few seconds at most.
+    pub async fn close(&self, clock: &dyn Clock) {
+        let committed = *self.committed.borrow();
+        let readers = std::mem::take(&mut *self.readers());
+        let closing = readers.into_iter().map(|reader| async move {
+            let mut reader = reader.lock().await;
+            reader.committed(committed);
+            reader.reader.close().await;
+        });
+        tokio::select! {
+            biased;
+            _ = futures::future::join_all(closing) => {}
+            () = clock.sleep(CLOSE_TIMEOUT) => {
+                tracing::warn!("a source did not close in time; its last positions may be unsent");
+            }
+        }
+    }
+
+    pub(super) fn known_splits(&self, stage: StageId) -> Option<&BTreeSet<String>> {
+        self.known_splits.get(&stage)
+    }
+
+    /// Subscribes to the number of the newest committed checkpoint.
+    pub(super) fn commits(&self) -> watch::Receiver<Epoch> {
+        self.committed.subscribe()
+    }
+
+    /// Keeps a reader until [`close`](Self::close), and lends it to its task.
+    pub(super) async fn keep(
+        &self,
+        reader: Box<dyn SourceReader>,
+    ) -> OwnedMutexGuard<CheckpointedReader> {
+        let shared = Arc::new(tokio::sync::Mutex::new(CheckpointedReader::new(reader)));
+        let lent = Arc::clone(&shared).lock_owned().await;
+        self.readers().push(shared);
+        lent
+    }
+
+    fn readers(&self) -> MutexGuard<'_, Vec<SharedReader>> {
+        // The list stays consistent even if a reader panics.
+        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,111 @@
+//! The watermark, idleness and alignment of a [`SourceDriver`].
+
+use std::sync::Arc;
+
+use super::alignment::UNCONSTRAINED;
+use super::{SourceDriver, SourceEvent};
+use crate::task::SplitWatermark;
+use crate::time::{Instant, TimestampMs, Watermark};
+
+impl SourceDriver {
+    /// Returns the event, if any, caused by splits that have ended or become idle.
+    pub(super) fn idle_event(&mut self) -> Option<SourceEvent> {
+        let watermark = self.risen_watermark();
+        let is_idle = self.is_all_idle(self.clock.instant());
+        let idle = is_idle && !std::mem::replace(&mut self.said_idle, is_idle);
+        (idle || watermark.is_some()).then_some(SourceEvent::NoRows { watermark, idle })
+    }
+
+    /// Returns the minimum watermark of the unfinished, non-idle splits, if it has advanced since
+    /// the last call.
+    pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
+        self.watermark.as_ref()?;
+        let held = self.lowest_split();
+        let (watermark, id) = match &held {
+            Some((watermark, id)) => (*watermark, Some(id.clone())),
+            None => self
+                .pool
+                .as_ref()
+                .and_then(|pool| pool.reached())
+                .unwrap_or((TimestampMs::MIN, None)),
+        };
+        let named = |(watermark, id): (TimestampMs, Arc<str>)| SplitWatermark {
+            split: self.source.split_name(&id),
+            watermark,
+        };
+        let mut splits = self.metrics.lock_watermark_splits();
+        splits.held_by = held.map(named);
+        if Watermark(watermark) <= self.emitted_watermark {
+            return None;
+        }
+        splits.advanced_by = id.map(|id| named((watermark, id)));
+        self.emitted_watermark = Watermark(watermark);
+        Some(self.emitted_watermark)
+    }
+
+    /// Returns the watermark and the id of the split that holds the watermark back.
+    fn lowest_split(&self) -> Option<(TimestampMs, Arc<str>)> {
+        let now = self.clock.instant();
+        let mut open = self.splits.index().by_watermark.iter();
+        let own = open.find(|(_, index)| !self.is_idle(*index, now));
+        let own = own.and_then(|(_, index)| self.splits.get(*index));
+        let own = own.map(|split| (split.state.watermark, split.state.split.id.as_str().into()));
+        own.into_iter().chain(self.pool.as_ref().and_then(|pool| pool.watermark())).min()
+    }
+
+    /// Returns whether there are unfinished splits and all of them are idle.
+    fn is_all_idle(&self, now: Instant) -> bool {
+        let mut open = self.splits.index().by_watermark.iter().map(|(_, index)| *index);
+        match &self.pool {
+            Some(pool) if pool.is_idle() => {
+                self.without_until().is_some_and(|since| since <= now)
+                    && open.all(|index| self.is_idle(index, now))
+            }
+            Some(pool) if !pool.has_ended() => false,
+            _ => open.clone().next().is_some() && open.all(|index| self.is_idle(index, now)),
+        }
+    }
+
+    /// Returns when a monitored table without new splits becomes idle.
+    pub(super) fn without_until(&self) -> Option<Instant> {
+        let timeout = self.idle_timeout?;
+        Some(self.nothing_since? + timeout)
+    }
+
+    fn is_idle(&self, index: usize, now: Instant) -> bool {
+        self.idle_at(index, now).is_some_and(|since| since <= now)
+    }
+
+    pub(super) fn idle_at(&self, index: usize, now: Instant) -> Option<Instant> {
+        let is_being_read = matches!(&self.reading, Some((reading, _)) if *reading == Some(index));
+        // A split that is merely slow to read is not idle.
+        let is_being_read = is_being_read && self.source.waits();
+        let split = self.splits.get(index).filter(|split| !split.state.finished);
+        split?.idle_at(self.idle_timeout?, is_being_read, now)
+    }
+
+    /// Reports the subtask's watermark to its alignment group, and updates the ceiling.
+    pub(super) fn align(&mut self, now: Instant) {
+        let watermark = self.member.is_some().then(|| self.aligned_watermark(now));
+        if let Some((member, watermark)) = self.member.as_mut().zip(watermark) {
+            self.ceiling = member.report(watermark);
+        }
+    }
+
+    /// Returns the watermark with which the subtask holds its group back. A monitored table that is
+    /// empty counts only if it can become idle. Otherwise it might pause the group forever.
+    fn aligned_watermark(&self, now: Instant) -> TimestampMs {
+        if let Some((lowest, _)) = self.lowest_split() {
+            return lowest;
+        }
+        let Some(pool) = self.pool.as_ref().filter(|_| !self.is_all_idle(now)) else {
+            return UNCONSTRAINED;
+        };
+        match pool.reached() {
+            Some((TimestampMs::MIN, _)) if pool.is_idle() && self.idle_timeout.is_none() => {
+                UNCONSTRAINED
+            }
+            reached => reached.map_or(UNCONSTRAINED, |(watermark, _)| watermark),
+        }
+    }
+}

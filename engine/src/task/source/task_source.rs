@@ -1,0 +1,98 @@
+//! The source of a task, which has one of two drivers.
+
+use std::sync::Arc;
+
+use super::enumerated::{EnumeratedDriver, Subtask};
+use super::local_sources::LocalSources;
+use super::prepare::Preparer;
+use super::{SourceDriver, SourceEvent};
+use crate::batch_query::source_of;
+use crate::connector::{SplitState, WatermarkOptions};
+use crate::graph::SourceSpec;
+use crate::operator::OperatorContext;
+use crate::task::chain::Chain;
+use crate::task::{Task, TaskSplits};
+use crate::time::Watermark;
+use crate::{Epoch, Error, Result};
+
+/// The driver of a task's source.
+pub(crate) enum TaskSource {
+    /// Each split has its own reader.
+    Simple(Box<SourceDriver>),
+    /// One reader reads all splits.
+    Enumerated(Box<EnumeratedDriver>),
+}
+
+impl TaskSource {
+    /// Creates the source of a task, and takes the task's splits.
+    pub(crate) async fn open(
+        task: &mut Task,
+        spec: &SourceSpec,
+        context: &OperatorContext,
+        sources: &LocalSources,
+    ) -> Result<Self> {
+        let source = source_of(spec, &task.connectors, &task.memory)?;
+        let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
+        let preparer = Preparer::new(spec, prepare)?;
+        let splits = std::mem::take(&mut task.splits);
+        let options = WatermarkOptions::of(&spec.options)?;
+        let idle_timeout = options.idle_timeout(task.graph.settings.idle_timeout);
+        let stays_open = task.graph.stays_open(task.id.stage);
+        let (clock, metrics) = (Arc::clone(&task.connectors.clock), Arc::clone(&task.metrics));
+        let Some(enumerator) = source.enumerator() else {
+            let driver = SourceDriver::new(source, clock, splits, preparer, spec, idle_timeout)
+                .staying_open(stays_open)
+                .aligned_as(sources.alignment().member(task.id))
+                .reporting_to(metrics);
+            return Ok(Self::Simple(Box::new(driver)));
+        };
+        let TaskSplits::Own(splits) = splits else {
+            return Err(Error::Internal("the splits of an enumerator are in a pool".to_owned()));
+        };
+        let (id, parallelism) = (task.id, context.parallelism);
+        let subtask =
+            Subtask { id, parallelism, spec, idle_timeout, stays_open, sources, clock, metrics };
+        let driver = EnumeratedDriver::open(enumerator, splits, preparer, subtask).await?;
+        Ok(Self::Enumerated(Box::new(driver)))
+    }
+
+    /// Returns the next event. It is cancel safe.
+    pub(crate) async fn next(&mut self) -> Result<SourceEvent> {
+        match self {
+            Self::Simple(driver) => driver.next().await,
+            Self::Enumerated(driver) => driver.next().await,
+        }
+    }
+
+    /// Returns the task's watermark, if it has advanced since it was last returned.
+    pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
+        match self {
+            Self::Simple(driver) => driver.risen_watermark(),
+            Self::Enumerated(driver) => driver.risen_watermark(),
+        }
+    }
+
+    /// Handles a barrier, and returns the splits for its checkpoint.
+    pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
+        match self {
+            Self::Simple(driver) => driver.pass(epoch),
+            Self::Enumerated(driver) => driver.pass(epoch),
+        }
+    }
+
+    /// Returns an estimate of the bytes that the readers hold.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Simple(driver) => driver.memory_bytes(),
+            Self::Enumerated(driver) => driver.memory_bytes(),
+        }
+    }
+
+    /// Returns the number of rejected rows.
+    pub(crate) fn skipped_rows(&self) -> u64 {
+        match self {
+            Self::Simple(driver) => driver.skipped_rows(),
+            Self::Enumerated(driver) => driver.preparer.rejected_rows(),
+        }
+    }
+}
