@@ -74,7 +74,8 @@ pub trait SourceReader: Send {
     /// rows when a wanted split's lag becomes zero.
     ///
     /// The future is often polled once and dropped. That must lose neither rows nor the progress of
-    /// a request, so the reader keeps its pending work in itself.
+    /// a request, so the reader keeps its pending work in itself. It may return the result of that
+    /// work even if its split is no longer wanted.
     ///
     /// # Errors
     /// `External`.

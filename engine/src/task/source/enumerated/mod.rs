@@ -198,8 +198,9 @@ impl EnumeratedDriver {
 
     fn take(&mut self, fetch: Fetch) -> Result<SourceEvent> {
         let Fetch { split, rows, details, is_last } = fetch;
-        if !self.schedule.wanted().contains(&split) {
-            return Err(Error::Internal(format!("a reader returned split {split} unasked")));
+        // The split need not be wanted any more: an earlier call may have started the fetch.
+        if split >= self.schedule.splits().len() {
+            return Err(Error::Internal(format!("a reader returned the unknown split {split}")));
         }
         let has_input = rows.num_rows() > 0 || !details.rejected.is_empty();
         let prepared = self.preparer.prepare(rows, details, self.clock.now_ms())?;
