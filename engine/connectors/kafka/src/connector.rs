@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use rainstorm_engine::connector::{
-    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SourceMode, SourceRef,
-    TableOptions,
+    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, SourceMode,
+    SourceRef, TableOptions,
 };
-use rainstorm_engine::graph::SourceSpec;
+use rainstorm_engine::graph::{SinkSpec, SourceSpec};
 use rainstorm_engine::option::{
     MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options,
 };
@@ -14,7 +14,7 @@ use rainstorm_engine::option::{
 use crate::client::Properties;
 use crate::options::{KEY_SLOT, SHORT_VALUE_SLOT, TOPIC, TOPIC_PATTERN, VALUE_SLOT, scan};
 use crate::table::{KafkaTable, TableKind, Topics, value_format};
-use crate::{metadata, options, source};
+use crate::{metadata, options, sink, source};
 
 type Values = BTreeMap<String, String>;
 
@@ -62,6 +62,10 @@ impl Connector for Kafka {
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {
         overlap(TableKind::Plain, one, other)
+    }
+
+    fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+        sink::create(TableKind::Plain, spec, context)
     }
 }
 
@@ -112,6 +116,10 @@ impl Connector for UpsertKafka {
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {
         overlap(TableKind::Upsert, one, other)
+    }
+
+    fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+        sink::create(TableKind::Upsert, spec, context)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The options of sinks.
 
+use rainstorm_engine::connector::SINK_DEAD_LETTER_TABLE;
+use rainstorm_engine::connector::outbox::{ACCEPT_DUPLICATES, STAGED_SIZE_MAX};
 use rainstorm_engine::option::{OptionSpec, OptionType};
 
 const GUARANTEES: OptionType = OptionType::Choice(&["at-least-once", "exactly-once", "none"]);
@@ -17,7 +19,14 @@ pub(crate) const SEMANTIC: OptionSpec =
 pub(crate) const TRANSACTIONAL_ID_PREFIX: OptionSpec = OptionSpec::new(
     "sink.transactional-id-prefix",
     OptionType::String,
-    "Begins the transactional ids of an exactly-once sink. Each sink needs its own.",
+    "Begins the transactional ids of an exactly-once sink. Each job needs its own.",
+);
+
+pub(crate) const PROGRESS_TOPIC: OptionSpec = OptionSpec::new(
+    "sink.outbox.progress-topic",
+    OptionType::String,
+    "With exactly-once: the compacted topic that records what has been published. The default is \
+     `_rainstorm-progress-` and the transactional id prefix.",
 );
 
 pub(crate) const TRANSACTION_NAMING_STRATEGY: OptionSpec = OptionSpec::new(
@@ -54,13 +63,22 @@ pub(super) const KAFKA: &[OptionSpec] = &[
     TRANSACTIONAL_ID_PREFIX,
     TRANSACTION_NAMING_STRATEGY,
     PARTITIONER,
+    PROGRESS_TOPIC,
+    STAGED_SIZE_MAX,
+    ACCEPT_DUPLICATES,
+    SINK_DEAD_LETTER_TABLE,
 ];
 
 /// The sink options of `upsert-kafka`.
 pub(super) const UPSERT_KAFKA: &[OptionSpec] = &[
     DELIVERY_GUARANTEE,
+    SEMANTIC,
     TRANSACTIONAL_ID_PREFIX,
     TRANSACTION_NAMING_STRATEGY,
     BUFFER_FLUSH_MAX_ROWS,
     BUFFER_FLUSH_INTERVAL,
+    PROGRESS_TOPIC,
+    STAGED_SIZE_MAX,
+    ACCEPT_DUPLICATES,
+    SINK_DEAD_LETTER_TABLE,
 ];

@@ -1,0 +1,68 @@
+//! Reads the settings of topics, and creates compacted topics.
+
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, ResourceSpecifier, TopicReplication};
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+
+use super::REQUEST_TIMEOUT;
+use crate::client::background::DroppedInBackground;
+use crate::client::diagnostics::Diagnostics;
+use crate::client::{ClientResult, Settings};
+
+const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
+/// The active segment is never compacted, and each recovery reads it.
+const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "4194304");
+
+/// An administrative client. It cannot tell why a connection failed, so a producer connects first.
+pub(crate) struct Admin {
+    client: DroppedInBackground<AdminClient<Diagnostics>>,
+    settings: Settings,
+}
+
+impl Admin {
+    pub(crate) fn new(settings: &Settings) -> ClientResult<Self> {
+        let mut config = settings.producer_config();
+        config.set("enable.idempotence", "false");
+        let client = config.create_with_context(Diagnostics::new(settings));
+        let client = DroppedInBackground::new(client.map_err(|error| settings.error(&error))?);
+        Ok(Self { client, settings: settings.clone() })
+    }
+
+    /// Returns a setting of a topic, or `None` if it cannot be read.
+    pub(crate) async fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
+        let (resource, options) = (ResourceSpecifier::Topic(topic), options());
+        let described = self.client.describe_configs([&resource], &options);
+        described.await.ok()?.pop()?.ok()?.get(name)?.value.clone()
+    }
+
+    /// Creates a compacted topic with one partition and the broker's default replication, unless it
+    /// exists.
+    pub(crate) async fn create_compacted(&self, topic: &str) -> ClientResult<()> {
+        let created = match self.create(topic, &[COMPACT, SMALL_SEGMENTS]).await {
+            // Hosted services restrict the size of segments.
+            Err(KafkaError::AdminOp(Code::PolicyViolation | Code::InvalidConfig)) => {
+                self.create(topic, &[COMPACT]).await
+            }
+            created => created,
+        };
+        created.map_err(|error| match error {
+            KafkaError::AdminOp(code) => self.settings.error(&KafkaError::Global(code)),
+            error => self.settings.error(&error),
+        })
+    }
+
+    async fn create(&self, topic: &str, settings: &[(&str, &str)]) -> Result<(), KafkaError> {
+        let topic = NewTopic::new(topic, 1, TopicReplication::Fixed(-1));
+        let topic = NewTopic { config: settings.to_vec(), ..topic };
+        let created = self.client.create_topics([&topic], &options());
+        match created.await?.pop() {
+            Some(Err((_, code))) if code != Code::TopicAlreadyExists => {
+                Err(KafkaError::AdminOp(code))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn options() -> AdminOptions {
+    AdminOptions::new().request_timeout(Some(REQUEST_TIMEOUT))
+}

@@ -1,0 +1,86 @@
+//! The sinks of both connectors.
+//!
+//! `definition` parses the table. A `writer` has its `encoder` turn rows into `record`s whose size
+//! is within the `limits`, and may pass them through the `upsert_buffer`. A `sender` then gives them
+//! to a producer. With exactly-once, the writer stages them in the engine's outbox instead, and the
+//! `target` sends them once their checkpoint is committed.
+
+mod definition;
+mod encoder;
+mod limits;
+mod record;
+mod sender;
+mod target;
+mod upsert_buffer;
+mod writer;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::outbox::{Outbox, Stager};
+use rainstorm_engine::connector::{
+    CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter,
+};
+use rainstorm_engine::graph::SinkSpec;
+use rainstorm_engine::option::OptionResult;
+
+use self::definition::{Guarantee, SinkTable};
+use self::encoder::RecordEncoder;
+use self::limits::Limits;
+use self::sender::Sender;
+use self::target::KafkaTarget;
+use self::writer::{Delivery, KafkaWriter};
+use crate::client::ProducerMode;
+use crate::table::TableKind;
+
+/// Creates the sink of a table.
+pub(crate) fn create(
+    kind: TableKind,
+    spec: &SinkSpec,
+    context: &ConnectorContext,
+) -> OptionResult<SinkRef> {
+    let table = Arc::new(SinkTable::parse(kind, spec, context)?);
+    RecordEncoder::new(&table)?;
+    let outbox = (table.guarantee == Guarantee::ExactlyOnce).then(|| {
+        Outbox::new(spec, &table.kafka.options, Arc::new(KafkaTarget::new(&table)?), context)
+    });
+    Ok(Arc::new(KafkaSink { outbox: outbox.transpose()?, table }))
+}
+
+#[derive(Debug)]
+struct KafkaSink {
+    table: Arc<SinkTable>,
+    outbox: Option<Outbox>,
+}
+
+#[async_trait]
+impl Sink for KafkaSink {
+    fn outbox(&self) -> Option<&Outbox> {
+        self.outbox.as_ref()
+    }
+
+    async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {
+        let table = &self.table;
+        let limits = Limits::read(table).await?;
+        let delivery = if let Some(outbox) = &self.outbox {
+            Delivery::Staged(Stager::new(outbox, subtask, attempt)?)
+        } else {
+            let mut sender = Sender::new(table, &limits, ProducerMode::Direct, subtask)?;
+            sender.look_up_topics().await?;
+            Delivery::Direct(sender)
+        };
+        Ok(Box::new(KafkaWriter::new(table, RecordEncoder::new(table)?, limits, delivery)))
+    }
+
+    /// The messages have been sent, or the outbox publishes them.
+    async fn commit(&self, _id: &CommitId, _committables: &[Committable]) -> Result<()> {
+        Ok(())
+    }
+
+    /// Messages cannot be deleted. The outbox refuses a rollback, and the other guarantees allow
+    /// duplicates.
+    async fn roll_back(&self, _id: &CommitId) -> Result<()> {
+        Ok(())
+    }
+}
