@@ -104,7 +104,7 @@ struct Driver {
     /// Whether any source has an enumerator.
     has_enumerators: bool,
     initial_splits: InitialSplits,
-    /// Cancelled when the job is being stopped, which ends the wait for its splits.
+    /// Cancelled when the job is being stopped, which ends the waits for splits and sinks.
     stopping: CancellationToken,
     end: Option<(JobState, Option<Failure>)>,
 }
@@ -163,9 +163,10 @@ async fn drive_to_end(
     let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects)
         .with_semantics(run.semantics)
         .with_initial_checkpoint(has_enumerators);
+    let stopping = CancellationToken::new();
     let mut driver = Driver {
         tables: Arc::new(Committer::new(runner.connectors.clone())),
-        outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store)),
+        outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
         interruption: None,
         runner,
         job,
@@ -181,7 +182,7 @@ async fn drive_to_end(
         has_checkpointed: false,
         has_enumerators,
         initial_splits: InitialSplits::new(),
-        stopping: CancellationToken::new(),
+        stopping,
         end: None,
     };
     tracing::info!(
@@ -315,7 +316,6 @@ impl Driver {
                     log_state(&self.job, state, failure.as_ref());
                     self.job.enter(state, failure, now);
                     if state == JobState::Cancelling {
-                        self.outboxes.stopping.cancel();
                         self.stopping.cancel();
                     }
                     if self.run.is_named && state == JobState::Running {

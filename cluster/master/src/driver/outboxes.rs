@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::outbox::{
     Checkpoint, HEARTBEAT_INTERVAL, Outbox, Ownership, Publication, Staging,
 };
@@ -46,7 +46,7 @@ pub(super) struct Outboxes {
     store: CheckpointStore,
     sinks: Vec<(SinkSpec, Outbox)>,
     /// Cancelled when the job is being stopped, after which it does not wait for a target.
-    pub(super) stopping: CancellationToken,
+    stopping: CancellationToken,
     /// The job's unique name and the task that writes its heartbeats, once it owns the sinks.
     owner: OnceLock<(JobId, AbortOnDropHandle<()>)>,
     /// Why the job no longer owns a sink.
@@ -63,6 +63,7 @@ impl Outboxes {
         job: &Arc<Job>,
         graph: &JobGraph,
         store: &CheckpointStore,
+        stopping: &CancellationToken,
     ) -> Self {
         let storage = runner.connectors.storage.clone();
         let storage = storage.with_state_directory(&runner.node.files, store.state_directory());
@@ -77,7 +78,7 @@ impl Outboxes {
             clock: Arc::clone(&runner.node.clock),
             store: store.clone(),
             sinks: tables(graph).filter_map(outbox).collect(),
-            stopping: CancellationToken::new(),
+            stopping: stopping.clone(),
             owner: OnceLock::new(),
             loss: Arc::default(),
             shift: AtomicUsize::new(0),
@@ -95,17 +96,14 @@ impl Outboxes {
         self.is_stuck.load(Ordering::Relaxed)
     }
 
-    /// Refuses a second job and a rollback. It waits for the targets until `deadline`.
+    /// Refuses a second job and a rollback.
     pub(super) async fn check(
         &self,
         run: Option<&JobId>,
         restored: Option<CheckpointRef>,
-        deadline: Instant,
     ) -> Result<()> {
         let checks = self.sinks.iter().map(|(spec, outbox)| {
-            self.patiently(spec, deadline, move || {
-                Ownership(outbox).check(run, restored.map(checkpoint_of))
-            })
+            self.patiently(spec, move || Ownership(outbox).check(run, restored.map(checkpoint_of)))
         });
         self.unless_stopped(try_join_all(checks)).await.map(drop)
     }
@@ -117,7 +115,6 @@ impl Outboxes {
         head: &Head,
         restored: Option<CheckpointRef>,
         last: Option<&Manifest>,
-        deadline: Instant,
     ) -> Result<()> {
         let (run, generation) = (head.writes_as(&self.job.id), Generation(head.generation));
         let staged = last.map(Manifest::committables).unwrap_or_default();
@@ -126,7 +123,7 @@ impl Outboxes {
             let writers: Vec<_> = writers.into_keys().collect();
             let restored = restored.map(checkpoint_of);
             let claim = || Ownership(outbox).claim(&run, generation, restored, &writers);
-            self.unless_stopped(self.patiently(spec, deadline, claim)).await?;
+            self.unless_stopped(self.patiently(spec, claim)).await?;
         }
         self.keep(head);
         Ok(())
@@ -194,8 +191,7 @@ impl Outboxes {
                 published = self.publish_sink(spec, &request, staged) => published?,
                 () = self.mark_when_delayed(&staging, staged) => {}
             }
-            self.patiently(spec, Instant::MAX, || staging.sweep(checkpoint, Attempt(own.attempt)))
-                .await
+            self.patiently(spec, || staging.sweep(checkpoint, Attempt(own.attempt))).await
         });
         let result = try_join_all(sinks).await.map(drop);
         let is_stuck = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Invalid);
@@ -223,7 +219,7 @@ impl Outboxes {
             let committables = staged.into_iter().map(|committable| committable.0).collect();
             let request = PublishRequest { writer: writer as u32, committables, ..request.clone() };
             async move {
-                while !self.patiently(spec, Instant::MAX, || self.ask_worker(&request)).await? {}
+                while !self.patiently(spec, || self.ask_worker(&request)).await? {}
                 Ok(())
             }
         });
@@ -267,12 +263,11 @@ impl Outboxes {
         }
     }
 
-    /// Repeats a step while it fails transiently, until `deadline`, and shows the cause meanwhile.
+    /// Repeats a step while it fails transiently, and shows the cause meanwhile.
     /// A job that is being stopped only continues while the target responds.
     async fn patiently<T, F: Future<Output = Result<T>>>(
         &self,
         spec: &SinkSpec,
-        deadline: Instant,
         step: impl Fn() -> F,
     ) -> Result<T> {
         let (began, mut pause, mut is_shown) = (self.clock.instant(), PAUSE, false);
@@ -285,9 +280,8 @@ impl Outboxes {
                 result = step() => result,
                 () = grace => return Err(Error::Cancelled),
             };
-            let now = self.clock.instant();
             let error = match result {
-                Err(error) if error.kind() == ErrorKind::Retry && now < deadline => error,
+                Err(error) if error.kind() == ErrorKind::Retry => error,
                 result => {
                     if is_shown {
                         self.job.wait_for_sink(None);
@@ -297,7 +291,7 @@ impl Outboxes {
             };
             let cause = Failure::from(error).text();
             tracing::debug!(job_id = %self.job.id, cause, "a step of an outbox is repeated");
-            if now.since(began) >= WARNING_DELAY {
+            if self.clock.instant().since(began) >= WARNING_DELAY {
                 is_shown = true;
                 self.job
                     .wait_for_sink(Some(format!("waiting for table '{}': {cause}", spec.table)));

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_base::time::Instant;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_engine::batch_query::source_of;
 use rainstorm_engine::connector::{CommitId, SplitState};
@@ -98,14 +97,12 @@ impl Preparation {
             Some(RestorePoint::Epoch(_)) => self.latest().await?,
             _ => None,
         };
-        // Half of the time that the job has to start, so that it fails with the cause.
-        let deadline = self.runner.node.clock.instant() + self.config.scheduling_timeout / 2;
-        self.check_outboxes(deadline).await?;
+        self.check_outboxes().await?;
         let fits = |head: &Head, manifest: &Manifest| restore::check(&self.graph, head, manifest);
         let (held, manifest) =
             self.store.claim(self.runner.jobs.leader_epoch(), self.config.restore, fits).await?;
         let restored = manifest.as_ref().map(|manifest| manifest.checkpoint);
-        self.outboxes.claim(&held.head, restored, last.as_ref(), deadline).await?;
+        self.outboxes.claim(&held.head, restored, last.as_ref()).await?;
         let Some(manifest) = manifest else { return Ok((held, None)) };
         if let Some(last) = last.filter(|last| last.checkpoint != manifest.checkpoint) {
             // Completes the last run's commit, so that all of it can be rolled back. Files that no
@@ -125,7 +122,7 @@ impl Preparation {
     }
 
     /// Checks that the job may write to its sinks that have an outbox.
-    async fn check_outboxes(&self, deadline: Instant) -> Result<()> {
+    async fn check_outboxes(&self) -> Result<()> {
         let Some(table) = self.outboxes.any_table() else { return Ok(()) };
         if self.graph.settings.checkpoint_interval.is_none() && !self.is_bounded()? {
             return Err(Error::Invalid(format!(
@@ -136,7 +133,7 @@ impl Preparation {
         let run = self.store.head().await?.map(|held| held.head.writes_as(&self.config.job));
         loop {
             let restored = self.restore_point().await?;
-            let result = self.outboxes.check(run.as_ref(), restored, deadline).await;
+            let result = self.outboxes.check(run.as_ref(), restored).await;
             // A deposed leader may have committed another checkpoint meanwhile.
             if result.is_ok() || self.restore_point().await? == restored {
                 return result;
