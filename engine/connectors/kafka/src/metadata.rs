@@ -33,7 +33,7 @@ pub(crate) fn header_entries() -> FieldRef {
 pub(crate) fn columns(value_format: Option<&dyn MessageFormat>) -> Vec<MetadataColumn> {
     let column = MetadataColumn::new;
     let own = [
-        column(TOPIC, DataType::Utf8View, "The topic.").writable(),
+        column(TOPIC, DataType::Utf8View, "The topic.").writable().constant(),
         column(PARTITION, DataType::Int32, "The partition."),
         column(OFFSET, DataType::Int64, "The offset in the partition."),
         column(TIMESTAMP, instant_type(TimeUnit::Millisecond), "The timestamp.").writable(),
