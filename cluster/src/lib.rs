@@ -7,3 +7,4 @@ pub mod cli;
 mod compat;
 
 pub use self::compat::{codec, embedded, fs, identity, job, key, master, membership, node, worker};
+pub use rainstorm_node::register_connectors;

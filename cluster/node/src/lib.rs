@@ -6,6 +6,7 @@
 //! - `config`, `error`: the [`Config`] of a node, and why it may fail to start
 //! - `context`: the identity and services that the parts of a node share
 //! - `monitor`: metrics, health checks and system tables
+//! - `registration`: the connectors that have crates of their own
 //! - `process`: starts, connects and stops the parts of a node
 //! - [`embedded`]: a single-node cluster inside the calling process
 
@@ -15,8 +16,10 @@ pub mod embedded;
 mod error;
 mod monitor;
 mod process;
+mod registration;
 
 pub use self::config::{Config, LogConfig};
 pub use self::error::StartError;
 pub use self::monitor::{MetricFamily, MetricKind, MetricScope, metric_families};
 pub use self::process::{Node, found_cluster};
+pub use self::registration::register_connectors;

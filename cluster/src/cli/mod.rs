@@ -72,6 +72,7 @@ pub fn main_in(
         }
     };
     logging::init();
+    rainstorm_node::register_connectors();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return CliError::io("cannot start the runtime", error).report(),

@@ -42,6 +42,7 @@ use crate::config::Config;
 use crate::context::{self, Context};
 use crate::error::StartError;
 use crate::monitor::Monitor;
+use crate::registration::register_connectors;
 
 /// How long a stopping node waits for other nodes to copy its chunks.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -72,6 +73,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: Config) -> Result<Self, StartError> {
+        register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
         let clock = Arc::clone(&config.clock);

@@ -1,0 +1,20 @@
+//! The connectors that have crates of their own.
+
+use rainstorm_engine::connector::{self, Connector};
+
+const CONNECTORS: &[&dyn Connector] = &[
+    #[cfg(feature = "kafka")]
+    &rainstorm_kafka::Kafka,
+    #[cfg(feature = "kafka")]
+    &rainstorm_kafka::UpsertKafka,
+];
+
+/// Makes the connectors that this program was built with known to the planner and the engine.
+///
+/// Starting a [`Node`](crate::Node) does this. Call it to plan SQL without a node. Calling it again
+/// has no effect.
+pub fn register_connectors() {
+    for connector in CONNECTORS {
+        connector::register(*connector);
+    }
+}
