@@ -2,6 +2,8 @@
 //!
 //! `csv`, `json` and `parquet` hold the code of each format. `encoder` writes all three.
 
+pub(crate) mod avro;
+mod avro_confluent;
 mod canal;
 mod compression;
 mod csv;
@@ -15,6 +17,7 @@ mod limits;
 mod maxwell;
 pub mod message;
 mod parquet;
+mod protobuf;
 mod raw;
 mod record_ends;
 mod registry;

@@ -5,10 +5,13 @@ use crate::option::{OptionError, OptionResult, suggest};
 
 /// All formats, in the order of their names.
 const FORMATS: &[&dyn MessageFormat] = &[
+    &super::avro::AvroFormat,
+    &super::avro_confluent::AvroConfluentFormat,
     &super::canal::CanalFormat,
     &super::debezium::DebeziumFormat,
     &super::json::JsonFormat,
     &super::maxwell::MaxwellFormat,
+    &super::protobuf::ProtobufFormat,
     &super::raw::RawFormat,
 ];
 

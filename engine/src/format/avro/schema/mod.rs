@@ -1,0 +1,5 @@
+//! Where Avro schemas come from: JSON text, or the columns of a table.
+
+pub(super) mod declared;
+pub(super) mod derive;
+pub(super) mod parse;

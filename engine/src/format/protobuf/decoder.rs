@@ -1,0 +1,270 @@
+//! Turns Protobuf messages into rows.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float32Array, Float64Array,
+    Int64Array, ListArray, MapArray, RecordBatch, StringViewBuilder, StructArray,
+};
+use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{DataType, SchemaRef};
+use async_trait::async_trait;
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Syntax, Value};
+
+use super::descriptor::DescriptorSource;
+use super::mapping::{
+    Mapped, NANOS_FIELD, SECOND_NANOS, SECONDS_FIELD, check_required, map_columns,
+};
+use super::options::READ_DEFAULT_VALUES;
+use crate::batch::{Batch, record_batch};
+use crate::format::limits::shortened;
+use crate::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
+use crate::option::OptionResult;
+use crate::time::nanos_of_unit;
+use crate::{Error, Result};
+
+/// The name of an enum number that the descriptor lacks, as in Java.
+const UNKNOWN_ENUM_NAME: &str = "UNRECOGNIZED";
+
+/// A result whose error is the reason why a message is malformed.
+type Checked<T> = Result<T, String>;
+
+/// The values of a column. `None` is NULL.
+type Values<'a> = [Option<&'a Value>];
+
+pub(super) struct ProtobufDecoder {
+    source: DescriptorSource,
+    columns: SchemaRef,
+    validated: SchemaRef,
+    output: SchemaRef,
+    reads_defaults: bool,
+    builder: Option<RowBuilder>,
+}
+
+impl ProtobufDecoder {
+    pub(super) fn new(spec: &CodecSpec) -> OptionResult<Self> {
+        Ok(Self {
+            source: DescriptorSource::new(spec)?,
+            columns: Arc::clone(&spec.columns),
+            validated: spec.validated_columns(),
+            output: Arc::clone(&spec.output),
+            reads_defaults: spec.options.boolean(&READ_DEFAULT_VALUES)?,
+            builder: None,
+        })
+    }
+
+    async fn load(&self) -> Result<RowBuilder> {
+        let message = self.source.load().await?;
+        // A mismatch is an error even if this query does not use the column.
+        map_columns(self.columns.fields(), &message)?;
+        Ok(RowBuilder {
+            mapped: map_columns(self.validated.fields(), &message)?,
+            output: Arc::clone(&self.output),
+            reads_defaults: self.reads_defaults,
+            is_proto3: message.parent_file().syntax() == Syntax::Proto3,
+            message,
+        })
+    }
+}
+
+#[async_trait]
+impl MessageDecoder for ProtobufDecoder {
+    async fn decode(&mut self, messages: &BinaryArray) -> Result<DecodedMessages> {
+        let builder = match self.builder.take() {
+            Some(builder) => builder,
+            None => self.load().await?,
+        };
+        self.builder.insert(builder).decode(messages)
+    }
+}
+
+/// Builds rows column by column.
+struct RowBuilder {
+    message: MessageDescriptor,
+    mapped: Vec<Mapped>,
+    output: SchemaRef,
+    reads_defaults: bool,
+    is_proto3: bool,
+}
+
+impl RowBuilder {
+    fn decode(&self, messages: &BinaryArray) -> Result<DecodedMessages> {
+        let (mut parsed, mut malformed) = (Vec::with_capacity(messages.len()), Vec::new());
+        let mut reject = |index: usize, reason: &str| {
+            malformed.push((index, shortened(&format!("malformed Protobuf: {reason}"))));
+        };
+        for (index, bytes) in messages.iter().enumerate() {
+            match bytes.map(|bytes| self.parse(bytes)) {
+                Some(Ok(message)) => parsed.push((index, message)),
+                Some(Err(reason)) => reject(index, &reason),
+                None => {}
+            }
+        }
+        let rows = self.rows(&parsed).or_else(|_| {
+            // Some value does not fit its column. Each message is tried alone, to find which.
+            parsed.retain(|one| {
+                let rows = self.rows(std::slice::from_ref(one));
+                rows.inspect_err(|reason| reject(one.0, reason)).is_ok()
+            });
+            self.rows(&parsed).map_err(Error::Internal)
+        })?;
+        malformed.sort_unstable();
+        let messages = parsed.iter().map(|(index, _)| *index as u32).collect();
+        Ok(DecodedMessages { batch: Batch::insert(rows), messages, malformed })
+    }
+
+    fn parse(&self, bytes: &[u8]) -> Checked<Value> {
+        let message = DynamicMessage::decode(self.message.clone(), bytes).map_err(|error| {
+            if bytes.first() == Some(&0) {
+                "it begins with a zero byte, as if written with a schema registry".to_owned()
+            } else {
+                error.to_string()
+            }
+        })?;
+        let message = Value::Message(message);
+        if !self.is_proto3 {
+            check_required(&message)?;
+        }
+        Ok(message)
+    }
+
+    fn rows(&self, messages: &[(usize, Value)]) -> Checked<RecordBatch> {
+        let values: Vec<_> = messages.iter().map(|(_, message)| Some(message)).collect();
+        let mut columns = self.fields(&self.mapped, &values)?;
+        columns.truncate(self.output.fields().len());
+        record_batch(Arc::clone(&self.output), columns, values.len()).map_err(|it| it.to_string())
+    }
+
+    /// Builds a column for each of some fields of `messages`.
+    fn fields(&self, fields: &[Mapped], messages: &Values) -> Checked<Vec<ArrayRef>> {
+        let column = |mapped: &Mapped| {
+            let field = &mapped.field;
+            // As in Flink, proto3 has defaults for all but messages, arrays and maps.
+            let is_scalar = !field.is_list() && !matches!(mapped.kind, Kind::Message(_));
+            let default = (self.reads_defaults || (self.is_proto3 && is_scalar))
+                .then(|| Value::default_value_for_field(field));
+            let mut values = Vec::with_capacity(messages.len());
+            for message in messages {
+                let message = message.and_then(Value::as_message);
+                let value = match message {
+                    Some(message) if message.has_field(field) => Some(message.get_field(field)),
+                    Some(_) if default.is_none() && !mapped.column.is_nullable() => {
+                        return Err(format!("field '{}' is absent, but NOT NULL", mapped.path));
+                    }
+                    Some(_) => default.as_ref().map(Cow::Borrowed),
+                    None => None,
+                };
+                values.push(value);
+            }
+            self.column(mapped, &values.iter().map(Option::as_deref).collect::<Vec<_>>())
+        };
+        fields.iter().map(column).collect()
+    }
+
+    fn column(&self, mapped: &Mapped, values: &Values) -> Checked<ArrayRef> {
+        let nulls = || Some(values.iter().map(Option::is_some).collect::<NullBuffer>());
+        let column = match mapped.column.data_type() {
+            DataType::Struct(fields) => {
+                let columns = self.fields(&mapped.parts, values)?;
+                StructArray::try_new_with_length(fields.clone(), columns, nulls(), values.len())
+                    .map(|it| Arc::new(it) as ArrayRef)
+            }
+            DataType::List(item) => {
+                let lists = values.iter().map(|it| it.and_then(Value::as_list).unwrap_or_default());
+                let items: Vec<_> = lists.clone().flatten().map(Some).collect();
+                let offsets = OffsetBuffer::from_lengths(lists.map(<[Value]>::len));
+                let items = self.column(&mapped.parts[0], &items)?;
+                ListArray::try_new(Arc::clone(item), offsets, items, nulls())
+                    .map(|it| Arc::new(it) as ArrayRef)
+            }
+            DataType::Map(entries, sorted) => {
+                let (offsets, pairs) = self.entries(mapped, values)?;
+                MapArray::try_new(Arc::clone(entries), offsets, pairs, nulls(), *sorted)
+                    .map(|it| Arc::new(it) as ArrayRef)
+            }
+            data_type => {
+                let options = CastOptions { safe: false, ..CastOptions::default() };
+                cast_with_options(&scalars(mapped, values)?, data_type, &options)
+            }
+        };
+        column.map_err(|error| format!("field '{}': {error}", mapped.path))
+    }
+
+    /// Builds the entries of maps, in the order of their keys.
+    fn entries(&self, mapped: &Mapped, maps: &Values) -> Checked<(OffsetBuffer<i32>, StructArray)> {
+        let (mut pairs, mut lengths) = (Vec::new(), Vec::with_capacity(maps.len()));
+        for map in maps {
+            let start = pairs.len();
+            pairs.extend(map.and_then(Value::as_map).into_iter().flatten());
+            pairs[start..].sort_unstable_by_key(|(key, _)| *key);
+            lengths.push(pairs.len() - start);
+        }
+        let keys: Vec<_> = pairs.iter().map(|(key, _)| Value::from((*key).clone())).collect();
+        let keys: Vec<_> = keys.iter().map(Some).collect();
+        let values: Vec<_> = pairs.iter().map(|(_, value)| Some(*value)).collect();
+        let columns =
+            vec![self.column(&mapped.parts[0], &keys)?, self.column(&mapped.parts[1], &values)?];
+        let fields = mapped.parts.iter().map(|part| Arc::clone(&part.column)).collect();
+        let pairs = StructArray::try_new(fields, columns, None)
+            .map_err(|error| format!("field '{}': {error}", mapped.path))?;
+        Ok((OffsetBuffer::from_lengths(lengths), pairs))
+    }
+}
+
+/// Builds a column that is not nested, in a type that can be cast to the column's.
+fn scalars(mapped: &Mapped, values: &Values) -> Checked<ArrayRef> {
+    let each = values.iter().copied();
+    Ok(match mapped.column.data_type() {
+        DataType::Boolean => Arc::new(each.map(|it| it?.as_bool()).collect::<BooleanArray>()),
+        DataType::Float32 => Arc::new(each.map(|it| it?.as_f32()).collect::<Float32Array>()),
+        DataType::Float64 => Arc::new(each.map(|it| it?.as_f64()).collect::<Float64Array>()),
+        DataType::Binary => Arc::new(each.map(|it| it?.as_bytes()).collect::<BinaryArray>()),
+        DataType::Decimal128(..) => {
+            let numbers: Decimal128Array = each.map(|it| it?.as_u64().map(i128::from)).collect();
+            Arc::new(numbers.with_data_type(mapped.column.data_type().clone()))
+        }
+        DataType::Utf8 | DataType::Utf8View => {
+            let mut strings = StringViewBuilder::with_capacity(values.len());
+            for value in each {
+                if let (Some(Value::EnumNumber(number)), Kind::Enum(names)) = (value, &mapped.kind)
+                {
+                    let known = names.get_value(*number);
+                    strings.append_value(known.as_ref().map_or(UNKNOWN_ENUM_NAME, |it| it.name()));
+                } else {
+                    strings.append_option(value.and_then(Value::as_str));
+                }
+            }
+            Arc::new(strings.finish())
+        }
+        data_type @ DataType::Timestamp(..) => {
+            let out_of_range = || format!("field '{}': the timestamp is out of range", mapped.path);
+            let unit = nanos_of_unit(data_type);
+            let times = each.map(|it| it.map(|it| timestamp(it, unit).ok_or_else(out_of_range)));
+            Arc::new(times.map(Option::transpose).collect::<Checked<Int64Array>>()?)
+        }
+        data_type => Arc::new(each.map(|it| integer(it?, data_type)).collect::<Int64Array>()),
+    })
+}
+
+/// As in Flink, an unsigned number keeps its bits in a column of the same width.
+fn integer(value: &Value, data_type: &DataType) -> Option<i64> {
+    match *value {
+        Value::I32(number) | Value::EnumNumber(number) => Some(number.into()),
+        Value::U32(number) if *data_type == DataType::Int32 => Some((number as i32).into()),
+        Value::U32(number) => Some(number.into()),
+        Value::I64(number) => Some(number),
+        Value::U64(number) => Some(number as i64),
+        _ => None,
+    }
+}
+
+/// Converts a `google.protobuf.Timestamp` to units of this many nanoseconds.
+fn timestamp(value: &Value, unit: i64) -> Option<i64> {
+    let message = value.as_message()?;
+    let seconds = message.get_field_by_number(SECONDS_FIELD)?.as_i64()?;
+    let nanos = i64::from(message.get_field_by_number(NANOS_FIELD)?.as_i32()?);
+    let nanos = Some(nanos).filter(|nanos| (0..SECOND_NANOS).contains(nanos))?;
+    seconds.checked_mul(SECOND_NANOS / unit)?.checked_add(nanos / unit)
+}
