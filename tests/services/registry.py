@@ -1,0 +1,94 @@
+"""A stub of the routes of Confluent's schema registry that its REST API reference documents."""
+
+import json
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+Json = dict[str, Any]
+
+
+class Registry:
+    """Serves on a free loopback port until it is closed."""
+
+    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
+        self.schemas: list[Json] = []
+        self.subjects: dict[str, list[int]] = {}
+        self.requests: list[str] = []
+        # The value that the Authorization header must have, if any.
+        self.authorization: str | None = None
+        # The statuses with which the next requests fail.
+        self.failures: list[int] = []
+        self.lock = threading.Lock()
+        self.server = ThreadingHTTPServer(("127.0.0.1", 0), handler_of(self))
+        if tls is not None:
+            self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server.server_port}"
+        threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
+
+    def close(self) -> None:
+        self.server.shutdown()
+        self.server.server_close()
+
+    def register(self, subject: str, schema: Json) -> int:
+        """Adds a schema in the form of a request, and returns its id. Ids begin at 1."""
+        schema = {key: value for key, value in schema.items() if value and value != "AVRO"}
+        if schema not in self.schemas:
+            self.schemas.append(schema)
+        schema_id = self.schemas.index(schema) + 1
+        if schema_id not in self.subjects.setdefault(subject, []):
+            self.subjects[subject].append(schema_id)
+        return schema_id
+
+    def latest(self, subject: str) -> Any:
+        """Returns the parsed text of a subject's last version."""
+        return json.loads(self.schemas[self.subjects[subject][-1] - 1]["schema"])
+
+    def answer(self, path: str, authorization: str | None, body: Json | None) -> tuple[int, Json]:
+        self.requests.append(path)
+        if self.failures:
+            status = self.failures.pop(0)
+            return status, {"error_code": status * 100 + 1, "message": "Injected failure"}
+        if self.authorization not in (None, authorization):
+            return 401, {"error_code": 401, "message": f"Unauthorized: {authorization}"}
+        match [unquote(part) for part in path.strip("/").split("/")], body:
+            case ["schemas", "ids", number], None:
+                if 1 <= int(number) <= len(self.schemas):
+                    return 200, self.schemas[int(number) - 1]
+                return 404, {"error_code": 40403, "message": "Schema not found"}
+            case ["subjects", subject, "versions"], dict(schema):
+                return 200, {"id": self.register(subject, schema)}
+            case ["subjects", subject, "versions", version], None:
+                ids = self.subjects.get(subject, [])
+                if not 1 <= int(version) <= len(ids):
+                    return 404, {"error_code": 40402, "message": "Version not found"}
+                found = {"subject": subject, "version": int(version), "id": ids[int(version) - 1]}
+                return 200, found | self.schemas[ids[int(version) - 1] - 1]
+        return 404, {"error_code": 404, "message": "HTTP 404 Not Found"}
+
+
+def handler_of(registry: Registry) -> type[BaseHTTPRequestHandler]:
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.respond(None)
+
+        def do_POST(self) -> None:
+            self.respond(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+
+        def respond(self, body: Json | None) -> None:
+            with registry.lock:
+                path = urlsplit(self.path).path
+                status, answer = registry.answer(path, self.headers["Authorization"], body)
+            content = json.dumps(answer).encode()
+            self.send_response(status)
+            self.send_header("Content-Type", "application/vnd.schemaregistry.v1+json")
+            self.send_header("Content-Length", str(len(content)))
+            self.end_headers()
+            self.wfile.write(content)
+
+        def log_message(self, format: str, *arguments: Any) -> None:
+            """Keeps requests out of the tests' output."""
+
+    return Handler
