@@ -70,6 +70,7 @@ pub mod migration;
 mod opaque;
 pub mod operator;
 pub mod option;
+pub mod reject;
 pub mod secret;
 pub mod semantics;
 pub mod state;

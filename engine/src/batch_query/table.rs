@@ -1,5 +1,6 @@
 //! A bounded table for DataFusion's batch engine.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,6 +14,7 @@ use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{Expr, TableType};
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
@@ -21,11 +23,10 @@ use tracing::{Instrument as _, Span};
 
 use super::queue::Queue;
 use crate::batch::Batch;
-use crate::connector::{
-    self, ConnectorContext, ErrorPolicy, Read, RejectedRow, SourceRef, SplitReader,
-};
-use crate::graph::{OperatorNode, SourceSpec};
+use crate::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
+use crate::graph::{RowCheck, SourceSpec};
 use crate::operator::{self, Operator, OperatorContext, Output};
+use crate::reject::Screen;
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
@@ -65,20 +66,29 @@ impl BatchTable {
         Self { in_order: true, ..self }
     }
 
-    /// Creates the source with projection pushdown if possible. Otherwise also returns the
-    /// projection to apply afterwards.
-    fn narrowed(&self, projection: Option<&Vec<usize>>) -> Result<(SourceRef, Option<Vec<usize>>)> {
-        match projection {
-            // The preparing operators may need columns that the query does not.
-            Some(columns) if self.spec.prepare.is_empty() => {
-                let schema = self.spec.schema.project(columns);
-                let schema = schema
-                    .map_err(|error| Error::compute("select the columns of a table", error))?;
-                let spec = SourceSpec { schema: Arc::new(schema), ..self.spec.clone() };
-                Ok((connector::source(&spec, &self.context)?, None))
-            }
-            _ => Ok((connector::source(&self.spec, &self.context)?, projection.cloned())),
-        }
+    /// Returns the source with projection pushdown if possible, and the projection that remains to
+    /// be applied afterwards.
+    fn narrowed(
+        &self,
+        projection: Option<&Vec<usize>>,
+    ) -> DataFusionResult<(SourceSpec, Option<Vec<usize>>)> {
+        // The preparing operators may need columns that the query does not.
+        let Some(columns) = projection.filter(|_| self.spec.steps().is_empty()) else {
+            return Ok((self.spec.clone(), projection.cloned()));
+        };
+        let checks = self.spec.checks();
+        let checked = checks.iter().flat_map(|check| collect_columns(&check.expr));
+        let read: BTreeSet<_> = checked.map(|it| it.index()).chain(columns.clone()).collect();
+        let read: Vec<_> = read.into_iter().collect();
+        let schema = Arc::new(self.spec.schema.project(&read)?);
+        let over_read = |RowCheck { subject, expr }| {
+            Ok(RowCheck { subject, expr: reassign_expr_columns(expr, &schema)? })
+        };
+        let checks = checks.into_iter().map(over_read).collect::<DataFusionResult<_>>()?;
+        let mut spec = SourceSpec { schema, prepare: Vec::new(), ..self.spec.clone() };
+        spec.add_checks(checks).map_err(external)?;
+        let place = |column| read.partition_point(|other| other < column);
+        Ok((spec, (read != *columns).then(|| columns.iter().map(place).collect())))
     }
 }
 
@@ -100,7 +110,8 @@ impl TableProvider for BatchTable {
         _filters: &[Expr],
         limit: Option<usize>,
     ) -> DataFusionResult<Arc<dyn ExecutionPlan>> {
-        let (source, kept) = self.narrowed(projection).map_err(external)?;
+        let (spec, kept) = self.narrowed(projection)?;
+        let source = connector::source(&spec, &self.context).map_err(external)?;
         let parallelism = state.config().target_partitions().max(1);
         let splits = source.splits(parallelism).await.map_err(external)?;
         let schema = match projection {
@@ -110,7 +121,7 @@ impl TableProvider for BatchTable {
         let splits_max = splits.len().max(1);
         let queue = Arc::new(Queue::new(&source, splits, parallelism, self.in_order));
         let readers = if queue.has_pieces() { parallelism } else { parallelism.min(splits_max) };
-        let policy = ErrorPolicy::of(&self.spec.options).map_err(|error| external(error.into()))?;
+        let spec = Arc::new(spec);
         let partition = |_| -> Arc<dyn PartitionStream> {
             Arc::new(Partition {
                 span: Span::current(),
@@ -118,8 +129,7 @@ impl TableProvider for BatchTable {
                 queue: Arc::clone(&queue),
                 is_read: AtomicBool::new(false),
                 schema: Arc::clone(&schema),
-                prepare: self.spec.prepare.clone(),
-                policy: policy.clone(),
+                spec: Arc::clone(&spec),
                 kept: kept.clone(),
                 skipped_rows: Arc::clone(&self.skipped_rows),
             })
@@ -143,8 +153,7 @@ struct Partition {
     /// Whether it has been executed.
     is_read: AtomicBool,
     schema: SchemaRef,
-    prepare: Vec<OperatorNode>,
-    policy: ErrorPolicy,
+    spec: Arc<SourceSpec>,
     kept: Option<Vec<usize>>,
     skipped_rows: Arc<AtomicU64>,
 }
@@ -168,9 +177,10 @@ impl PartitionStream for Partition {
             reader: None,
             memory: MemoryConsumer::new(CONSUMER).register(context.memory_pool()),
             chain: None,
-            reported_rows: 0,
-            prepare: self.prepare.clone(),
-            policy: self.policy.clone(),
+            screen: None,
+            counted_rows: 0,
+            reader_skipped_rows: 0,
+            spec: Arc::clone(&self.spec),
             kept: self.kept.clone(),
             skipped_rows: Arc::clone(&self.skipped_rows),
         };
@@ -192,11 +202,13 @@ struct Reading {
     reader: Option<Box<dyn SplitReader>>,
     /// The reader's memory.
     memory: MemoryReservation,
-    /// The malformed rows that the reader has reported. It may count them too.
-    reported_rows: u64,
+    screen: Option<Screen>,
+    /// The rejected rows that have been added to `skipped_rows`.
+    counted_rows: u64,
+    /// The malformed rows that the readers that have ended counted themselves.
+    reader_skipped_rows: u64,
     chain: Option<Vec<Box<dyn Operator>>>,
-    prepare: Vec<OperatorNode>,
-    policy: ErrorPolicy,
+    spec: Arc<SourceSpec>,
     kept: Option<Vec<usize>>,
     skipped_rows: Arc<AtomicU64>,
 }
@@ -218,15 +230,10 @@ impl Reading {
                 continue;
             };
             let read = reader.read().await?;
-            for RejectedRow { origin, reason } in reader.take_details().rejected {
-                if self.policy.fails() {
-                    return Err(Error::MalformedRow { location: origin.position, reason });
-                }
-                self.reported_rows += 1;
-            }
+            let (details, skipped) = (reader.take_details(), reader.skipped_rows());
             let held = self.memory.try_resize(reader.memory_bytes());
             held.map_err(|error| Error::compute("read a table", error))?;
-            match read {
+            match self.screen(read, details, skipped)? {
                 Read::Rows(rows) => {
                     let rows = self.prepare(rows)?;
                     if rows.num_rows() > 0 {
@@ -235,12 +242,37 @@ impl Reading {
                 }
                 Read::NotBefore(time) => self.clock.sleep_until(time).await,
                 Read::End => {
-                    let reported = std::mem::take(&mut self.reported_rows);
-                    self.skipped_rows.fetch_add(reader.skipped_rows().max(reported), Relaxed);
+                    self.reader_skipped_rows += skipped;
                     self.reader = None;
                 }
             }
         }
+    }
+
+    /// Removes and counts the rejected rows of a read. `skipped` is the count of its reader.
+    fn screen(&mut self, read: Read, details: RowDetails, skipped: u64) -> Result<Read> {
+        let screen = match &mut self.screen {
+            Some(screen) => screen,
+            none => none.insert(Screen::new(&self.spec)?),
+        };
+        let now = self.clock.now_ms();
+        let read = if let Read::Rows(rows) = read {
+            let (rows, weights) = screen.admit(rows, details, now)?.into_parts();
+            if weights.is_some_and(|weights| weights.values().contains(&-1)) {
+                let table = &self.spec.table;
+                return Err(Error::Invalid(format!(
+                    "table '{table}' retracts rows, which is not supported in batch mode"
+                )));
+            }
+            Read::Rows(rows)
+        } else {
+            screen.reject(details.rejected, now)?;
+            read
+        };
+        let rejected = screen.rejected_rows(self.reader_skipped_rows + skipped);
+        let before = std::mem::replace(&mut self.counted_rows, rejected);
+        self.skipped_rows.fetch_add(rejected.saturating_sub(before), Relaxed);
+        Ok(read)
     }
 
     fn prepare(&mut self, rows: RecordBatch) -> Result<RecordBatch> {
@@ -252,11 +284,11 @@ impl Reading {
                 key_group_count: 1,
                 state_ttl: None,
             };
-            let operators = self.prepare.iter().map(|node| operator::build(node, &WHOLE));
+            let operators = self.spec.steps().iter().map(|node| operator::build(node, &WHOLE));
             self.chain = Some(operators.collect::<Result<_>>()?);
         }
         let mut rows = rows;
-        for (operator, node) in self.chain.iter_mut().flatten().zip(&self.prepare) {
+        for (operator, node) in self.chain.iter_mut().flatten().zip(self.spec.steps()) {
             let mut output = Output::default();
             operator.process(0, Batch::insert(rows), 0, &mut output)?;
             rows = match output.drain().next() {
@@ -283,7 +315,7 @@ mod tests {
     use super::*;
     use crate::OperatorId;
     use crate::format::testing::schema;
-    use crate::graph::OperatorSpec;
+    use crate::graph::{OperatorNode, OperatorSpec};
     use crate::storage::Storage;
     use crate::time::SimulatedClock;
 

@@ -53,7 +53,8 @@ impl Node<'_> {
 }
 
 impl JobGraph {
-    /// Returns the graph's nodes, each after its inputs.
+    /// Returns the graph's nodes, each after its inputs. The sink of a dead-letter table has no
+    /// inputs here, so its id depends on its name alone and it affects no other id.
     #[must_use]
     pub fn dataflow(&self) -> Vec<Node<'_>> {
         let mut nodes = Vec::new();
@@ -61,7 +62,7 @@ impl JobGraph {
         let mut outputs: Vec<Vec<usize>> = Vec::with_capacity(self.stages.len());
         for stage in &self.stages {
             let mut ports: Vec<Vec<usize>> = Vec::new();
-            for edge in self.inputs(stage.id) {
+            for edge in self.inputs(stage.id).filter(|edge| edge.side_output().is_none()) {
                 ports.resize(ports.len().max(edge.port + 1), Vec::new());
                 ports[edge.port].extend(outputs.get(edge.from.index()).into_iter().flatten());
             }

@@ -16,6 +16,7 @@ mod identity;
 mod join;
 mod operator;
 mod order;
+mod rejects;
 mod restart;
 mod window;
 
@@ -41,6 +42,7 @@ pub use self::identity::{hash_of, structural_ids};
 pub use self::operator::*;
 pub use self::order::SortKey;
 pub(crate) use self::order::is_order_sensitive;
+pub use self::rejects::{RowCheck, SideOutput};
 pub use self::restart::RestartStrategy;
 pub use self::window::{Window, WindowSpec};
 pub use crate::compat::{Needs, Origins};
@@ -274,9 +276,10 @@ impl JobGraph {
         self.edges.iter().filter(move |edge| edge.to == id)
     }
 
-    /// Returns the edges that leave a stage, in the order in which they were added.
+    /// Returns the edges that leave a stage, in the order in which they were added, without its
+    /// [side outputs](Self::side_outputs).
     pub fn outputs(&self, id: StageId) -> impl Iterator<Item = &Edge> {
-        self.edges.iter().filter(move |edge| edge.from == id)
+        self.edges.iter().filter(move |edge| edge.from == id && edge.side_output().is_none())
     }
 
     /// Returns the source stages that can stop early, because every path from them leads to a
@@ -300,7 +303,8 @@ impl JobGraph {
     }
 
     /// Returns whether a stage feeds the input that a lookup join reads to its end first.
-    pub(crate) fn is_table_of_lookup(&self, id: StageId) -> bool {
+    #[must_use]
+    pub fn is_table_of_lookup(&self, id: StageId) -> bool {
         let is_lookup = |edge: &Edge| {
             let first = self.stage(edge.to).chain.first();
             first.is_some_and(|node| matches!(node.spec, OperatorSpec::LookupJoin(_)))

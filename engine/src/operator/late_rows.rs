@@ -1,9 +1,10 @@
 //! Drops and counts late rows.
 
-use arrow::array::{Array, BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
+use arrow::array::{Array, BooleanArray, RecordBatch, UInt32Array};
+use arrow::compute::{filter_record_batch, not, take_record_batch};
+use arrow::error::ArrowError;
 
-use super::OperatorContext;
+use super::{OperatorContext, Output};
 use crate::batch::columns::milliseconds;
 use crate::hash::hash_keys;
 use crate::state::Counts;
@@ -33,7 +34,7 @@ impl LateRowFilter {
     }
 
     /// Returns the rows that are on time, and counts the others.
-    pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<RecordBatch> {
+    pub(super) fn admit(&mut self, rows: &RecordBatch, out: &mut Output) -> Result<RecordBatch> {
         let times = milliseconds(rows.column(self.time))?;
         let hashes =
             if self.watermarks.is_uniform() { Vec::new() } else { hash_keys(rows, &self.keys)? };
@@ -42,6 +43,31 @@ impl LateRowFilter {
             times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
         self.counts.late_rows += in_time.false_count() as u64;
         self.counts.untimed_rows += times.null_count() as u64;
-        filter_record_batch(rows, &in_time).map_err(|error| Error::compute("drop late rows", error))
+        without_late_rows(rows, &in_time, out)
     }
+}
+
+/// Returns the rows for which `in_time` is true, and reports those for which it is false.
+pub(super) fn without_late_rows(
+    rows: &RecordBatch,
+    in_time: &BooleanArray,
+    out: &mut Output,
+) -> Result<RecordBatch> {
+    if in_time.false_count() > 0 {
+        let late = || not(in_time).and_then(|late| filter_record_batch(rows, &late));
+        out.push_late(|| late().map_err(failed))?;
+    }
+    filter_record_batch(rows, in_time).map_err(failed)
+}
+
+/// Reports the rows with these indices as late.
+pub(super) fn report_late_rows(rows: &RecordBatch, late: Vec<u32>, out: &mut Output) -> Result<()> {
+    if late.is_empty() {
+        return Ok(());
+    }
+    out.push_late(|| take_record_batch(rows, &UInt32Array::from(late)).map_err(failed))
+}
+
+fn failed(error: ArrowError) -> Error {
+    Error::compute("drop late rows", error)
 }

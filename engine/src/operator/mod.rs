@@ -29,6 +29,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
+
 use crate::Result;
 use crate::batch::Batch;
 use crate::memory::{MemoryBudget, Reservation};
@@ -265,6 +267,8 @@ pub struct Output {
     account: Option<(Arc<MemoryBudget>, &'static str)>,
     is_paused: bool,
     unaccounted_bytes: usize,
+    /// The late rows of the current call; `None` if they go to no table.
+    late: Option<Vec<RecordBatch>>,
 }
 
 impl Output {
@@ -300,6 +304,28 @@ impl Output {
         if !batch.is_empty() {
             self.batches.push_back((batch, None));
         }
+    }
+
+    /// Reports rows that were dropped because they are late. `rows` is called only if late rows go
+    /// to a table.
+    ///
+    /// # Errors
+    /// Those of `rows`.
+    pub fn push_late(&mut self, rows: impl FnOnce() -> Result<RecordBatch>) -> Result<()> {
+        if let Some(late) = &mut self.late {
+            late.push(rows()?);
+        }
+        Ok(())
+    }
+
+    /// Keeps late rows until they are [taken](Self::take_late).
+    pub(crate) fn keep_late(&mut self) {
+        self.late.get_or_insert_default();
+    }
+
+    /// Removes the late rows.
+    pub(crate) fn take_late(&mut self) -> Vec<RecordBatch> {
+        self.late.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Checks that the budget has room for a result of `bytes`, before it is computed.

@@ -13,6 +13,7 @@
 //! - `metrics`: counters and timers
 
 mod chain;
+mod dead_letters;
 mod exchange;
 mod input;
 mod local;

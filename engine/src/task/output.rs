@@ -9,7 +9,8 @@ use crate::batch::Batch;
 use crate::connector::{self, Committable, SinkWriter};
 use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
 use crate::memory::MemoryUsage;
-use crate::time::{Instant, Watermark};
+use crate::reject::{DeadLetter, RejectionLog};
+use crate::time::{Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
 
 /// Writes to a table and enforces its `NOT NULL` constraints.
@@ -21,6 +22,7 @@ pub(crate) struct TableWriter {
     watermark: Watermark,
     /// Whether the input is idle, in which case the watermark is not reported to the sink.
     is_idle: bool,
+    log: RejectionLog,
 }
 
 impl TableWriter {
@@ -29,7 +31,8 @@ impl TableWriter {
         let not_null = columns.filter(|(_, field)| !field.is_nullable());
         let not_null = not_null.map(|(index, field)| (index, field.name().clone())).collect();
         let (watermark, is_idle) = (Watermark::MIN, false);
-        Self { table: spec.table.clone(), writer, not_null, watermark, is_idle }
+        let (table, log) = (spec.table.clone(), RejectionLog::default());
+        Self { table, writer, not_null, watermark, is_idle, log }
     }
 
     async fn write(&mut self, batch: Batch) -> Result<()> {
@@ -183,6 +186,13 @@ impl TaskOutput {
             table.rise(Watermark::MAX);
         }
         self.prepare(epoch).await
+    }
+
+    /// Returns a dead letter for each row that the table has rejected since the last call.
+    pub(crate) fn take_dead_letters(&mut self, now: TimestampMs) -> Vec<DeadLetter> {
+        let Self::Table(TableWriter { table, writer, log, .. }) = self else { return Vec::new() };
+        let rejected = writer.take_rejected().into_iter();
+        rejected.inspect(|row| log.note(table, row, now)).map(DeadLetter::from).collect()
     }
 
     /// Returns when the oldest unsent data was buffered.

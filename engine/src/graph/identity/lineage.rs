@@ -118,7 +118,7 @@ fn of_source(root: usize, source: &SourceSpec) -> Lineage {
         columns: source.schema.fields().iter().map(column).collect(),
         conditions: Vec::new(),
     };
-    source.prepare.iter().fold(read, |input, operator| through(operator, &input))
+    source.steps().iter().fold(read, |input, operator| through(operator, &input))
 }
 
 fn of_stateful(root: usize, operator: &OperatorNode, ports: &[Vec<Lineage>]) -> Lineage {

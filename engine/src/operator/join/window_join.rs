@@ -167,14 +167,19 @@ impl WindowJoin {
         end.saturating_sub(self.unit.of_ms(1)) <= self.unit.of_ms(passed)
     }
 
-    fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
+    fn without_late(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        out: &mut Output,
+    ) -> Result<(RecordBatch, u64)> {
         let (all, column) = (self.watermarks.minimum(), self.ends[side]);
         if self.watermarks.is_uniform() {
-            return without_late(rows, column, |_, end| self.is_over(end, all));
+            return without_late(rows, column, |_, end| self.is_over(end, all), out);
         }
         let hashes = hash_keys(rows, &self.group_keys[side])?;
         let passed = |row: usize| self.watermarks.for_hash(hashes[row]);
-        without_late(rows, column, |row, end| self.is_over(end, passed(row)))
+        without_late(rows, column, |row, end| self.is_over(end, passed(row)), out)
     }
 
     fn add(&mut self, side: usize, rows: &RecordBatch) -> Result<()> {
@@ -218,7 +223,7 @@ impl Operator for WindowJoin {
         if batch.weights().is_some() {
             return Err(Error::Internal("WindowJoin does not accept retractions".to_owned()));
         }
-        let (rows, late) = self.without_late(port, batch.rows())?;
+        let (rows, late) = self.without_late(port, batch.rows(), out)?;
         self.late_rows += late;
         let keys = self.keys[port].iter().copied();
         let Some(valid) = without_nulls(&rows, keys.chain([self.ends[port].column()])) else {

@@ -11,8 +11,8 @@ use crate::batch::size::BufferTracker;
 use crate::batch::views;
 use crate::graph::SortKey;
 use crate::hash::{hash_keys, key_group};
-use crate::operator::OperatorContext;
 use crate::operator::late_rows::LateRowFilter;
+use crate::operator::{OperatorContext, Output};
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
@@ -67,8 +67,8 @@ impl TimeBuffer {
     }
 
     /// Buffers the rows that are not late.
-    pub(crate) fn push(&mut self, rows: &RecordBatch) -> Result<()> {
-        let rows = self.late_filter.admit(rows)?;
+    pub(crate) fn push(&mut self, rows: &RecordBatch, out: &mut Output) -> Result<()> {
+        let rows = self.late_filter.admit(rows, out)?;
         self.hold(&rows)
     }
 

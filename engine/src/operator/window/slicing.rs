@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, TimestampMillisecondArray, UInt32Array};
-use arrow::compute::take;
+use arrow::array::{Array, ArrayRef, RecordBatch, TimestampMillisecondArray, UInt32Array};
+use arrow::compute::{take, take_record_batch};
 use arrow::datatypes::{DataType, FieldRef};
 
 use crate::batch::Batch;
@@ -193,6 +193,15 @@ impl RowSelection {
         };
         take(column, &indices, None)
             .map_err(|error| Error::compute("copy the rows of a slice", error))
+    }
+
+    /// Returns the selected rows of a batch.
+    pub(crate) fn pick_rows(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+        match self {
+            Self::Range(range) => Ok(rows.slice(range.start, range.len())),
+            Self::Indices(indices) => take_record_batch(rows, indices)
+                .map_err(|error| Error::compute("gather the rows of a slice", error)),
+        }
     }
 
     /// Returns the selected rows of a column. Contiguous rows are not copied.

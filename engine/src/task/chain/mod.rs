@@ -11,6 +11,7 @@ use crate::graph::OperatorNode;
 use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::migration::Upgrader;
 use crate::operator::{self, Operator, OperatorContext, Output};
+use crate::reject::{DeadLetter, late_letters};
 use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
 use crate::time::{TimestampMs, Watermark};
 use crate::{OperatorId, Result};
@@ -127,6 +128,22 @@ impl Chain {
             rest: None,
             follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
         })
+    }
+
+    /// Makes the operators keep their late rows until they are [taken](Self::take_late_letters).
+    pub(crate) fn keep_late_rows(&mut self) {
+        self.links.iter_mut().for_each(|link| link.output.keep_late());
+    }
+
+    /// Returns a dead letter for each late row since the last call.
+    pub(crate) fn take_late_letters(&mut self) -> Result<Vec<DeadLetter>> {
+        let mut letters = Vec::new();
+        for link in &mut self.links {
+            for rows in link.output.take_late() {
+                letters.extend(late_letters(link.name, &rows)?);
+            }
+        }
+        Ok(letters)
     }
 
     /// Returns the meter of each operator.

@@ -8,13 +8,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::chain::{Chain, Emitted, Step};
+use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
-use super::exchange::writer::FlushWhen;
+use super::exchange::writer::{Control, FlushWhen};
 use super::input::{Command, LoopEvent, TaskInput, open_input};
 use super::output::TaskOutput;
 use super::source::SourceEvent;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
+use crate::graph::SideOutput;
 use crate::hash::key_groups_of;
 use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::operator::{AT_ONCE, OperatorContext};
@@ -105,6 +107,7 @@ async fn run_to_end(
             LoopEvent::InputEnded => return running.finish().await,
             LoopEvent::Tick => running.tick().await?,
         }
+        running.send_dead_letters().await?;
         running.yield_periodically().await?;
     }
 }
@@ -122,6 +125,7 @@ struct Running {
     input: TaskInput,
     chain: Chain,
     output: TaskOutput,
+    dead_letters: DeadLetterOutput,
     clock: ClockRef,
     memory: Arc<MemoryBudget>,
     metrics: Arc<TaskMetrics>,
@@ -154,20 +158,25 @@ impl Running {
         };
         let clock = Arc::clone(&task.connectors.clock);
         let unmatched = task.graph.receivers_of_unmatched();
-        let chain = Chain::build_expecting(
+        let mut chain = Chain::build_expecting(
             &stage.chain,
             &context,
             &mut task.state,
             &task.memory,
             &unmatched,
         )?;
+        if graph.has_side_output(stage.id, SideOutput::Late) {
+            chain.keep_late_rows();
+        }
         task.metrics.chain.get_or_init(|| chain.meters());
         let input = open_input(&mut task, stage, &context, sources).await?;
+        let dead_letters = DeadLetterOutput::open(&mut task, stage);
         let output = TaskOutput::open(&mut task, stage).await?;
         Ok(Self {
             input,
             chain,
             output,
+            dead_letters,
             last_rows_at: clock.instant(),
             clock,
             memory: task.memory,
@@ -355,10 +364,27 @@ impl Running {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
                     self.output.watermark(watermark, now.instant).await?;
                 }
-                Emitted::Pause => self.yield_periodically().await?,
+                Emitted::Pause => {
+                    self.send_dead_letters().await?;
+                    self.yield_periodically().await?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Sends the rows that the source, the operators and the sink have rejected since the last call.
+    async fn send_dead_letters(&mut self) -> Result<()> {
+        if self.dead_letters.is_empty() {
+            return Ok(());
+        }
+        if let TaskInput::Source(source) = &mut self.input {
+            let rejected = source.take_dead_letters();
+            self.dead_letters.send(SideOutput::Rejected, rejected).await?;
+        }
+        self.dead_letters.send(SideOutput::Late, self.chain.take_late_letters()?).await?;
+        let unwritable = self.output.take_dead_letters(self.clock.now_ms());
+        self.dead_letters.send(SideOutput::Unwritable, unwritable).await
     }
 
     async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
@@ -374,6 +400,8 @@ impl Running {
             snapshot.alignment = gate.alignment();
         }
         let committables = self.output.barrier(epoch).await?;
+        self.send_dead_letters().await?;
+        self.dead_letters.broadcast(Control::Barrier(epoch)).await?;
         self.account()?;
         self.count();
         snapshot.counts = self.metrics.counts();
@@ -394,6 +422,8 @@ impl Running {
         let epoch = Epoch(self.last_epoch.0 + 1);
         let mut snapshot = self.snapshot(epoch)?;
         let committables = self.output.end(epoch).await?;
+        self.send_dead_letters().await?;
+        self.dead_letters.broadcast(Control::End).await?;
         self.count();
         snapshot.counts = self.metrics.counts();
         self.memory.change(&std::mem::take(&mut self.usage), &[])?;

@@ -2,12 +2,13 @@
 
 use arrow::array::RecordBatch;
 
+use crate::Result;
 use crate::batch::Batch;
-use crate::connector::{ErrorPolicy, RejectedRow, RowDetails};
+use crate::connector::{RejectedRow, RowDetails};
 use crate::graph::SourceSpec;
+use crate::reject::{DeadLetter, Screen};
 use crate::task::chain::{Chain, Step};
 use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The rows of one read, after [`Preparer::prepare`].
 #[derive(Debug)]
@@ -18,18 +19,27 @@ pub(crate) struct Prepared {
     pub(crate) accepted_rows: u64,
 }
 
-/// Applies a table's [`ErrorPolicy`] to the reads of one subtask, and runs
-/// [`SourceSpec::prepare`] on the accepted rows.
+/// Removes the rejected rows from the reads of one subtask, and runs [`SourceSpec::steps`] on the
+/// others. An error in those steps belongs to the query, and fails the job.
 pub(crate) struct Preparer {
+    screen: Screen,
     chain: Chain,
-    policy: ErrorPolicy,
-    rejected_rows: u64,
 }
 
 impl Preparer {
-    /// Creates the preparer of a source. `chain` has the operators of [`SourceSpec::prepare`].
+    /// Creates the preparer of a source. `chain` has the operators of [`SourceSpec::steps`].
     pub(crate) fn new(spec: &SourceSpec, chain: Chain) -> Result<Self> {
-        Ok(Self { chain, policy: ErrorPolicy::of(&spec.options)?, rejected_rows: 0 })
+        Ok(Self { screen: Screen::new(spec)?, chain })
+    }
+
+    /// Keeps a dead letter for each rejected row. The task takes them after each event.
+    pub(crate) fn keep_dead_letters(&mut self) {
+        self.screen.keep_letters();
+    }
+
+    /// Returns the dead letters since the last call.
+    pub(crate) fn take_dead_letters(&mut self) -> Vec<DeadLetter> {
+        self.screen.take_letters()
     }
 
     /// Prepares the rows of one read, of which there may be none.
@@ -45,15 +55,11 @@ impl Preparer {
         details: RowDetails,
         now: TimestampMs,
     ) -> Result<Prepared> {
-        self.reject(details.rejected, now)?;
-        let accepted_rows = rows.num_rows() as u64;
+        let batch = self.screen.admit(rows, details, now)?;
+        let accepted_rows = batch.num_rows() as u64;
         if accepted_rows == 0 {
             return Ok(Prepared { batch: None, accepted_rows });
         }
-        let batch = match details.weights {
-            Some(weights) => Batch::changes(rows, weights)?,
-            None => Batch::insert(rows),
-        };
         Ok(Prepared { batch: self.chain.run(Step::Rows(0, batch), now)?.pop(), accepted_rows })
     }
 
@@ -61,24 +67,18 @@ impl Preparer {
     ///
     /// # Errors
     /// `MalformedRow` if the policy is to fail.
-    pub(crate) fn reject(&mut self, rejected: Vec<RejectedRow>, _now: TimestampMs) -> Result<()> {
-        for RejectedRow { origin, reason } in rejected {
-            if self.policy.fails() {
-                return Err(Error::MalformedRow { location: origin.position, reason });
-            }
-            self.rejected_rows += 1;
-        }
-        Ok(())
+    pub(crate) fn reject(&mut self, rejected: Vec<RejectedRow>, now: TimestampMs) -> Result<()> {
+        self.screen.reject(rejected, now)
     }
 
     /// Returns the number of rows that were rejected so far.
     pub(crate) fn rejected_rows(&self) -> u64 {
-        self.rejected_rows
+        self.rejected_rows_with(0)
     }
 
     /// Like [`rejected_rows`](Self::rejected_rows), for readers that count `skipped` rows
     /// themselves. Such a reader reports either all of these rows or none.
     pub(crate) fn rejected_rows_with(&self, skipped: u64) -> u64 {
-        self.rejected_rows().max(skipped)
+        self.screen.rejected_rows(skipped)
     }
 }

@@ -8,8 +8,9 @@ use super::prepare::Preparer;
 use super::{SourceDriver, SourceEvent};
 use crate::batch_query::source_of;
 use crate::connector::{SplitState, WatermarkOptions};
-use crate::graph::SourceSpec;
+use crate::graph::{SideOutput, SourceSpec};
 use crate::operator::OperatorContext;
+use crate::reject::DeadLetter;
 use crate::task::chain::Chain;
 use crate::task::{Task, TaskSplits};
 use crate::time::Watermark;
@@ -32,8 +33,11 @@ impl TaskSource {
         sources: &LocalSources,
     ) -> Result<Self> {
         let source = source_of(spec, &task.connectors, &task.memory)?;
-        let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
-        let preparer = Preparer::new(spec, prepare)?;
+        let prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
+        let mut preparer = Preparer::new(spec, prepare)?;
+        if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {
+            preparer.keep_dead_letters();
+        }
         let splits = std::mem::take(&mut task.splits);
         let options = WatermarkOptions::of(&spec.options)?;
         let idle_timeout = options.idle_timeout(task.graph.settings.idle_timeout);
@@ -85,6 +89,14 @@ impl TaskSource {
         match self {
             Self::Simple(driver) => driver.memory_bytes(),
             Self::Enumerated(driver) => driver.memory_bytes(),
+        }
+    }
+
+    /// Returns the dead letters since the last call.
+    pub(crate) fn take_dead_letters(&mut self) -> Vec<DeadLetter> {
+        match self {
+            Self::Simple(driver) => driver.preparer.take_dead_letters(),
+            Self::Enumerated(driver) => driver.preparer.take_dead_letters(),
         }
     }
 

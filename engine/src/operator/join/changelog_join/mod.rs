@@ -208,7 +208,7 @@ impl ChangelogJoin {
     ) -> Result<(InputRows, Option<Batch>)> {
         let mut alone = None;
         let mut batch = match &mut self.eviction {
-            Some(eviction) => eviction.admit(side, batch)?,
+            Some(eviction) => eviction.admit(side, batch, out)?,
             None => batch,
         };
         let keys = self.keys[side].iter().copied().filter(|_| !self.equal_nulls);

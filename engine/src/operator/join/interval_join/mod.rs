@@ -147,7 +147,7 @@ impl IntervalJoin {
 
     /// Removes late rows, and rows that cannot match because of a NULL.
     fn admit(&mut self, side: usize, rows: &RecordBatch, out: &mut Output) -> Result<InputRows> {
-        let (mut rows, late) = self.without_late(side, rows)?;
+        let (mut rows, late) = self.without_late(side, rows, out)?;
         self.late_rows += late;
         let columns = self.keys[side].iter().copied().chain([self.times[side].column()]);
         if let Some(valid) = without_nulls(&rows, columns) {
@@ -163,14 +163,19 @@ impl IntervalJoin {
         Ok(InputRows { rows, hashes, times })
     }
 
-    fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
+    fn without_late(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        out: &mut Output,
+    ) -> Result<(RecordBatch, u64)> {
         let (now, column) = (self.now(), self.times[side]);
         if self.watermarks.is_uniform() {
-            return without_late(rows, column, |_, time| time <= now);
+            return without_late(rows, column, |_, time| time <= now, out);
         }
         let hashes = hash_keys(rows, &self.keys[side])?;
         let passed = |row: usize| self.unit.of_ms(self.watermarks.for_hash(hashes[row]));
-        without_late(rows, column, |row, time| time <= passed(row))
+        without_late(rows, column, |row, time| time <= passed(row), out)
     }
 
     /// Returns the range of the other side's slices that rows with these times can match.

@@ -7,6 +7,8 @@ use arrow::compute::kernels::cmp;
 use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 
+use crate::operator::Output;
+use crate::operator::late_rows::without_late_rows;
 use crate::state::memory::group_table::normalise;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -75,6 +77,7 @@ pub(crate) fn without_late(
     rows: &RecordBatch,
     time: TimeColumn,
     is_late: impl Fn(usize, i64) -> bool,
+    out: &mut Output,
 ) -> Result<(RecordBatch, u64)> {
     let times = time.values(rows)?;
     if !times.iter().enumerate().any(|(row, time)| is_late(row, *time)) {
@@ -88,9 +91,7 @@ pub(crate) fn without_late(
         .map(|(row, time)| Some(is_null(row) || !is_late(row, *time)))
         .collect();
     let late = on_time.false_count() as u64;
-    let rows = filter_record_batch(rows, &on_time)
-        .map_err(|error| Error::compute("drop the late rows of a join", error))?;
-    Ok((rows, late))
+    Ok((without_late_rows(rows, &on_time, out)?, late))
 }
 
 /// A column of event times, read in a unit that both sides share.

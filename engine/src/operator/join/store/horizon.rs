@@ -7,8 +7,8 @@ use crate::Result;
 use crate::batch::Batch;
 use crate::batch::columns::milliseconds;
 use crate::graph::Horizon;
-use crate::operator::OperatorContext;
 use crate::operator::late_rows::LateRowFilter;
+use crate::operator::{OperatorContext, Output};
 use crate::time::{TimestampMs, Watermark};
 
 /// Smaller sides are not checked.
@@ -34,11 +34,11 @@ impl HorizonEviction {
     }
 
     /// Drops the rows that could have matched an evicted row.
-    pub(crate) fn admit(&mut self, side: usize, batch: Batch) -> Result<Batch> {
+    pub(crate) fn admit(&mut self, side: usize, batch: Batch, out: &mut Output) -> Result<Batch> {
         if side == self.horizon.side || self.late_filter.watermarks.maximum() == TimestampMs::MIN {
             return Ok(batch);
         }
-        self.late_filter.admit(batch.rows()).map(Batch::insert)
+        self.late_filter.admit(batch.rows(), out).map(Batch::insert)
     }
 
     pub(crate) fn advance(

@@ -193,7 +193,7 @@ impl Operator for RunningAggregate {
         self.now = self.now.max(Some(now));
         match &mut self.buffer {
             _ if batch.is_empty() => Ok(()),
-            Some(buffer) => buffer.push(batch.rows()),
+            Some(buffer) => buffer.push(batch.rows(), out),
             None => self.emit(batch.rows(), out),
         }
     }

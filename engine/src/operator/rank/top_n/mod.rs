@@ -155,7 +155,7 @@ impl Operator for TopN {
             ));
         }
         if let Some(windows) = &mut self.windows {
-            rows = windows.late_filter.admit(&rows)?;
+            rows = windows.late_filter.admit(&rows, out)?;
         }
         let wanted = i64::try_from(self.spec.last).unwrap_or(i64::MAX);
         let ids = if self.drops_rest {

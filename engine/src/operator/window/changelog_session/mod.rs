@@ -19,6 +19,7 @@ use crate::batch::columns::milliseconds;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogSessionSpec, OperatorNode, SortKey};
 use crate::hash::hash_columns;
+use crate::operator::late_rows::report_late_rows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::timers::Timers;
@@ -356,7 +357,7 @@ impl Operator for ChangelogSession {
         _port: usize,
         batch: Batch,
         now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<()> {
         let lines = batch.rows();
         let times = milliseconds(lines.column(self.spec.sessions.time))?;
@@ -365,7 +366,7 @@ impl Operator for ChangelogSession {
         let ids = self.rows.find(&rows, now)?;
         self.deadlines.grow(self.rows.bound(), || Deadlines::EMPTY);
         // The last -U of each group that no +U has followed, with the latest time before it.
-        let mut befores = BTreeMap::new();
+        let (mut befores, mut late) = (BTreeMap::new(), Vec::new());
         for (row, (&id, &key)) in ids.iter().zip(&keys).enumerate() {
             let time = times.value(row);
             if kinds[row] == RowKind::UpdateAfter {
@@ -376,6 +377,7 @@ impl Operator for ChangelogSession {
                 self.counts.untimed_rows += 1;
             } else if self.keys.has_fired(key, hashes[row], time) {
                 self.counts.late_rows += 1;
+                late.push(row as u32);
             } else if kinds[row].adds() {
                 self.latest = self.latest.max(time);
                 self.add(id, row, time, 1);
@@ -394,7 +396,7 @@ impl Operator for ChangelogSession {
         }
         self.keys.free_unused(&keys);
         self.rows.tidy(ids.into_iter());
-        Ok(())
+        report_late_rows(lines, late, out)
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {

@@ -15,6 +15,7 @@ use crate::batch::columns::milliseconds;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{OperatorNode, SessionAssignSpec};
 use crate::hash::hash_columns;
+use crate::operator::late_rows::report_late_rows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
@@ -109,15 +110,16 @@ impl SessionAssign {
         })
     }
 
-    /// Adds rows to their sessions. Restored rows were accepted before, so they are never late.
-    fn add(&mut self, rows: &RecordBatch, is_restored: bool) -> Result<()> {
+    /// Adds rows to their sessions, and returns the indices of the late ones. Restored rows were
+    /// accepted before, so they are never late.
+    fn add(&mut self, rows: &RecordBatch, is_restored: bool) -> Result<Vec<u32>> {
         let times = milliseconds(rows.column(self.spec.time))?;
         let keys: Vec<ArrayRef> =
             self.spec.keys.iter().map(|key| rows.column(*key).clone()).collect();
         let mut hashes = Vec::new();
         hash_columns(&keys, &mut hashes)?;
         let ids = self.keys.intern(rows.num_rows(), &keys, &hashes)?;
-        let batch = self.rows.push(rows);
+        let (batch, mut late) = (self.rows.push(rows), Vec::new());
         for (row, id) in ids.iter().enumerate() {
             if times.is_null(row) {
                 self.untimed_rows += 1;
@@ -133,11 +135,12 @@ impl SessionAssign {
                 self.rows.hold(place);
             } else {
                 self.late_rows += 1;
+                late.push(row as u32);
             }
         }
         self.rows.seal(batch);
         self.keys.free_unused(&ids);
-        Ok(())
+        Ok(late)
     }
 
     /// Adds a row to the sessions that it touches, merging them, or to a new session unless that
@@ -276,13 +279,14 @@ impl Operator for SessionAssign {
         _port: usize,
         batch: Batch,
         _now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<()> {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().contains(&-1)) {
             return Err(Error::Internal("SessionAssign does not accept retractions".to_owned()));
         }
-        self.add(&rows, false)
+        let late = self.add(&rows, false)?;
+        report_late_rows(&rows, late, out)
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {

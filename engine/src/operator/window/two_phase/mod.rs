@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::local_window_aggregate::local_schema;
 use crate::graph::{
     ChangelogMode, FinalWindowAggregateSpec, JobGraph, LocalWindowAggregateSpec, OperatorNode,
-    OperatorSpec, Partitioning, Stage, WindowAggregateSpec, WindowSpec,
+    OperatorSpec, Partitioning, SideOutput, Stage, WindowAggregateSpec, WindowSpec,
 };
 use crate::{OperatorId, Result, StageId};
 
@@ -13,7 +13,8 @@ use crate::{OperatorId, Result, StageId};
 /// exchange. An aggregate is split only if its input stages feed nothing else.
 ///
 /// Not split are processing-time aggregates; those with `DISTINCT` or `ORDER BY`, whose partial
-/// states are as large as the rows; and those with a single sender and receiver.
+/// states are as large as the rows; those with a single sender and receiver; and those whose late
+/// rows go to a table, which needs the rows themselves.
 ///
 /// # Errors
 /// `Compute` if an aggregate rejects its arguments.
@@ -57,6 +58,7 @@ fn splittable(graph: &JobGraph, id: StageId) -> Option<WindowAggregateSpec> {
     let by_event_time = !matches!(spec.window, WindowSpec::ProcessingTime { .. });
     let plain = |call: &crate::graph::AggregateCall| !call.distinct && call.order_by.is_empty();
     let splits = by_event_time
+        && !graph.has_side_output(id, SideOutput::Late)
         && spec.aggregates.iter().all(plain)
         && graph.inputs(id).next().is_some()
         && graph.inputs(id).all(|edge| {

@@ -105,16 +105,19 @@ impl WindowAggregate {
         Ok(Self { merges: true, ..Self::new(&spec.whole, &whole, context)? })
     }
 
-    fn add(&mut self, batch: Batch, now: TimestampMs) -> Result<()> {
+    fn add(&mut self, batch: Batch, now: TimestampMs, out: &mut Output) -> Result<()> {
         let now = self.clock.as_ref().map_or(now, |clock| clock.time_of_rows(now));
         let (spans, without) = divide_batch(self.window, &batch, now)?;
         self.untimed_rows += without as u64;
         let rows = insertions(batch)?;
         let keys = self.slices.grouping().keys(&rows);
         let arguments = self.slices.grouping().arguments(&rows)?;
-        for (span, rows) in spans {
-            let [on_time, late] = self.divide_late(span, rows, &keys)?;
-            self.late_rows += late.len() as u64;
+        for (span, selected) in spans {
+            let [on_time, late] = self.divide_late(span, selected, &keys)?;
+            if late.len() > 0 {
+                self.late_rows += late.len() as u64;
+                out.push_late(|| late.pick_rows(&rows))?;
+            }
             if on_time.len() > 0 {
                 self.slices.update(span, &on_time, &keys, &arguments)?;
             }
@@ -274,13 +277,13 @@ impl Operator for WindowAggregate {
         _port: usize,
         batch: Batch,
         now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<()> {
         if batch.is_empty() {
             return Ok(());
         }
         self.fired_bytes = 0;
-        if self.merges { self.merge(batch) } else { self.add(batch, now) }
+        if self.merges { self.merge(batch) } else { self.add(batch, now, out) }
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {

@@ -1,0 +1,13 @@
+//! Rejected rows: finding them among the rows of a read, and turning them into dead letters.
+//!
+//! A *dead letter* is a row of a dead-letter table. It describes input that a source rejected, a
+//! row that an operator dropped because it was late, or a row that a sink could not write.
+
+mod letter;
+mod log;
+mod screen;
+
+pub use self::letter::check_column;
+pub(crate) use self::letter::{DeadLetter, late_letters, letter_rows};
+pub(crate) use self::log::RejectionLog;
+pub(crate) use self::screen::Screen;

@@ -1,0 +1,212 @@
+//! Separates the accepted rows of a read from the rejected ones.
+
+use std::ops::Range;
+
+use arrow::array::{BooleanArray, RecordBatch};
+
+use super::{DeadLetter, RejectionLog};
+use crate::batch::Batch;
+use crate::connector::{ErrorPolicy, Origin, Origins, RejectedRow, RowDetails};
+use crate::function::with_current_time;
+use crate::graph::{RowCheck, SourceSpec};
+use crate::time::TimestampMs;
+use crate::wording::reason;
+use crate::{Error, Result};
+
+/// Applies a table's [`ErrorPolicy`] to malformed input, and to the rows that fail a [`RowCheck`].
+#[derive(Debug)]
+pub(crate) struct Screen {
+    table: String,
+    policy: ErrorPolicy,
+    checks: Vec<RowCheck>,
+    log: RejectionLog,
+    /// The letters that have not been sent, which are those of one read. `None` if none are kept.
+    letters: Option<Vec<DeadLetter>>,
+    malformed_rows: u64,
+    failed_rows: u64,
+}
+
+impl Screen {
+    /// Creates the screen of a source. It keeps no dead letters.
+    ///
+    /// # Errors
+    /// `Invalid` if the table's options are.
+    pub(crate) fn new(spec: &SourceSpec) -> Result<Self> {
+        Ok(Self {
+            table: spec.table.clone(),
+            policy: ErrorPolicy::of(&spec.options)?,
+            checks: spec.checks(),
+            log: RejectionLog::default(),
+            letters: None,
+            malformed_rows: 0,
+            failed_rows: 0,
+        })
+    }
+
+    /// Keeps a dead letter for each rejected row, until it is [taken](Self::take_letters).
+    pub(crate) fn keep_letters(&mut self) {
+        self.letters.get_or_insert_default();
+    }
+
+    /// Returns the dead letters since the last call.
+    pub(crate) fn take_letters(&mut self) -> Vec<DeadLetter> {
+        self.letters.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Returns the number of rejected rows. `skipped` is the number of malformed rows that the
+    /// readers have counted themselves. They report either all of these rows or none.
+    pub(crate) fn rejected_rows(&self, skipped: u64) -> u64 {
+        self.malformed_rows.max(skipped) + self.failed_rows
+    }
+
+    /// Returns the accepted rows of a read, with their weights.
+    ///
+    /// # Errors
+    /// `MalformedRow` for the first rejected row, if the policy is to fail.
+    pub(crate) fn admit(
+        &mut self,
+        rows: RecordBatch,
+        details: RowDetails,
+        now: TimestampMs,
+    ) -> Result<Batch> {
+        self.reject(details.rejected, now)?;
+        let failures = with_current_time(now, || self.failures(&rows));
+        let batch = match details.weights {
+            Some(weights) => Batch::changes(rows, weights)?,
+            None => Batch::insert(rows),
+        };
+        if failures.is_empty() {
+            return Ok(batch);
+        }
+        let mut is_accepted = vec![true; batch.num_rows()];
+        for (row, reason) in failures {
+            is_accepted[row] = false;
+            let origin = self.origin(details.origins.as_deref(), &batch, row);
+            self.handle(RejectedRow { origin, reason }, now)?;
+            self.failed_rows += 1;
+        }
+        batch.filter(&BooleanArray::from(is_accepted))
+    }
+
+    /// Handles malformed input.
+    ///
+    /// # Errors
+    /// `MalformedRow` if the policy is to fail.
+    pub(crate) fn reject(&mut self, malformed: Vec<RejectedRow>, now: TimestampMs) -> Result<()> {
+        for row in malformed {
+            self.handle(row, now)?;
+            self.malformed_rows += 1;
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, row: RejectedRow, now: TimestampMs) -> Result<()> {
+        if self.policy.fails() {
+            return Err(Error::MalformedRow { location: row.origin.position, reason: row.reason });
+        }
+        self.log.note(&self.table, &row, now);
+        if let Some(letters) = &mut self.letters {
+            letters.push(row.into());
+        }
+        Ok(())
+    }
+
+    /// Returns the origin of a row. If the source has no bytes for it, its values stand in as JSON.
+    fn origin(&self, origins: Option<&dyn Origins>, batch: &Batch, row: usize) -> Origin {
+        let mut origin = origins.map_or_else(
+            || Origin { position: format!("table '{}'", self.table), bytes: None },
+            |origins| origins.origin(row),
+        );
+        if origin.bytes.is_none() && self.letters.is_some() {
+            let line = crate::format::json_text(&batch.rows().slice(row, 1)).ok();
+            origin.bytes = line.map(|line| line.trim_ascii_end().to_vec());
+        }
+        origin
+    }
+
+    /// Returns the rows that fail a check, in order, each with the first of its reasons.
+    fn failures(&self, rows: &RecordBatch) -> Vec<(usize, String)> {
+        let mut failures = Vec::new();
+        for check in self.checks.iter().filter(|_| rows.num_rows() > 0) {
+            self.bisect(check, rows, 0..rows.num_rows(), &mut failures);
+        }
+        failures.sort_by_key(|(row, _)| *row);
+        failures.dedup_by_key(|(row, _)| *row);
+        failures
+    }
+
+    /// Adds the rows in `range` that fail a check. A range without any costs one evaluation.
+    fn bisect(
+        &self,
+        check: &RowCheck,
+        rows: &RecordBatch,
+        range: Range<usize>,
+        failures: &mut Vec<(usize, String)>,
+    ) {
+        let Err(error) = check.expr.evaluate(&rows.slice(range.start, range.len())) else { return };
+        if range.len() == 1 {
+            let text = format!("{} of table '{}': {}", check.subject, self.table, reason(&error));
+            return failures.push((range.start, text));
+        }
+        let middle = range.start.midpoint(range.end);
+        self.bisect(check, rows, range.start..middle, failures);
+        self.bisect(check, rows, middle..range.end, failures);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, AsArray, Int8Array, Int64Array};
+    use arrow::datatypes::Int64Type;
+    use datafusion::logical_expr::Operator;
+    use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+
+    use super::*;
+    use crate::OperatorId;
+
+    /// Returns rows of these numbers, and a screen that divides by them.
+    fn dividing(numbers: Vec<i64>, on_error: &str) -> (Screen, RecordBatch) {
+        let numbers: ArrayRef = Arc::new(Int64Array::from(numbers));
+        let rows = RecordBatch::try_from_iter([("n", numbers)]).unwrap();
+        let mut spec = SourceSpec {
+            id: OperatorId(1),
+            table: "t".to_owned(),
+            connector: "values".to_owned(),
+            options: BTreeMap::from([("on-error".to_owned(), on_error.to_owned())]),
+            table_schema: rows.schema(),
+            schema: rows.schema(),
+            filters: Vec::new(),
+            limit: None,
+            prepare: Vec::new(),
+            watermark: None,
+            query: None,
+        };
+        let expr = BinaryExpr::new(lit(6_i64), Operator::Divide, Arc::new(Column::new("n", 0)));
+        let check = RowCheck { subject: "column 'q'".to_owned(), expr: Arc::new(expr) };
+        spec.add_checks(vec![check.clone(), check]).unwrap();
+        assert!(spec.steps().is_empty());
+        (Screen::new(&spec).unwrap(), rows)
+    }
+
+    #[test]
+    fn a_failing_row_is_rejected_once_and_the_others_keep_their_weights() {
+        let (mut screen, rows) = dividing(vec![0, 1, 2, 0, 0, 3, 0], "skip");
+        screen.keep_letters();
+        let weights = Some(Int8Array::from(vec![1, -1, 1, 1, 1, -1, 1]));
+        let batch = screen.admit(rows, RowDetails { weights, ..RowDetails::default() }, 0).unwrap();
+        assert_eq!(batch.column(0).as_primitive::<Int64Type>().values(), &[1, 2, 3]);
+        assert_eq!(batch.weights().unwrap().values(), &[-1, 1, -1]);
+        assert_eq!((screen.rejected_rows(0), screen.take_letters().len()), (4, 4));
+        assert!(screen.take_letters().is_empty());
+    }
+
+    #[test]
+    fn failing_names_the_column_and_the_table() {
+        let (mut screen, rows) = dividing(vec![1, 0], "fail");
+        let error = screen.admit(rows, RowDetails::default(), 0).unwrap_err().to_string();
+        assert!(error.contains("column 'q' of table 't': "), "{error}");
+    }
+}
