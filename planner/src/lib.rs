@@ -56,6 +56,7 @@ mod parse;
 pub mod passwords;
 mod planner;
 mod query;
+mod rejects;
 mod resolve;
 mod restore;
 mod rewrite;

@@ -10,7 +10,8 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{
-    POSITIONS, SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
+    DEAD_LETTER_TABLE, ErrorPolicy, POSITIONS, SourceMode, TableOptions, capabilities, dialect_of,
+    supplies_positions,
 };
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
@@ -207,6 +208,19 @@ impl TableDefinition {
         self == other
             || (self.name == other.name
                 && self.with_positions().is_some_and(|table| Some(table) == other.with_positions()))
+    }
+
+    /// Returns whether the table sends its rejected rows to another. All its columns are then read
+    /// and checked, so that the rejected rows do not depend on the query.
+    pub(crate) fn has_dead_letters(&self) -> bool {
+        self.options.contains_key(DEAD_LETTER_TABLE.key)
+    }
+
+    /// Returns whether a field that a query does not use can decide that a row is rejected.
+    pub(crate) fn checks_unused_fields(&self) -> bool {
+        let computes = self.columns.iter().any(|it| matches!(it.kind, ColumnKind::Computed(_)));
+        let skips = ErrorPolicy::of(&self.options).is_ok_and(|it| it.skips_failing_rows());
+        self.has_dead_letters() || (computes && skips)
     }
 
     /// Returns whether this is an upsert table, whose lines replace earlier lines with the same

@@ -18,7 +18,7 @@ use crate::parse::{interval, parse_declared};
 const LOGS: &str = "rainstorm.logs";
 
 /// The tables whose rows the cluster supplies when a query runs.
-const OF_CLUSTER: [(&str, &str); 9] = [
+const OF_CLUSTER: [(&str, &str); 10] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
@@ -32,6 +32,8 @@ const OF_CLUSTER: [(&str, &str); 9] = [
          rows_in BIGINT, rows_out BIGINT, batches_in BIGINT, batches_out BIGINT, bytes_in BIGINT,
          bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
          watermark TIMESTAMP(3), lag_ms BIGINT"),
+    ("rainstorm.sources", "job_id STRING, source STRING, rows_read BIGINT, rows_accepted BIGINT,
+         rows_rejected BIGINT"),
     ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
          alignment_ms BIGINT, state_bytes BIGINT, written_bytes BIGINT, error STRING"),
     ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),

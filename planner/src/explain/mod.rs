@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
+use rainstorm_engine::connector::ErrorPolicy;
 use rainstorm_engine::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
@@ -126,6 +127,9 @@ pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) 
         for edge in graph.outputs(stage.id) {
             let _ = writeln!(text, "  {}", edge_text(edge));
         }
+        for (kind, edge) in graph.side_outputs(stage.id) {
+            let _ = writeln!(text, "  -> Stage {}: {} rows", edge.to, kind.name());
+        }
     }
     in_sql(text.trim_end())
 }
@@ -134,7 +138,11 @@ fn stage_lines(stage: &Stage) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(source) = &stage.source {
         lines.push(source_text(source));
-        for step in &source.prepare {
+        let checks: Vec<_> = source.checks().into_iter().map(|check| check.subject).collect();
+        if !checks.is_empty() && ErrorPolicy::of(&source.options).is_ok_and(|it| !it.fails()) {
+            lines.push(format!("  Reject: rows that fail in {}", checks.join(", ")));
+        }
+        for step in source.steps() {
             lines.push(format!("  {}", operator_text(step)));
         }
         if let Some(watermark) = &source.watermark {

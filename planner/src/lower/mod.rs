@@ -3,6 +3,7 @@
 //! Each plan node adds operators to a [`Flow`] (see `node`). `stages` then cuts the flow into
 //! stages, and `distribution` verifies the result.
 
+mod dead_letters;
 mod distribution;
 mod expr;
 mod flow;
@@ -25,6 +26,7 @@ use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, LimitSpec, O
 use rainstorm_engine::operator::split_window_aggregates;
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::dead_letters::add_checks;
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
 pub(crate) use self::node::sink::{results_for, results_of};
@@ -32,6 +34,7 @@ use self::relation::{Layout, PendingWindow, Relation, Slot, field_of};
 use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
+use crate::rejects::Rejects;
 use crate::stream::{
     ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
     TopN, Watermark, WindowPart, WindowTable, derive, node_of, unaliased,
@@ -43,6 +46,7 @@ pub(crate) struct Lowering<'a> {
     sites: ScanSites,
     /// The flow node of each source that has been created.
     sources: BTreeMap<usize, FlowId>,
+    rejects: &'a Rejects,
     settings: &'a JobSettings,
     parallelism: usize,
     /// The kind of output that the current query must produce.
@@ -76,17 +80,16 @@ impl<'a> Lowering<'a> {
     /// Prepares for lowering these plans.
     pub(crate) fn new<'b>(
         plans: impl IntoIterator<Item = &'b LogicalPlan>,
+        rejects: &'a Rejects,
         settings: &'a JobSettings,
         parallelism: usize,
     ) -> Result<Self> {
-        let mut sites = ScanSites::default();
-        for plan in plans {
-            node::subquery::refuse(plan)?;
-            sites.collect(plan, 0);
-        }
+        let plans: Vec<_> = plans.into_iter().collect();
+        plans.iter().try_for_each(|plan| node::subquery::refuse(plan))?;
         Ok(Self {
             flow: Flow::default(),
-            sites,
+            sites: ScanSites::of(&plans),
+            rejects,
             sources: BTreeMap::new(),
             settings,
             parallelism,
@@ -120,6 +123,7 @@ impl<'a> Lowering<'a> {
             settings.checkpoint_interval = None;
         }
         let mut graph = stages::cut(&nodes, settings);
+        dead_letters::add_stages(&mut graph, self.rejects)?;
         split_window_aggregates(&mut graph)
             .map_err(|error| DataFusionError::External(Box::new(error)))?;
         distribution::check(&graph)?;
@@ -168,7 +172,7 @@ impl<'a> Lowering<'a> {
     /// Lowers a node and its inputs.
     fn lower(&mut self, node: &Derived<'_>) -> Result<Relation> {
         if let Some(site) = ScanSite::of(node.plan) {
-            return self.site(&ScanSite { lookups: self.lookups, ..site });
+            return self.site(&self.sites.placed(site, self.lookups));
         }
         match (node.plan, node.inputs.as_slice()) {
             (LogicalPlan::Projection(projection), [input]) => self.projection(projection, input),

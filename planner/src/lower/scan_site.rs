@@ -217,13 +217,43 @@ fn leaves(expr: &Expr, time: Option<&Expr>) -> Vec<Expr> {
 #[derive(Debug, Default)]
 pub(super) struct ScanSites {
     pub(super) merged: Vec<ScanSite>,
+    /// The tables into whose sources no predicate is pushed.
+    unfiltered: Vec<Arc<TableDefinition>>,
 }
 
 impl ScanSites {
+    /// Collects the sites of these plans.
+    pub(super) fn of(plans: &[&LogicalPlan]) -> Self {
+        let collected = |unfiltered| {
+            let mut sites = Self { merged: Vec::new(), unfiltered };
+            for plan in plans {
+                sites.collect(plan, 0);
+            }
+            sites
+        };
+        let sites = collected(Vec::new());
+        // Sources with different predicates would reject some of the same rows.
+        let is_repeated = |site: &&ScanSite| {
+            let has_same_table = |other: &&ScanSite| other.table.has_same_rows(&site.table);
+            site.table.has_dead_letters() && sites.merged.iter().filter(has_same_table).count() > 1
+        };
+        let repeated = sites.merged.iter().filter(is_repeated);
+        let repeated: Vec<_> = repeated.map(|site| Arc::clone(&site.table)).collect();
+        if repeated.is_empty() { sites } else { collected(repeated) }
+    }
+
+    /// Returns a site as it is read, if `lookups` lookup tables enclose it.
+    pub(super) fn placed(&self, mut site: ScanSite, lookups: usize) -> ScanSite {
+        if self.unfiltered.iter().any(|table| table.has_same_rows(&site.table)) {
+            site.later_filters.splice(..0, std::mem::take(&mut site.filters));
+        }
+        ScanSite { lookups, ..site }
+    }
+
     /// Collects the sites of a plan that is enclosed by `lookups` lookup tables.
-    pub(super) fn collect(&mut self, plan: &LogicalPlan, lookups: usize) {
+    fn collect(&mut self, plan: &LogicalPlan, lookups: usize) {
         if let Some(site) = ScanSite::of(plan) {
-            self.add(ScanSite { lookups, ..site });
+            self.add(self.placed(site, lookups));
             return;
         }
         let is_lookup = matches!(plan, LogicalPlan::Join(join) if is_lookup(join));

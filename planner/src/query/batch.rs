@@ -22,7 +22,8 @@ use super::{arrival, constants};
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{enforces, source_options};
-use crate::lower::{free_name, part_name, physical};
+use crate::lower::{add_checks, free_name, part_name, physical};
+use crate::rejects::Rejects;
 use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
 use crate::settings::Settings;
 use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
@@ -73,16 +74,17 @@ impl BatchPlan {
     /// `Unsupported`, with the construct's name.
     pub(super) fn of(
         plan: LogicalPlan,
+        rejects: &Rejects,
         settings: &Settings,
         diagnose: impl Fn(DataFusionError) -> SqlErrors,
     ) -> Result<Self, BatchError> {
         refuse_streaming(&plan)
             .and_then(|()| refuse_second_reading(&plan))
             .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
-        Ok(Self::optimize(plan, settings).map_err(diagnose)?)
+        Ok(Self::optimize(plan, rejects, settings).map_err(diagnose)?)
     }
 
-    fn optimize(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
+    fn optimize(plan: LogicalPlan, rejects: &Rejects, settings: &Settings) -> Result<Self> {
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
             guard_plan(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
@@ -92,7 +94,8 @@ impl BatchPlan {
         let filtered = with_filters_at_sources(constants::hide_equalities(optimized)?)?;
         let is_serial = arrival::depends_on_arrival(&plan)?;
         let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };
-        let query = Arc::new(BatchQuery { plan: with_sources(filtered)?.into(), parallelism });
+        let query =
+            Arc::new(BatchQuery { plan: with_sources(filtered, rejects)?.into(), parallelism });
         Ok(Self { plan, query })
     }
 }
@@ -197,7 +200,7 @@ fn with_filters_at_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Replaces the catalog tables in scans with the sources that read them.
-fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
+fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
     let replaced = plan.rewrite_up(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(table) = CatalogTable::definition_of(&scan.source) else {
@@ -206,7 +209,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
         let declared = DFSchema::try_from(table.physical_schema())?;
         let filters = std::mem::take(&mut scan.filters);
         let filters = filters.iter().map(|filter| physical(filter, &declared));
-        let spec = SourceSpec {
+        let mut spec = SourceSpec {
             id: OperatorId(0),
             table: table.name.clone(),
             connector: table.connector.clone(),
@@ -219,6 +222,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
             watermark: None,
             query: None,
         };
+        add_checks(&mut spec, &rejects.checks(table, false)?)?;
         scan.source = QueryTable::source(spec);
         Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
     })?;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
@@ -19,13 +18,14 @@ use super::batch::{self, BatchPlan};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
 use crate::analyzer::{coerce, prepare, seal_pinned};
-use crate::catalog::{CatalogTable, TableDefinition};
+use crate::catalog::TableDefinition;
 use crate::check::types::check_constants;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
 use crate::execution::Engine;
 use crate::inspect::{awaits_watermark, overlap};
 use crate::lower::{Coverage, Lowering, results_for};
+use crate::rejects::{Rejects, tables_of};
 use crate::resolve::resolve_insert;
 use crate::rewrite::{first_rows, rewrite};
 use crate::script::JobPlan;
@@ -46,6 +46,7 @@ pub(crate) struct BoundInsert {
     rows: Planned<StreamRows, BatchPlan>,
     /// The tables that are read, directly or through views.
     reads: Vec<Arc<TableDefinition>>,
+    rejects: Rejects,
     /// The query as it is written.
     source: Query,
     /// The position of the target table's name.
@@ -91,6 +92,7 @@ impl BoundInsert {
         let bound = super::system::bind(context, &insert.source, follows).map_err(place)?;
         let inputs = Inputs::of(&bound).map_err(place)?;
         let reads = tables_of(&bound).map_err(place)?;
+        let rejects = Rejects::of(context, &bound, Some(table)).map_err(place)?;
         let partition = assign::overwritten_partition(context, table, &insert)?;
         let assigned = |bound, engine| {
             let bound = seal_pinned(bound, engine, context).map_err(place)?;
@@ -106,6 +108,7 @@ impl BoundInsert {
             partition: partition.clone(),
             rows,
             reads: reads.clone(),
+            rejects: rejects.clone(),
             source: insert.source.as_ref().clone(),
             span,
         };
@@ -133,9 +136,10 @@ impl BoundInsert {
         };
         let batch = || {
             let bound = batch::without_time(bound.clone()).map_err(place)?;
-            let plan = BatchPlan::of(assigned(bound, Engine::Batch)?, settings, |error| {
-                from_datafusion_in(&error, &*insert.source)
-            })?;
+            let plan =
+                BatchPlan::of(assigned(bound, Engine::Batch)?, &rejects, settings, |error| {
+                    from_datafusion_in(&error, &*insert.source)
+                })?;
             Ok(made(Planned::Batch(plan)))
         };
         let chosen = choose(settings.runtime_mode(), &inputs, false, stream, batch)?;
@@ -162,9 +166,10 @@ impl BoundInsert {
         }
     }
 
-    /// Returns a table that this INSERT reads and `other` writes.
+    /// Returns a table that this INSERT reads and `other` writes, if only with dead letters.
     pub(crate) fn reads_of(&self, other: &Self) -> Option<&TableDefinition> {
-        self.reads.iter().find(|table| overlap(table, &other.table)).map(Arc::as_ref)
+        let written = || other.rejects.targets().chain([&other.table]);
+        self.reads.iter().find(|read| written().any(|it| overlap(read, it))).map(Arc::as_ref)
     }
 
     /// Returns whether this INSERT must wait for an earlier one to finish.
@@ -240,18 +245,6 @@ fn check_watermark(
     ))
 }
 
-/// Returns the tables that a bound plan reads.
-fn tables_of(plan: &LogicalPlan) -> Result<Vec<Arc<TableDefinition>>, DataFusionError> {
-    let mut tables = Vec::new();
-    plan.apply_with_subqueries(|node| {
-        if let LogicalPlan::TableScan(scan) = node {
-            tables.extend(CatalogTable::definition_of(&scan.source).cloned());
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(tables)
-}
-
 /// Plans INSERTs as one job.
 ///
 /// # Errors
@@ -269,7 +262,11 @@ pub(super) fn job(
         Planned::Stream(rows) => Some(&rows.plan),
         Planned::Batch(_) => None,
     });
-    let lowering = Lowering::new(plans, &job_settings, parallelism).map_err(of_job)?;
+    let mut rejects = Rejects::default();
+    for insert in inserts {
+        rejects.extend(&insert.rejects);
+    }
+    let lowering = Lowering::new(plans, &rejects, &job_settings, parallelism).map_err(of_job)?;
     let mut lowering = lowering.taking(share);
     for insert in inserts {
         lowering.at(insert.span);

@@ -34,6 +34,7 @@ use crate::error::{SqlError, SqlErrors, ViewError, fail, unsupported};
 use crate::execution::Engine;
 use crate::explain::{graph_text, plan_text, stream_plan_text};
 use crate::lower::{Coverage, Lowering, results_of};
+use crate::rejects::Rejects;
 use crate::rewrite::rewrite;
 use crate::script::{JobPlan, QueryOutput, Step};
 use crate::session::QueryContext;
@@ -67,14 +68,15 @@ fn select(
     let mode = context.session.settings.runtime_mode();
     let bound = system::bind(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?.for_select();
+    let rejects = Rejects::of(context, &bound, None).map_err(place)?;
     let stream = |share| {
         let plan = analyze(bound.clone(), Engine::Streaming, context).map_err(place)?;
-        select_job(context, plan, query, share)
+        select_job(context, plan, &rejects, query, share)
     };
     let batch = || {
         let plan = batch::without_time(bound.clone())
             .and_then(|plan| analyze(plan, Engine::Batch, context));
-        BatchPlan::of(plan.map_err(place)?, &context.session.settings, |error| {
+        BatchPlan::of(plan.map_err(place)?, &rejects, &context.session.settings, |error| {
             from_datafusion_in(&error, query)
         })
     };
@@ -194,6 +196,7 @@ pub(crate) fn view_schema(
 fn select_job(
     context: QueryContext<'_>,
     plan: LogicalPlan,
+    rejects: &Rejects,
     query: &Query,
     share: Coverage,
 ) -> Result<Streamed, SqlErrors> {
@@ -204,7 +207,7 @@ fn select_job(
         let plan = rewrite(output.plan, results, false)?;
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
-        let mut lowering = Lowering::new([&plan], &settings, parallelism)?.taking(share);
+        let mut lowering = Lowering::new([&plan], rejects, &settings, parallelism)?.taking(share);
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;
         let (graph, bounded, warnings) = lowering.finish()?;
         // The job limits append-only rows. The client limits other rows once it has all of them.

@@ -40,6 +40,8 @@ pub(super) struct Inputs {
     reads_changes: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
+    /// The name of a table with a dead-letter table, which only a streaming job can write.
+    with_dead_letters: Option<String>,
 }
 
 impl Inputs {
@@ -55,6 +57,7 @@ impl Inputs {
             reads_pipe: false,
             reads_changes: false,
             ordered_calls: Vec::new(),
+            with_dead_letters: None,
         };
         plan.apply_with_subqueries(|node| {
             inputs.suits_batch |= suits_batch(node)?;
@@ -64,6 +67,9 @@ impl Inputs {
                         let is_pipe = is_read_once(&table.connector, &table.options);
                         inputs.reads_pipe |= is_pipe;
                         inputs.reads_changes |= table.emits_changes();
+                        if table.has_dead_letters() {
+                            inputs.with_dead_letters = Some(table.name.clone());
+                        }
                         inputs.are_files &= table.connector == "filesystem" && !is_pipe;
 
                         if !describe(table)?.bounded {
@@ -141,6 +147,9 @@ pub(super) fn choose<S, B>(
     stream: impl Fn(Coverage) -> Result<S, SqlErrors>,
     batch: impl FnOnce() -> Result<B, BatchError>,
 ) -> Result<Planned<S, B>, SqlErrors> {
+    if let Some(table) = inputs.with_dead_letters.as_ref().filter(|_| inputs.unbounded.is_none()) {
+        return with_dead_letters(table, inputs, stream).map(Planned::Stream);
+    }
     match (mode, &inputs.unbounded) {
         (_, None) if inputs.reads_changes => stream(Coverage::All).map(Planned::Stream),
         // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
@@ -180,6 +189,28 @@ pub(super) fn choose<S, B>(
             }
         }
     }
+}
+
+/// Plans a bounded query over a table with a dead-letter table. It is streamed in every mode.
+fn with_dead_letters<S>(
+    table: &str,
+    inputs: &Inputs,
+    stream: impl Fn(Coverage) -> Result<S, SqlErrors>,
+) -> Result<S, SqlErrors> {
+    let streamed = if inputs.picks_by_position() {
+        let message = "FIRST_VALUE or LAST_VALUE over a bounded changelog is not supported";
+        Err(unsupported(Span::empty(), message).into())
+    } else {
+        stream(Coverage::All)
+    };
+    streamed.map_err(|mut refused| {
+        let reason = format!("table '{table}' has a dead-letter table, which needs streaming mode");
+        for error in refused.0.iter_mut().filter(|it| it.code == SqlErrorCode::Unsupported) {
+            let help = error.help.take().map(|help| format!("{help}; {reason}"));
+            error.help = help.or_else(|| Some(reason.clone()));
+        }
+        refused
+    })
 }
 
 /// Adds a hint to a streaming error if the batch engine supports the query.

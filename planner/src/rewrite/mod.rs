@@ -17,8 +17,9 @@ mod watermarks;
 
 use std::sync::Arc;
 
+use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
@@ -119,6 +120,22 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
     let plan = if plan.transformed { run(last_rules(), plan.data)? } else { plan.data };
     let plan = top_n::drop_unused_ranks(plan)?;
     Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
+}
+
+/// Optimizes an analyzed expression over `schema` as [`rewrite`] does those of a plan.
+///
+/// # Errors
+/// If a rule fails.
+pub(crate) fn simplified(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(schema.clone()) };
+    let query = Projection::try_new(vec![expr], Arc::new(LogicalPlan::EmptyRelation(rows)))?;
+    let query = run(vec![Arc::new(Simplify::default())], LogicalPlan::Projection(query))?;
+    let query = walk(
+        query,
+        &[],
+        &[&|expr, schema| Ok(durations::convert_intervals_to_durations(expr, schema))],
+    )?;
+    Ok(query.expressions().swap_remove(0).unalias_nested().data)
 }
 
 /// Applies optimizer rules to a plan.

@@ -46,6 +46,7 @@ fn passes_columns(plan: &LogicalPlan) -> bool {
 fn of_scan(scan: TableScan, used: &[Expr]) -> Result<Transformed<LogicalPlan>> {
     if let Some(table) = CatalogTable::definition_of(&scan.source)
         && table.options.get("format").is_some_and(|format| format == "parquet")
+        && !table.checks_unused_fields()
     {
         let read = narrowed(&table.physical_schema(), used)?;
         let mut narrow = table.as_ref().clone();

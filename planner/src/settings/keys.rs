@@ -56,6 +56,7 @@ pub(super) const DIALECT: &str = "table.sql-dialect";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
 pub(super) const CDC_DUPLICATES: &str = "table.exec.source.cdc-events-duplicate";
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
+pub(crate) const LATE_ROWS_TABLE: &str = "table.exec.late-rows.table";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
@@ -200,6 +201,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "error",
         kind: Kind::OneOf(&["error", "wrap"]),
         description: "on integer overflow: error fails the query, wrap wraps around as in Flink",
+    },
+    Key {
+        name: LATE_ROWS_TABLE,
+        default: "",
+        kind: Kind::String,
+        description: "dead-letter table that receives the rows that are dropped for being late",
     },
     Key {
         name: CDC_DUPLICATES,

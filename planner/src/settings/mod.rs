@@ -17,7 +17,6 @@ use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_engine::time::Zone;
 use sqlparser::tokenizer::Span;
 
-pub(crate) use self::keys::PARALLELISM_MAX;
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
     CHECKPOINT_INTERVAL, DIALECT, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF,
@@ -25,6 +24,7 @@ use self::keys::{
     RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
+pub(crate) use self::keys::{LATE_ROWS_TABLE, PARALLELISM_MAX};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
 /// The behaviour of arithmetic on overflow.
@@ -181,6 +181,11 @@ impl Settings {
     #[must_use]
     pub fn job_name(&self) -> Option<&str> {
         Some(self.value(NAME)).filter(|name| !name.is_empty())
+    }
+
+    /// Returns `table.exec.late-rows.table`.
+    pub(crate) fn late_rows_table(&self) -> Option<&str> {
+        Some(self.value(LATE_ROWS_TABLE)).filter(|name| !name.is_empty())
     }
 
     /// Returns `statement-timeout`; `None` if there is no timeout.

@@ -15,12 +15,12 @@ use rainstorm_engine::graph::{
 
 use crate::error::{fail, unsupported};
 use crate::inspect::{describe, narrowed, source_options};
-use crate::lower::Lowering;
 use crate::lower::expr::physical;
 use crate::lower::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of};
 use crate::lower::scan_site::ScanSite;
 use crate::lower::subexpression::{self, free_name, part_name};
+use crate::lower::{Lowering, add_checks};
 use crate::rewrite::can_fail;
 use crate::visit::Rewrite;
 
@@ -66,7 +66,10 @@ impl Lowering<'_> {
             )));
         }
         let table_schema = site.table.physical_schema();
-        let schema = match narrowed(&table_schema, &site.columns)? {
+        let checks = self.rejects.checks(&site.table, site.watermark.is_some())?;
+        let used = site.columns.iter().chain(checks.iter().map(|check| &check.expr));
+        let schema = match narrowed(&table_schema, used)? {
+            _ if site.table.has_dead_letters() => Arc::clone(&table_schema),
             none if none.fields().is_empty() => cheapest(&table_schema),
             schema => schema,
         };
@@ -101,6 +104,7 @@ impl Lowering<'_> {
             }
             spec.watermark = watermark;
         }
+        add_checks(&mut spec, &checks)?;
         let node_schema = if prepared_at_source { output } else { schema };
         let changelog =
             if spec.emits_changes() { ChangelogMode::Retract } else { ChangelogMode::AppendOnly };

@@ -259,7 +259,10 @@ fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
 }
 
 /// Returns the sink of an append-only table.
-fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+pub(in crate::lower) fn sink_of(
+    table: &TableDefinition,
+    overwrite: Option<&OverwriteClause>,
+) -> SinkSpec {
     let mut options = table.connector_options();
     if let Some(clause) = overwrite {
         clause.add_to(&mut options.options);

@@ -1,0 +1,90 @@
+//! Adds the row checks of sources, and the stages that write dead-letter tables.
+
+use std::sync::Arc;
+
+use datafusion::common::DFSchema;
+use datafusion::error::{DataFusionError, Result};
+use rainstorm_engine::connector::{DEAD_LETTER_TABLE, POSITIONS, SINK_DEAD_LETTER_TABLE};
+use rainstorm_engine::graph::{JobGraph, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage};
+use rainstorm_engine::{OperatorId, StageId};
+
+use super::expr::physical;
+use super::node::sink::sink_of;
+use crate::catalog::TableDefinition;
+use crate::rejects::{Check, Rejects};
+
+/// Makes a source reject the rows that fail these checks. It must read the columns that they use.
+///
+/// # Errors
+/// If an expression cannot be planned.
+pub(crate) fn add_checks(spec: &mut SourceSpec, checks: &[&Check]) -> Result<()> {
+    let schema = DFSchema::try_from(Arc::clone(&spec.schema))?;
+    let lowered = |check: &&Check| {
+        Ok(RowCheck { subject: check.subject.clone(), expr: physical(&check.expr, &schema)? })
+    };
+    let checks = checks.iter().map(lowered).collect::<Result<_>>()?;
+    spec.add_checks(checks).map_err(|error| DataFusionError::External(Box::new(error)))
+}
+
+/// A stage that writes a dead-letter table.
+struct Writer<'a> {
+    table: &'a TableDefinition,
+    /// The source of a lookup table, if the stage serves only that. Such a source keeps reading
+    /// after a barrier while the rest of the job waits for it, so it must not be aligned with others.
+    lookup: Option<OperatorId>,
+    inputs: Vec<(StageId, SideOutput)>,
+}
+
+/// Appends a stage for each dead-letter table, and gives their sinks ids.
+///
+/// # Errors
+/// If the table for late rows is needed and cannot be used.
+pub(super) fn add_stages(graph: &mut JobGraph, rejects: &Rejects) -> Result<()> {
+    let mut writers: Vec<Writer<'_>> = Vec::new();
+    for stage in &graph.stages {
+        for (kind, table) in side_outputs(graph, stage, rejects)? {
+            let first = graph.sources_of(stage.id).first().map(|source| source.id);
+            let lookup = first.filter(|_| graph.is_table_of_lookup(stage.id));
+            match writers.iter_mut().find(|it| it.table == table && it.lookup == lookup) {
+                Some(writer) => writer.inputs.push((stage.id, kind)),
+                None => writers.push(Writer { table, lookup, inputs: vec![(stage.id, kind)] }),
+            }
+        }
+    }
+    for Writer { table, inputs, .. } in &writers {
+        graph.add_dead_letter_stage(sink_of(table, None), inputs);
+    }
+    if !writers.is_empty() {
+        graph.assign_ids();
+    }
+    Ok(())
+}
+
+/// Returns the side outputs of a stage, each with its table.
+fn side_outputs<'a>(
+    graph: &JobGraph,
+    stage: &Stage,
+    rejects: &'a Rejects,
+) -> Result<Vec<(SideOutput, &'a TableDefinition)>> {
+    let earlier = || graph.stages[..stage.id.index()].iter().filter_map(|it| it.source.as_ref());
+    // A table that is both streamed and looked up has two sources, which reject the same rows.
+    let source = stage.source.as_ref().filter(|own| !earlier().any(|it| reads_same_rows(it, own)));
+    let rejected = source.and_then(|source| source.options.get(DEAD_LETTER_TABLE.key));
+    let unwritable = stage.sink.as_ref().and_then(|sink| match &sink.target {
+        SinkTarget::Connector { options, .. } => options.get(SINK_DEAD_LETTER_TABLE.key),
+        SinkTarget::Client => None,
+    });
+    let late = if graph.drops_late_rows(stage.id) { rejects.late_target()? } else { None };
+    let all = [
+        (SideOutput::Rejected, rejected.and_then(|name| rejects.target(name))),
+        (SideOutput::Late, late),
+        (SideOutput::Unwritable, unwritable.and_then(|name| rejects.target(name))),
+    ];
+    Ok(all.into_iter().filter_map(|(kind, table)| Some((kind, table?.as_ref()))).collect())
+}
+
+fn reads_same_rows(one: &SourceSpec, other: &SourceSpec) -> bool {
+    let matters = |(key, _): &(&String, &String)| *key != POSITIONS;
+    one.table == other.table
+        && one.options.iter().filter(matters).eq(other.options.iter().filter(matters))
+}
