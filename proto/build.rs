@@ -18,11 +18,12 @@ const FILES: [&str; 12] = [
 ];
 
 /// The messages that job records store as JSON, under their field names.
-const STORED: [&str; 6] = [
+const STORED: [&str; 7] = [
     ".rainstorm.client.v1.Checkpoint",
     ".rainstorm.client.v1.ExecuteRequest",
     ".rainstorm.client.v1.Job",
     ".rainstorm.client.v1.Restore",
+    ".rainstorm.monitor.v1.SourceCounts",
     ".rainstorm.monitor.v1.SplitWatermark",
     ".rainstorm.monitor.v1.TableWatermark",
 ];

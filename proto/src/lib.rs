@@ -10,8 +10,9 @@
 //! - [`logs`]: log search
 //! - [`monitor`]: system tables and task metrics
 //!
-//! [`state`] is the only handwritten module: enums for the fields that are strings on the wire.
+//! [`state`] is handwritten: it has enums for the fields that are strings on the wire.
 
+mod counts;
 pub mod state;
 
 macro_rules! generated {

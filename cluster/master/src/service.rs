@@ -76,7 +76,7 @@ impl MasterService for WorkerService {
         job.record_measures(request.tasks);
         job.warn_of_late_rows(master.node.clock.instant());
         match &request.report {
-            Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(snapshot),
+            Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(&worker, snapshot),
             Some(Report::Failed(failed)) if let Some(peer) = &failed.unreachable => {
                 job.cut_off(&worker, WorkerId::new(peer));
             }

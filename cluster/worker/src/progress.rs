@@ -8,31 +8,43 @@ use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::task::{self, Activity, Meter, TaskId, TaskMetrics};
 use rainstorm_proto::master::Progress;
-use rainstorm_proto::monitor::{OperatorMeasures, SplitWatermark, TableWatermark, TaskMeasures};
+use rainstorm_proto::monitor::{
+    OperatorMeasures, SourceCounts, SplitWatermark, TableWatermark, TaskMeasures,
+};
 
 /// Adds up the counters of tasks.
 pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>) -> Progress {
     let (mut counts, mut watermark) = (Counts::default(), None);
+    let mut sources = Vec::new();
     for (task, counters) in metrics {
         let stage = graph.stage(task.stage);
-        counts += counts_of_job(stage, counters.counts());
+        let own = counters.counts();
+        counts += counts_of_job(graph, stage, own);
+        sources.extend(source_counts(stage, own));
         if stage.source.as_ref().is_some_and(|source| source.watermark.is_some()) {
             let mark = counters.inlet.watermark_ms.load(Relaxed);
             watermark = Some(watermark.map_or(mark, |lowest: i64| lowest.min(mark)));
         }
     }
     let watermark_ms = watermark.filter(|mark| *mark > i64::MIN);
-    Progress { watermark_ms, ..to_wire(counts) }
+    Progress { watermark_ms, sources, ..to_wire(counts) }
 }
 
 /// Returns a task's contribution to the counts of its job. Input rows count only at sources, and
-/// output rows only at sinks.
-pub(crate) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
+/// output rows only at sinks other than dead-letter tables.
+pub(crate) fn counts_of_job(graph: &JobGraph, stage: &Stage, counts: Counts) -> Counts {
+    let is_result = stage.sink.is_some() && !graph.is_dead_letter_stage(stage.id);
     Counts {
         rows_in: if stage.source.is_some() { counts.rows_in } else { 0 },
-        rows_out: if stage.sink.is_some() { counts.rows_out } else { 0 },
+        rows_out: if is_result { counts.rows_out } else { 0 },
         ..counts
     }
+}
+
+/// Returns the rows that a task has accepted and rejected, if it reads a table.
+pub(crate) fn source_counts(stage: &Stage, counts: Counts) -> Option<SourceCounts> {
+    let table = stage.source.as_ref().filter(|source| source.query.is_none())?.table.clone();
+    Some(SourceCounts { table, accepted_rows: counts.rows_in, rejected_rows: counts.skipped_rows })
 }
 
 /// Converts counts to their wire form.

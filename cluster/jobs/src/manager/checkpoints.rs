@@ -16,11 +16,17 @@ use super::{
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl JobManager {
+    /// Returns whether the job takes checkpoints. A query does so only to publish its dead letters.
+    fn takes_checkpoints(&self) -> bool {
+        self.config.durable || self.graph.has_dead_letters()
+    }
+
     /// Returns when the next checkpoint is due. None is due while one is in progress, or between
     /// the end of all sources and the end of all tasks. A failed final checkpoint is retried.
     pub(super) fn next_trigger(&self) -> Option<Instant> {
-        let is_free =
-            self.config.durable && self.state == JobState::Running && self.checkpoint.is_none();
+        let is_free = self.takes_checkpoints()
+            && self.state == JobState::Running
+            && self.checkpoint.is_none();
         if !is_free {
             return None;
         }
@@ -234,7 +240,7 @@ impl JobManager {
     /// Triggers the final checkpoint once all tasks have finished and no checkpoint is in progress.
     pub(super) fn finish_if_done(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let done = self.state == JobState::Running && self.unfinished.is_empty();
-        if done && !self.config.durable {
+        if done && !self.takes_checkpoints() {
             self.finish(effects);
         } else if done && self.checkpoint.is_none() {
             self.trigger(now, true, effects);

@@ -254,7 +254,7 @@ impl JobManager {
             Message::SinksCommitted => self.sinks_committed(now, effects),
             Message::WorkerLeaves(worker) => {
                 self.workers.retain(|known| known.worker != worker);
-                self.must_move |= self.members.contains_key(&worker);
+                self.must_move |= self.config.durable && self.members.contains_key(&worker);
             }
             Message::Rescale(graph) => {
                 self.must_move = true;

@@ -9,6 +9,7 @@ use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::codec::{self, decode_graph, encode_graph};
 use rainstorm_jobs::{CheckpointStore, Head, json};
+use rainstorm_proto::monitor::SourceCounts;
 use serde::{Deserialize, Serialize};
 
 use super::sources::InitialSplits;
@@ -32,6 +33,9 @@ pub struct AttemptRecord {
     /// The row counts of the generation's earlier attempts.
     #[serde(with = "CountsRecord")]
     pub(crate) counts: Counts,
+    /// The same for each source table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) source_counts: Vec<SourceCounts>,
     /// What determines the job's parallelism.
     pub scale: Scale,
     pub(crate) graph: StoredGraph,

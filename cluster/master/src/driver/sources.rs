@@ -102,7 +102,8 @@ impl Driver {
     /// Tells the running tasks that their checkpoint is committed. The notice precedes any command
     /// that stops them afterwards.
     pub(super) fn announce_commit(&self, id: &CommitId) {
-        if self.has_enumerators && self.job.state() == JobState::Running {
+        if self.has_enumerators && self.run.config.durable && self.job.state() == JobState::Running
+        {
             for worker in self.job.slots().keys() {
                 self.command(worker, Command::Committed { epoch: id.epoch, is_last: id.last });
             }

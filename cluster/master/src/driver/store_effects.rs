@@ -51,7 +51,7 @@ impl Driver {
                 job.inherit(status);
             }
             if let Some(last) = last.filter(|_| prepared.adopted.is_some()) {
-                job.adopt(last.record.run);
+                job.adopt(last.record.run, last.record.source_counts.clone());
             }
             if let Some(manifest) = &prepared.restored {
                 job.committed(manifest.checkpoint.epoch, runner.node.clock.now_ms());
@@ -75,6 +75,7 @@ impl Driver {
                 attempt: attempt.0,
                 fresh: held.anew,
                 counts,
+                source_counts: job.committed_source_counts(),
                 scale: job.scalable().map(|scalable| scalable.scale).unwrap_or_default(),
                 graph: StoredGraph::new(&graph, &node)?,
                 initial_splits,
@@ -87,9 +88,12 @@ impl Driver {
     pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>) {
         let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
         self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
-        let store = self.store.clone();
+        let (store, is_durable) = (self.store.clone(), self.run.config.durable);
         self.store_effect.spawn(async move {
-            store.write_manifest(&manifest).await?;
+            // A query is never restored. Its checkpoints only publish its dead letters.
+            if is_durable {
+                store.write_manifest(&manifest).await?;
+            }
             Ok((None, Message::ManifestWritten))
         });
     }
@@ -101,7 +105,12 @@ impl Driver {
         self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
         let leader_epoch = self.runner.jobs.leader_epoch();
         let clock = Arc::clone(&self.runner.node.clock);
+        let is_durable = self.run.config.durable;
         self.store_effect.spawn(async move {
+            if !is_durable {
+                job.committed(checkpoint.epoch, clock.now_ms());
+                return Ok((None, Message::HeadSwung));
+            }
             for other in superseded {
                 other.forget(leader_epoch).await?;
             }

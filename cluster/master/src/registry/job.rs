@@ -9,12 +9,13 @@ use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
 use rainstorm_proto::master::{Progress, SnapshotReport};
-use rainstorm_proto::monitor::TaskMeasures;
+use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
 use tokio::sync::{mpsc, watch};
 
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
+use super::source_counts::SourceLedger;
 use super::sources::SourceStatus;
 use crate::convert::{self, SharedGraph};
 
@@ -63,6 +64,7 @@ struct JobStatus {
     slots: BTreeMap<WorkerId, usize>,
     /// The row counts of earlier attempts.
     counts: Counts,
+    source_counts: SourceLedger,
     /// The current attempt. Reports of earlier attempts are refused.
     attempt: Option<(Generation, Attempt)>,
     /// The workers that were lost or unreachable while they had tasks of the job.
@@ -123,9 +125,15 @@ impl Job {
         self.status().run
     }
 
-    /// Takes over the run number of the adopted attempt.
-    pub(crate) fn adopt(&self, run: u64) {
-        self.status().run = run;
+    /// Takes over the run number of the adopted attempt, and the counts that it started from.
+    pub(crate) fn adopt(&self, run: u64, counts: Vec<SourceCounts>) {
+        let mut status = self.status();
+        (status.run, status.source_counts) = (run, SourceLedger::starting_at(counts));
+    }
+
+    /// Returns the counts of the sources at the last committed checkpoint.
+    pub(crate) fn committed_source_counts(&self) -> Vec<SourceCounts> {
+        self.status().source_counts.committed()
     }
 
     /// Takes over the history that an earlier leader saved.
@@ -211,6 +219,7 @@ impl Job {
     /// Records that a checkpoint has been committed or restored.
     pub(crate) fn committed(&self, epoch: u64, now: TimestampMs) {
         self.status().epoch = epoch;
+        self.status().source_counts.commit(epoch);
         self.status().cut_off.clear();
         self.checkpoint(epoch, |checkpoint| {
             checkpoint.error.clear();
@@ -294,8 +303,11 @@ impl Job {
         self.checkpoint(epoch, |checkpoint| checkpoint.state_bytes = state_bytes);
     }
 
-    /// Records a worker's alignment time and written bytes for a checkpoint.
-    pub(crate) fn checkpoint_reported(&self, report: &SnapshotReport) {
+    /// Records a worker's row counts, alignment time and written bytes for a checkpoint.
+    pub(crate) fn checkpoint_reported(&self, worker: &WorkerId, report: &SnapshotReport) {
+        if let Some(progress) = &report.progress {
+            self.status().source_counts.report(report.epoch, worker, &progress.sources);
+        }
         self.checkpoint(report.epoch, |checkpoint| {
             checkpoint.alignment_ms = checkpoint.alignment_ms.max(report.alignment_ms);
             checkpoint.written_bytes += report.written_bytes;
@@ -326,6 +338,7 @@ impl Job {
         if status.attempt.replace(attempt) != Some(attempt) {
             status.progress.clear();
             status.tasks.clear();
+            status.source_counts = SourceLedger::starting_at(status.source_counts.committed());
         }
     }
 
@@ -474,7 +487,9 @@ impl Job {
                 watermark.held_by = None;
             }
         }
+        let current = status.progress.values().flat_map(|progress| &progress.sources);
         client::Job {
+            sources: status.source_counts.totals(current),
             late_rows: progress.late_rows,
             watermarks,
             id: self.id.as_str().to_owned(),

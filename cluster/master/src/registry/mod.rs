@@ -4,4 +4,5 @@ pub mod job;
 pub mod jobs;
 pub mod late_rows;
 pub mod scale;
+mod source_counts;
 mod sources;

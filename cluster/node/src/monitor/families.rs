@@ -132,6 +132,12 @@ families! {
         CHECKPOINT_SIZE_BYTES = "checkpoint_size_bytes":
             "Size of the state in the last committed checkpoint",
     }
+    Leader ["job_id", "source"] {
+        SOURCE_ROWS_READ = "source_rows_read_total": "Rows that the job read from the table",
+        SOURCE_ROWS_ACCEPTED = "source_rows_accepted_total": "Rows of the table that were accepted",
+        SOURCE_ROWS_REJECTED = "source_rows_rejected_total":
+            "Rows of the table that were skipped or sent to a dead-letter table",
+    }
     Worker ["job_id", "stage", "subtask"] {
         TASK_BUSY_SECONDS = "task_busy_seconds_total": "Time that the task spent computing",
         TASK_IDLE_SECONDS = "task_idle_seconds_total": "Time that the task spent waiting for input",

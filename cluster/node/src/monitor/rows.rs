@@ -93,6 +93,17 @@ pub(super) fn jobs(jobs: &[Job]) -> Rows {
         .finish()
 }
 
+pub(super) fn sources(jobs: &[Job]) -> Rows {
+    let all = jobs.iter().flat_map(|job| job.sources.iter().map(move |source| (job, source)));
+    Columns::of(&all.collect::<Vec<_>>())
+        .text("job_id", |(job, _)| &job.id)
+        .text("source", |(_, it)| &it.table)
+        .count("rows_read", |(_, it)| it.read_rows())
+        .count("rows_accepted", |(_, it)| it.accepted_rows)
+        .count("rows_rejected", |(_, it)| it.rejected_rows)
+        .finish()
+}
+
 pub(super) fn tasks(jobs: &[Job]) -> Rows {
     let operators = |task: &TaskMeasures| {
         let names: Vec<_> = task.operators.iter().map(|operator| &*operator.name).collect();

@@ -111,6 +111,12 @@ fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
         let own = &mut all.with(&[("job_id", &job.id)]);
         own.count(&families::JOB_RESTARTS, job.restarts.into());
         own.count(&families::CHECKPOINT_EPOCH, job.epoch);
+        for source in &job.sources {
+            let own = &mut own.with(&[("source", &source.table)]);
+            own.count(&families::SOURCE_ROWS_READ, source.read_rows());
+            own.count(&families::SOURCE_ROWS_ACCEPTED, source.accepted_rows);
+            own.count(&families::SOURCE_ROWS_REJECTED, source.rejected_rows);
+        }
         let later = job.checkpoints.iter().filter(|it| it.epoch > job.epoch);
         let failed = later.filter(|it| !it.error.is_empty()).count() as u64;
         own.count(&families::CHECKPOINT_FAILURES, failed);

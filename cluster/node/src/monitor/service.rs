@@ -25,6 +25,7 @@ impl Monitor {
             "jobs" => rows::jobs(&leader()?.jobs()),
             "tasks" => rows::tasks(&leader()?.jobs()),
             "operators" => rows::operators(&leader()?.jobs(), self.node.clock.now_ms()),
+            "sources" => rows::sources(&leader()?.jobs()),
             "checkpoints" => rows::checkpoints(&leader()?.jobs()),
             "chunks" => self.chunk_rows(),
             "metrics" => self.metric_rows().await,

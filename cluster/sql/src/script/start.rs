@@ -60,9 +60,11 @@ impl ScriptRun {
         Ok(job)
     }
 
-    fn job_id(&self, number: usize) -> JobId {
+    fn job_id(&self, number: usize, plan: &JobPlan) -> JobId {
         let id = self.job_ids.get(number - 1).cloned().unwrap_or_else(|| JobId::new(&self.name));
-        if self.claim.is_none() && self.named {
+        // A query writes its dead letters under its id, which must differ from every earlier run's.
+        let needs_own = !is_durable(plan) && plan.graph.has_dead_letters();
+        if self.named && (self.claim.is_none() || needs_own) {
             // Other scripts may run under the name, and reports find jobs by their ids.
             return JobId::new(&format!("{id}-{}", job_names::short_id()));
         }
@@ -70,7 +72,7 @@ impl ScriptRun {
     }
 
     fn config(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> JobConfig {
-        let (durable, default) = (is_durable(plan), JobConfig::new(self.job_id(number)));
+        let (durable, default) = (is_durable(plan), JobConfig::new(self.job_id(number, plan)));
         // The script may have progressed while this job has no checkpoint yet.
         let is_fresh = last.is_some_and(|last| last.has_no_checkpoint(&last.head));
         JobConfig {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use rainstorm_engine::connector::SplitState;
 use rainstorm_engine::state::{StateKind, StateTables};
 use rainstorm_engine::{Epoch, ErrorKind, OperatorId, Result};
-use rainstorm_proto::master::{Committable, SinkCommittables, SnapshotReport, SourceSplits};
+use rainstorm_proto::master::{
+    Committable, Progress, SinkCommittables, SnapshotReport, SourceSplits,
+};
 use rainstorm_proto::worker as wire;
 use rainstorm_proto::worker::StateReference;
 
@@ -35,6 +37,7 @@ pub(crate) async fn report(
         holds,
         held_bytes,
         counts,
+        source_counts,
         alignment,
     } = gathered;
     // Encoding makes two more copies of one part at a time: its blocks with narrowed integers, and
@@ -68,7 +71,7 @@ pub(crate) async fn report(
                     .collect(),
             })
             .collect(),
-        progress: Some(progress::to_wire(counts)),
+        progress: Some(Progress { sources: source_counts, ..progress::to_wire(counts) }),
         alignment_ms: alignment.as_millis() as u64,
     })
 }

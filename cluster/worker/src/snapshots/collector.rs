@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::connector::{Committable, SplitState};
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::memory::Reservation;
 use rainstorm_engine::state::{Counts, StateKind, StateTables, TaskSnapshot};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, OperatorId};
 use rainstorm_jobs::Trigger;
+use rainstorm_proto::monitor::SourceCounts;
 
-use crate::progress::counts_of_job;
+use crate::progress::{counts_of_job, source_counts};
 
 /// The snapshots of all local tasks at one checkpoint.
 #[derive(Debug, Default)]
@@ -28,6 +29,7 @@ pub(crate) struct CombinedSnapshot {
     pub(crate) holds: Vec<Arc<Reservation>>,
     /// The row counts at the barrier.
     pub(crate) counts: Counts,
+    pub(crate) source_counts: Vec<SourceCounts>,
     /// The longest time that a task waited for all its barriers.
     pub(crate) alignment: Duration,
 }
@@ -133,10 +135,21 @@ impl SnapshotCollector {
         let mut gathered = CombinedSnapshot { is_full, ..CombinedSnapshot::default() };
         for (task, pending) in &mut self.tasks {
             if let Some(counts) = pending.contribute(epoch, &mut gathered) {
-                gathered.counts += counts_of_job(self.graph.stage(task.stage), counts);
+                let stage = self.graph.stage(task.stage);
+                gathered.counts += counts_of_job(&self.graph, stage, counts);
+                gathered.source_counts.extend(source_counts(stage, counts));
             }
         }
+        if self.only_commits() {
+            gathered.tables.clear();
+        }
         Some((epoch, gathered))
+    }
+
+    /// Returns whether the job is a SELECT, whose checkpoints only publish its dead letters.
+    fn only_commits(&self) -> bool {
+        let mut sinks = self.graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
+        self.graph.has_dead_letters() && sinks.any(|sink| matches!(sink.target, SinkTarget::Client))
     }
 }
 

@@ -122,16 +122,17 @@ fn changed_clauses(old: &Part, new: &Part) -> Vec<String> {
 }
 
 /// Names the tables that only one of the queries writes. A new table would lack its first rows, and
-/// what is staged for a removed one would never be published.
+/// what is staged for a removed one would never be published. A dead-letter table may be new.
 fn other_tables(before: &[&Part], now: &[&Part]) -> Vec<String> {
     let has_id = |parts: &[&Part], part: &Part| parts.iter().any(|other| other.id == part.id);
     let has_title = |parts: &[&Part], part: &Part| parts.iter().any(|it| it.title == part.title);
     let removed = before.iter().filter(|old| !has_id(now, old) && !has_title(now, old));
     let removed = removed.map(|old| format!("the INSERT into {} was removed", old.title));
-    let added = now.iter().filter(|new| !has_id(before, new)).map(|new| {
-        let how = if has_title(before, new) { "reads other rows" } else { "is new" };
-        format!("the INSERT into {} {how}", new.title)
-    });
+    let added =
+        now.iter().filter(|new| !has_id(before, new) && !new.is_dead_letter_sink).map(|new| {
+            let how = if has_title(before, new) { "reads other rows" } else { "is new" };
+            format!("the INSERT into {} {how}", new.title)
+        });
     removed.chain(added).collect()
 }
 

@@ -55,6 +55,9 @@ pub(crate) struct Part {
     /// Its inputs that retract rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) updates: Vec<Updates>,
+    /// Whether it writes a dead-letter table. It is known only for the present query.
+    #[serde(skip)]
+    pub(crate) is_dead_letter_sink: bool,
 }
 
 /// The kind of a [`Part`].
@@ -113,6 +116,7 @@ impl Outline {
                     NodeKind::Operator(operator) => stored_columns(operator, &ports),
                     NodeKind::Source(_) | NodeKind::Sink(_) => Vec::new(),
                 },
+                is_dead_letter_sink: matches!(node.kind, NodeKind::Sink(_)) && ports.is_empty(),
                 ..Part::described(node)
             }
         };
@@ -124,7 +128,17 @@ impl Part {
     /// Creates a part with only an id, a role and a title.
     pub(crate) fn bare(id: OperatorKey, role: Role, title: String) -> Self {
         let (clauses, stored, updates) = (Vec::new(), Vec::new(), Vec::new());
-        Self { id, structure: id, by_names: id, role, title, clauses, stored, updates }
+        Self {
+            id,
+            structure: id,
+            by_names: id,
+            role,
+            title,
+            clauses,
+            stored,
+            updates,
+            is_dead_letter_sink: false,
+        }
     }
 
     fn described(node: &Node<'_>) -> Self {

@@ -1,6 +1,7 @@
 //! `rainstorm jobs`, `savepoint` and `cancel`.
 
 mod script;
+mod sources;
 mod watch;
 
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use rainstorm_proto::client::{
     CancelJobRequest, Checkpoint, Job, ListJobsRequest, RemoveJobsRequest, RemoveSavepointRequest,
     SavepointRequest,
 };
-use rainstorm_proto::monitor::{SplitWatermark, TableWatermark};
+use rainstorm_proto::monitor::{SourceCounts, SplitWatermark, TableWatermark};
 use rainstorm_proto::state::CheckpointState;
 
 use self::script::show_script;
@@ -99,6 +100,9 @@ fn show_job(job: &Job, format: Format) -> Result<()> {
         return write_pages(&format_batch(&all, format)?);
     }
     let mut text = format_batch(&brief(&all).map_err(failed)?, format)?;
+    if !job.sources.is_empty() {
+        text.extend(format_batch(&sources::table(&job.sources).map_err(failed)?, format)?);
+    }
     for sentence in explain(&job.watermarks) {
         text.extend(format!("{sentence}\n").bytes());
     }
@@ -176,6 +180,7 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         Arc::new(jobs.iter().map(names).collect::<StringArray>())
     };
     let timestamp = DataType::Timestamp(TimeUnit::Millisecond, None);
+    let sources = sources::lists(jobs)?;
     let columns = [
         ("job", DataType::Utf8, text(|job| &job.id)),
         ("name", DataType::Utf8, text(|job| &job.name)),
@@ -193,6 +198,10 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("late_rows", DataType::UInt64, number(|job| job.late_rows)),
         ("watermark_advanced_by", DataType::Utf8, splits(|it| it.advanced_by.as_ref())),
         ("watermark_held_by", DataType::Utf8, splits(|it| it.held_by.as_ref())),
+        ("rows_read", DataType::UInt64, number(|job| sources::sum(job, SourceCounts::read_rows))),
+        ("rows_accepted", DataType::UInt64, number(|job| sources::sum(job, |it| it.accepted_rows))),
+        ("rows_rejected", DataType::UInt64, number(|job| sources::sum(job, |it| it.rejected_rows))),
+        ("sources", sources.data_type().clone(), sources),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
