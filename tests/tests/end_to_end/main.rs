@@ -7,6 +7,7 @@
 mod before_end;
 mod chaos;
 mod command_line;
+mod dead_letters;
 mod examples;
 mod flink;
 mod four_way;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
     trials.extend(nexmark::trials());
     trials.extend(four_way::trials());
     trials.extend(killed::trials());
+    trials.extend(dead_letters::trials());
     trials.extend(chaos::trials());
     trials.extend(memory::trials());
     let mut settings = Arguments::from_args();

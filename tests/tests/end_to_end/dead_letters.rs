@@ -1,0 +1,127 @@
+//! Dead-letter tables under faults and restores, and the late rows of each operator.
+
+use std::fmt::Write as _;
+
+use libtest_mimic::{Failed, Trial};
+
+use super::killed::{pause, serving};
+use super::program::{Place, ended, expect_contains, expect_equal, trial};
+
+pub(crate) fn trials() -> Vec<Trial> {
+    vec![
+        trial("dead_letters::each_is_written_once_if_a_worker_dies", once_if_a_worker_dies),
+        trial("dead_letters::a_failed_job_is_restored_with_a_table", restored_with_a_table),
+        trial("dead_letters::each_operator_sends_its_late_rows", late_rows_of_each_operator),
+    ]
+}
+
+const LETTERS: &str = "CREATE TEMPORARY TABLE letters (operator STRING, payload STRING) WITH (
+  'connector' = 'filesystem', 'path' = 'sdfs:///letters', 'format' = 'json');";
+const COUNTED: &str = "SELECT COUNT(*) AS n, COUNT(DISTINCT payload) AS payloads FROM letters;";
+
+/// Copies the numbers up to 6000. Those for which `divisor` is zero fail in a computed column.
+fn copy(divisor: &str, options: &str) -> String {
+    format!(
+        "{LETTERS}
+CREATE TEMPORARY TABLE numbers (n BIGINT, share AS 100 / ({divisor})) WITH (
+  'connector' = 'datagen', 'rows-per-second' = '3000', 'fields.n.kind' = 'sequence',
+  'fields.n.start' = '1', 'fields.n.end' = '6000'{options});
+CREATE TEMPORARY TABLE copied (n BIGINT, share BIGINT) WITH (
+  'connector' = 'filesystem', 'path' = 'sdfs:///copied', 'format' = 'csv');
+SET 'execution.checkpointing.interval' = '50 ms';
+INSERT INTO copied SELECT n, share FROM numbers;"
+    )
+}
+
+const WITH_LETTERS: &str = ", 'dead-letter.table' = 'letters'";
+
+async fn once_if_a_worker_dies() -> Result<(), Failed> {
+    let place = Place::new();
+    let (_master, master) = serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
+    let worker = ["worker", "--slots", "2", "--master", &master];
+    let mut first = serving(&place, &worker).await?.0;
+    place.write("copy.sql", &copy("n % 10", WITH_LETTERS));
+    let running = place.start(["run", "copy.sql", "--parallelism", "2", "--master", &master]);
+    let jobs = ["jobs", "--format", "json", "--master", &master];
+    loop {
+        let listed = place.run(jobs).await.success()?;
+        if listed.contains("\"checkpoint\":") && !listed.contains("\"checkpoint\":0,") {
+            break;
+        }
+        pause(10).await;
+    }
+    first.kill().await?;
+    let _second = serving(&place, &worker).await?.0;
+    let ended = ended(running).await;
+    expect_contains(&ended.stderr, "failed and is restarting")?;
+    ended.success()?;
+    let counts =
+        r#"[{"source":"numbers","rows_read":6000,"rows_accepted":5400,"rows_rejected":600}]"#;
+    expect_contains(&place.run(jobs).await.success()?, counts)?;
+    let arguments = ["--format", "csv", "--master", &master];
+    let counted = Place::new().script(&format!("{LETTERS}{COUNTED}"), &arguments).await?;
+    expect_equal(&counted, "n,payloads\n600,600\n")
+}
+
+async fn restored_with_a_table() -> Result<(), Failed> {
+    let place = Place::new();
+    place.write("copy.sql", &copy("n - 4000", ""));
+    expect_contains(&place.run(["run", "copy.sql"]).await.failure()?, "division by zero")?;
+    place.write("copy.sql", &copy("n - 4000", WITH_LETTERS));
+    place.run(["run", "copy.sql", "--restore"]).await.success()?;
+    let letters = format!("{LETTERS} SELECT payload FROM letters;");
+    let letters = place.script(&letters, &["--format", "json"]).await?;
+    expect_equal(&letters, "{\"payload\":\"{\\\"n\\\":4000}\"}\n")
+}
+
+/// For each operator, a query in which it drops the late row.
+const LATE: [(&str, &str); 6] = [
+    (
+        "IntervalJoin",
+        "SELECT a.n FROM t a JOIN u b ON a.k = b.k AND a.ts BETWEEN b.ts - INTERVAL '1' SECOND AND b.ts",
+    ),
+    ("RunningAggregate", "SELECT SUM(n) OVER (PARTITION BY k ORDER BY ts) FROM t"),
+    (
+        "SessionAssign",
+        "SELECT n FROM TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' SECOND))",
+    ),
+    (
+        "TopN",
+        "SELECT n FROM (SELECT n, ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY n)
+         AS place FROM windows) WHERE place = 1",
+    ),
+    ("WindowAggregate", "SELECT SUM(n) FROM windows GROUP BY k, window_start, window_end"),
+    (
+        "WindowJoin",
+        "SELECT a.n FROM windows a JOIN TABLE(TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '1' SECOND)) b
+         ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end",
+    ),
+];
+
+/// A watermark follows each batch, so the late row comes after more rows than a batch holds.
+async fn late_rows_of_each_operator() -> Result<(), Failed> {
+    let place = Place::new();
+    let on_time = "1,1,2024-01-01 01:00:00\n".repeat(20_000);
+    place.write("t.csv", &format!("k,n,ts\n{on_time}1,7,2024-01-01 00:00:00\n"));
+    let mut script = format!(
+        "{LETTERS}
+CREATE TEMPORARY TABLE t (k INT, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH (
+  'connector' = 'filesystem', 'path' = 't.csv', 'format' = 'csv');
+CREATE TEMPORARY VIEW u AS SELECT * FROM t WHERE n = 2;
+CREATE TEMPORARY VIEW windows AS
+  SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND));
+CREATE TEMPORARY TABLE nowhere (n BIGINT) WITH ('connector' = 'blackhole');
+SET 'execution.runtime-mode' = 'streaming';
+SET 'table.exec.late-rows.table' = 'letters';"
+    );
+    let mut expected = "operator,n\n".to_owned();
+    for (operator, query) in LATE {
+        writeln!(script, "INSERT INTO nowhere {query};")?;
+        writeln!(expected, "{operator},7")?;
+    }
+    script.push_str("SELECT operator, JSON_VALUE(payload, '$.n') AS n FROM letters ORDER BY 1;");
+    expect_equal(
+        &place.script(&script, &["--format", "csv", "--parallelism", "1"]).await?,
+        &expected,
+    )
+}
