@@ -62,6 +62,12 @@ impl Preparation {
             return Ok(with_head(held, Prepared { adopted: Some(adopted), ..start }));
         }
         if !self.config.durable {
+            if let Some(table) = self.outboxes.any_table() {
+                return Err(Error::Invalid(format!(
+                    "a SELECT cannot write dead letters to table '{table}': exactly-once delivery \
+                     needs stored checkpoints; use an INSERT, or at-least-once delivery"
+                )));
+            }
             let start = self.beginning().await?;
             let generation = Generation(timeline_start(self.runner.jobs.leader_epoch()) + 1);
             return Ok((None, Prepared { generation, ..start }));

@@ -139,7 +139,9 @@ impl Driver {
         let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
         self.store_effect.spawn(async move {
             tables.publish(&graph, &id, &committables).await?;
-            outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
+            if outboxes.any_table().is_some() {
+                outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
+            }
             for warning in tables.take_warnings(&graph).await? {
                 job.warn_of_commit(warning);
             }
