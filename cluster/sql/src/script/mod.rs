@@ -2,12 +2,14 @@
 //!
 //! - [`plan`], [`admission`]: everything that can refuse a script before it starts
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
+//! - [`follow`]: reports on a running job to the client
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
 pub(crate) mod admission;
 pub(crate) mod background;
 pub(crate) mod conclusion;
+mod follow;
 mod plan;
 pub(crate) mod resume;
 mod start;
@@ -24,7 +26,7 @@ use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_jobs::record::{DesiredState, Submission};
-use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
+use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, Message, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
@@ -33,7 +35,7 @@ use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished};
+use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, RowsFinished};
 use tokio::sync::mpsc;
 
 use self::background::with_background;
@@ -47,10 +49,6 @@ use crate::show::members::table_of_members;
 use crate::show::{analyze, jobs as show_jobs};
 use crate::statements::Statements;
 
-/// The interval between progress events.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a job waits for workers before its client is warned.
-const NO_WORKERS_WARNING_DELAY: Duration = Duration::from_secs(1);
 /// The capacity of the queue of result batches.
 const QUEUED_ROWS: usize = 4;
 
@@ -413,71 +411,6 @@ impl ScriptRun {
         let tables = plan.inserts.join(", ");
         let rows_out = job.progress().rows_out;
         send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
-    }
-
-    /// Forwards rows and progress to the client until the job has ended.
-    async fn follow(
-        &self,
-        job: &Job,
-        plan: &JobPlan,
-        mut results: mpsc::Receiver<Bytes>,
-        events: &Events,
-    ) -> Result<(JobState, Option<Failure>), Stop> {
-        let mut rows_end = false;
-        let (mut reported_restarts, mut was_waiting) = (0, false);
-        let mut next_progress = self.scripts.node.clock.instant();
-        let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
-        loop {
-            next_progress = next_progress + PROGRESS_INTERVAL;
-            let step = async {
-                loop {
-                    tokio::select! {
-                        biased;
-                        rows = results.recv(), if !rows_end => match rows {
-                            Some(_) if plan.analyzed => {}
-                            Some(batches) => send(events, Event::Rows(Rows { batches })).await?,
-                            None => rows_end = true,
-                        },
-                        ended = job.ended(), if rows_end => return Ok(Some(ended)),
-                        () = self.scripts.node.clock.sleep_until(next_progress) => return Ok(None),
-                    }
-                }
-            };
-            let step = tokio::select! {
-                step = step => step,
-                () = events.closed() => Err(Stop::Disconnected),
-            };
-            match step {
-                Ok(Some(ended)) => return Ok(ended),
-                Ok(None) => {
-                    let (restarts, reason) = job.restarts();
-                    if std::mem::replace(&mut reported_restarts, restarts) < restarts {
-                        let text = format!("job {} failed and is restarting: {reason}", job.id);
-                        send(events, Event::Warning(text)).await?;
-                    }
-                    let cause = job.waits_for_sink();
-                    let is_new = !std::mem::replace(&mut was_waiting, cause.is_some());
-                    if let Some(cause) = cause.filter(|_| is_new) {
-                        send(events, Event::Warning(format!("job {} is {cause}", job.id))).await?;
-                    }
-                    send(events, Event::Progress(job.progress())).await?;
-                }
-                Err(stop) => return Err(stop),
-            }
-            if warning_due.is_some_and(|due| due <= next_progress)
-                && !self.scripts.runner.has_workers()
-            {
-                warning_due = None;
-                send(events, Event::Warning(self.no_workers(plan))).await?;
-            }
-        }
-    }
-
-    fn no_workers(&self, plan: &JobPlan) -> String {
-        let slots = plan.graph.stages.iter().map(|stage| stage.parallelism).max().unwrap_or(0);
-        let plural = if slots == 1 { "" } else { "s" };
-        let address = &self.scripts.node.address;
-        format!("waiting for {slots} slot{plural}: no worker has joined {address}")
     }
 
     pub(crate) fn directory(&self, number: usize) -> Path {
