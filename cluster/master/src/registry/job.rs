@@ -45,6 +45,8 @@ pub struct Job {
     /// Its current graph, and the means to plan it for another parallelism.
     scalable: Mutex<Option<Scalable>>,
     pub(crate) sources: SourceStatus,
+    /// Why the target of a sink cannot be reached at the moment.
+    pub(super) sink_wait: Mutex<Option<String>>,
 }
 
 /// The mutable status of a job.
@@ -76,8 +78,6 @@ struct JobStatus {
     lacks_workers: bool,
     /// Warnings of its commits that the client has not been sent.
     commit_warnings: Vec<String>,
-    /// Why committed rows cannot be published at the moment.
-    sink_wait: Option<String>,
     /// The number of restarts.
     restarts: usize,
     /// The causes of the last restarts, oldest first.
@@ -116,6 +116,7 @@ impl Job {
             status: Mutex::new(JobStatus { run, started_ms: now, ..JobStatus::default() }),
             scalable: Mutex::default(),
             sources: SourceStatus::default(),
+            sink_wait: Mutex::default(),
         };
         (job, receiver)
     }
@@ -264,19 +265,6 @@ impl Job {
     /// Returns the warnings of commits since the last call.
     pub fn take_commit_warnings(&self) -> Vec<String> {
         std::mem::take(&mut self.status().commit_warnings)
-    }
-
-    /// Records why the job is waiting for a sink, or that it no longer is.
-    pub(crate) fn wait_for_sink(&self, cause: Option<String>) {
-        let before = std::mem::replace(&mut self.status().sink_wait, cause.clone());
-        if let (None, Some(cause)) = (before, cause) {
-            tracing::warn!(target: EVENTS, job_id = %self.id, cause, "job waits for a sink");
-        }
-    }
-
-    /// Returns why the job is waiting for a sink, if it is.
-    pub fn waits_for_sink(&self) -> Option<String> {
-        self.status().sink_wait.clone()
     }
 
     /// Announces the path of a completed savepoint.
@@ -479,7 +467,7 @@ impl Job {
         let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
         let waits = status.waits(state).then(|| "waiting for a worker".to_owned());
-        let waits = waits.or_else(|| status.sink_wait.clone());
+        let waits = waits.or_else(|| self.waits_for_sink());
         let waits = self.sources.wait().or(waits);
         let mut watermarks = late_rows::by_table(status.tasks.values());
         if state.is_end() {

@@ -4,5 +4,6 @@ pub mod job;
 pub mod jobs;
 pub mod late_rows;
 pub mod scale;
+mod sinks;
 mod source_counts;
 mod sources;

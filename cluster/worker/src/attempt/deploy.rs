@@ -86,8 +86,7 @@ pub(crate) fn build(
         },
     );
 
-    let state_directory = Path::parse(&request.state_directory)
-        .map_err(|error| invalid(&format!("state directory: {error}")))?;
+    let state_directory = state_directory(&request.state_directory)?;
     let (mut commands, mut metrics) = (BTreeMap::new(), BTreeMap::new());
     let mut results = Results::default();
     let mut tasks = Vec::with_capacity(channels.len());
@@ -127,6 +126,11 @@ pub(crate) fn build(
         results: results.queue,
         state_directory,
     })
+}
+
+/// Parses the directory of a job's state files.
+pub(crate) fn state_directory(path: &str) -> Result<Path> {
+    Path::parse(path).map_err(|error| invalid(&format!("state directory: {error}")))
 }
 
 fn local_sources(

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use object_store::path::Path;
 use rainstorm_base::time::Instant;
 use rainstorm_engine::connector::outbox::{Checkpoint, Publication, Publisher};
 use rainstorm_engine::connector::{self, Committable};
@@ -15,7 +14,7 @@ use rainstorm_proto::worker::{PublishReply, PublishRequest, outbox_server};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status, async_trait};
 
-use crate::attempt::Shared;
+use crate::attempt::{Shared, deploy};
 
 /// A publisher that has not been used for this long closes its connections.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -87,8 +86,7 @@ impl Publishing {
     fn create(&self, request: &PublishRequest) -> Result<Publisher> {
         let invalid = |reason: &str| Error::Invalid(format!("publication: {reason}"));
         let spec = decode_sink(request.sink.as_ref().ok_or_else(|| invalid("no sink"))?)?;
-        let directory = Path::parse(&request.state_directory)
-            .map_err(|error| invalid(&format!("state directory: {error}")))?;
+        let directory = deploy::state_directory(&request.state_directory)?;
         let sink = connector::sink(&spec, &self.shared.config.connectors_of(directory))?;
         let outbox = sink.outbox().ok_or_else(|| invalid("the sink has no outbox"))?;
         Ok(Publisher::new(outbox.clone()))
