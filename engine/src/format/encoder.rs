@@ -11,8 +11,8 @@ use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 
 use super::csv::first_row::FirstRowGuard;
-use super::csv::nested::Elements;
-use super::csv::writer::write_csv;
+use super::csv::scalars::ScalarColumns;
+use super::csv::writer::{write_header, write_records};
 use super::json::values::JsonValues;
 use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
 use crate::{Error, Result};
@@ -38,7 +38,7 @@ enum Kind {
         guard: Option<Box<FirstRowGuard>>,
         compressor: Compressor,
     },
-    Json(Compressor),
+    Json(Compressor, JsonValues),
     Parquet(Box<ArrowWriter<Vec<u8>>>),
 }
 
@@ -61,7 +61,7 @@ impl Encoder {
                     compressor,
                 }
             }
-            Format::Json => Kind::Json(Compressor::new(compression)?),
+            Format::Json => Kind::Json(Compressor::new(compression)?, JsonValues::default()),
             Format::Parquet => {
                 let properties = WriterProperties::builder()
                     .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
@@ -83,6 +83,14 @@ impl Encoder {
         self
     }
 
+    /// Sets how values are written in JSON.
+    pub(crate) fn with_json_values(mut self, given: JsonValues) -> Self {
+        if let Kind::Json(_, values) = &mut self.0 {
+            *values = given;
+        }
+        self
+    }
+
     /// Prepares a CSV file with the columns `in_file` for readers of `table` that detect headers.
     /// It gets a header, whatever its style, if its first row looks like one.
     pub(crate) fn with_header_detection(mut self, table: &Schema, in_file: &Schema) -> Self {
@@ -99,19 +107,26 @@ impl Encoder {
     pub(crate) fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<u8>> {
         match &mut self.0 {
             Kind::Csv { style, rules, header_written, guard, compressor } => {
-                let joined = Elements::new(*rules, &style.null_literal).map(|it| it.joined(rows));
-                let joined = joined.transpose().map_err(failed)?;
-                let rows = joined.as_ref().unwrap_or(rows);
-                let with_header = style.header && !std::mem::replace(header_written, true);
+                let scalars = ScalarColumns { style, rules: *rules, spells_infinity: false };
+                let rows = &scalars.of(rows).map_err(failed)?;
+                let header = |text: &mut Vec<u8>| {
+                    write_header(rows.schema_ref(), style, rules.syntax, text).map_err(failed)
+                };
                 let mut text = Vec::new();
-                write_csv(rows, style, with_header, &mut text).map_err(failed)?;
+                if style.header && !std::mem::replace(header_written, true) {
+                    header(&mut text)?;
+                }
+                write_records(rows, style, rules.syntax, &mut text, |text| text.push(b'\n'))
+                    .map_err(failed)?;
                 if let Some(undecided) = guard {
-                    let Some(needs_header) = undecided.needs_header(&text, style) else {
+                    let Some(needs_header) = undecided.needs_header(&text, style, rules.syntax)
+                    else {
                         return Ok(Vec::new());
                     };
                     let mut start = Vec::new();
-                    write_csv(&rows.slice(0, 0), style, needs_header, &mut start)
-                        .map_err(failed)?;
+                    if needs_header {
+                        header(&mut start)?;
+                    }
                     start.extend(undecided.held_rows());
                     compressor.push(&start)?;
                     *guard = None;
@@ -119,8 +134,8 @@ impl Encoder {
                 compressor.push(&text)?;
                 Ok(compressor.take())
             }
-            Kind::Json(compressor) => {
-                compressor.push(&json_text(rows).map_err(failed)?)?;
+            Kind::Json(compressor, values) => {
+                compressor.push(&json_lines(rows, *values).map_err(failed)?)?;
                 Ok(compressor.take())
             }
             Kind::Parquet(writer) => {
@@ -133,7 +148,7 @@ impl Encoder {
     /// Returns the estimated memory used by rows that have not been returned as bytes.
     pub(crate) fn held_bytes(&self) -> u64 {
         match &self.0 {
-            Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.held_bytes(),
+            Kind::Csv { compressor, .. } | Kind::Json(compressor, _) => compressor.held_bytes(),
             Kind::Parquet(writer) => writer.memory_size() as u64,
         }
     }
@@ -149,7 +164,7 @@ impl Encoder {
     /// Frees buffered data and returns its bytes. More rows may follow.
     pub(crate) fn flush(&mut self) -> Result<Vec<u8>> {
         match &mut self.0 {
-            Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.pause(),
+            Kind::Csv { compressor, .. } | Kind::Json(compressor, _) => compressor.pause(),
             Kind::Parquet(writer) => {
                 writer.flush().map_err(|error| failed(error.into()))?;
                 Ok(std::mem::take(writer.inner_mut()))
@@ -164,7 +179,7 @@ impl Encoder {
                 compressor.push(&guard.held_rows())?;
                 compressor.finish()
             }
-            Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.finish(),
+            Kind::Csv { compressor, .. } | Kind::Json(compressor, _) => compressor.finish(),
             Kind::Parquet(writer) => writer.into_inner().map_err(|error| failed(error.into())),
         }
     }
@@ -175,10 +190,14 @@ impl Encoder {
 /// # Errors
 /// A column has a type that JSON cannot represent.
 pub fn json_text(rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+    json_lines(rows, JsonValues::default())
+}
+
+fn json_lines(rows: &RecordBatch, values: JsonValues) -> Result<Vec<u8>, ArrowError> {
     let mut text = Vec::with_capacity(128 * rows.num_rows());
     let mut writer = arrow::json::WriterBuilder::new()
         .with_explicit_nulls(true)
-        .with_encoder_factory(Arc::new(JsonValues::default()))
+        .with_encoder_factory(Arc::new(values))
         .build::<_, LineDelimited>(&mut text);
     writer.write(rows)?;
     writer.finish()?;
@@ -197,7 +216,7 @@ mod tests {
 
     use super::*;
     use crate::format::testing::{decode_all, rows_as_text, schema};
-    use crate::format::{CsvDecoder, JsonDecoder, first_record};
+    use crate::format::{CsvDecoder, CsvSyntax, JsonDecoder, first_record};
 
     fn batch(rows: &[(Option<String>, i64)]) -> RecordBatch {
         let texts: ArrayRef =
@@ -232,7 +251,7 @@ mod tests {
         ) {
             let (rows, style) = (batch(&rows), CsvStyle { escape, ..CsvStyle::default() });
             let content = file(Format::Csv, &style, &rows);
-            let header = first_record(&content, false, &style).unwrap();
+            let header = first_record(&content, false, &style, CsvSyntax::default()).unwrap();
             let schema = rows.schema();
             let decoder = CsvDecoder::new(&style, &header.fields, &schema, header.next_line).unwrap();
             let (found, malformed) = decode_all(decoder, &content[header.end as usize..], block);

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, ArrowPrimitiveType, BooleanArray, PrimitiveArray, StringViewBuilder};
+use arrow::array::{
+    ArrayRef, ArrowPrimitiveType, BinaryArray, BooleanArray, PrimitiveArray, StringViewBuilder,
+};
 use arrow::compute::cast;
 use arrow::compute::kernels::cast_utils::{Parser, parse_decimal, string_to_datetime};
 use arrow::datatypes::{
@@ -11,6 +13,8 @@ use arrow::datatypes::{
     TimeUnit, TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType,
     TimestampSecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, Utc};
 
 use crate::wording::type_sql;
@@ -48,6 +52,7 @@ pub(crate) fn parse_column<'a>(
     Some(match data_type {
         T::Utf8View => strings(fields),
         T::Utf8 | T::LargeUtf8 => cast(&strings(fields), data_type).ok()?,
+        T::Binary => Arc::new(BinaryArray::from_iter(parsed(fields, base64, misfit))),
         T::Boolean => Arc::new(BooleanArray::from(parsed(fields, boolean, misfit))),
         T::Int8 => primitive::<Int8Type>(fields, |text| text.parse().ok(), misfit),
         T::Int16 => primitive::<Int16Type>(fields, |text| text.parse().ok(), misfit),
@@ -123,6 +128,10 @@ fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     };
     let rounded = (finer + 5 * finer.signum()) / 10;
     (rounded.unsigned_abs() < 10_u128.pow(precision.into())).then_some(rounded)
+}
+
+fn base64(text: &str) -> Option<Vec<u8>> {
+    BASE64_STANDARD.decode(text).ok()
 }
 
 fn boolean(text: &str) -> Option<bool> {

@@ -11,11 +11,13 @@ pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
 pub(super) const RECORD_FIELDS_MAX: usize = 1_000_000;
 /// The longest JSON line, without its line feed.
 pub(crate) const JSON_LINE_BYTES_MAX: usize = 64 << 20;
+/// The longest message in a file of any other format.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The deepest nesting of JSON arrays and objects, as in Jackson, which Flink uses. Arrow prints a
 /// value of the wrong type by recursion.
 pub(super) const JSON_DEPTH_MAX: usize = 1000;
 /// The longest message about a record. It may quote a value of any length.
-const MESSAGE_BYTES_MAX: usize = 1000;
+const REASON_BYTES_MAX: usize = 1000;
 
 /// A limit that a record exceeds, which makes it malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +26,7 @@ pub(crate) enum ExceededLimit {
     CsvFields,
     JsonBytes,
     JsonDepth,
+    MessageBytes,
 }
 
 impl fmt::Display for ExceededLimit {
@@ -44,6 +47,9 @@ impl fmt::Display for ExceededLimit {
                 "the line is longer than the limit of {} MiB: write one JSON object per line",
                 JSON_LINE_BYTES_MAX >> 20
             ),
+            Self::MessageBytes => {
+                write!(f, "the message is longer than the limit of {} MiB", MESSAGE_BYTES_MAX >> 20)
+            }
             Self::JsonDepth => write!(
                 f,
                 "arrays and objects are nested deeper than the limit of {JSON_DEPTH_MAX} levels"
@@ -78,11 +84,11 @@ pub(super) fn is_nested_too_deeply(line: &[u8]) -> bool {
 
 /// Elides the middle of a message that quotes too much input.
 pub(crate) fn shortened(message: &str) -> String {
-    if message.len() <= MESSAGE_BYTES_MAX {
+    if message.len() <= REASON_BYTES_MAX {
         return message.to_owned();
     }
-    let head = message.floor_char_boundary(MESSAGE_BYTES_MAX / 4);
-    let tail = message.floor_char_boundary(message.len() - MESSAGE_BYTES_MAX / 4);
+    let head = message.floor_char_boundary(REASON_BYTES_MAX / 4);
+    let tail = message.floor_char_boundary(message.len() - REASON_BYTES_MAX / 4);
     format!("{}… ({} bytes left out) …{}", &message[..head], tail - head, &message[tail..])
 }
 
@@ -105,6 +111,6 @@ mod tests {
         assert_eq!(shortened("found 'x'"), "found 'x'");
         let short = shortened(&format!("found '{}' as INT", "é".repeat(5000)));
         assert!(short.starts_with("found 'é") && short.ends_with("é' as INT"), "{short}");
-        assert!(short.len() < MESSAGE_BYTES_MAX && short.contains("bytes left out"), "{short}");
+        assert!(short.len() < REASON_BYTES_MAX && short.contains("bytes left out"), "{short}");
     }
 }

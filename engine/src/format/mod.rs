@@ -1,6 +1,7 @@
-//! File formats: CSV, JSON Lines and Parquet, and gzip or zstd compression.
+//! Formats: how rows are stored in files and messages, and gzip or zstd compression.
 //!
-//! `csv`, `json` and `parquet` hold the code of each format. `encoder` writes all three.
+//! Each format has a folder. All but Parquet are [message formats](message). Files of CSV, JSON
+//! Lines and Parquet have readers of their own, and `encoder` writes them.
 
 pub(crate) mod avro;
 mod avro_confluent;
@@ -9,6 +10,7 @@ mod compression;
 mod csv;
 mod debezium;
 mod decimal_text;
+mod decoder;
 mod encoder;
 mod envelope;
 mod field;
@@ -25,21 +27,26 @@ mod registry;
 pub(crate) mod testing;
 mod time_text;
 
-use arrow::array::RecordBatch;
 use arrow::datatypes::Field;
 
 pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, names};
+pub(crate) use self::csv::options::csv_options;
 pub(crate) use self::csv::reader::CsvDecoder;
 pub use self::csv::writer::write_csv;
 pub(crate) use self::parquet::predicate::Predicate;
 pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};
 pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
+pub(crate) use decoder::{Decoded, Malformed, RowDecoder, RowOrigins, without_line_break};
 pub(crate) use encoder::Encoder;
 pub use encoder::json_text;
 pub(crate) use field::{check_type, parse_value};
+pub(crate) use json::options::{fails_on_missing_field, written_values};
 pub(crate) use json::reader::JsonDecoder;
-pub(crate) use limits::{ExceededLimit, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
+pub(crate) use json::values::JsonValues;
+pub(crate) use limits::{
+    ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
+};
 pub(crate) use record_ends::RecordEnds;
 pub use registry::{message_format, message_formats};
 pub(crate) use time_text::{TimestampFormatter, column_as_text};
@@ -71,12 +78,7 @@ impl Format {
     /// Rejects a column whose type the format does not support.
     pub(crate) fn check_column(self, field: &Field, rules: ValueRules) -> Result<()> {
         match self {
-            Self::Csv
-                if rules.element_delimiter.is_some() && csv::nested::is_flat(field.data_type()) =>
-            {
-                Ok(())
-            }
-            Self::Csv => check_type("csv", field),
+            Self::Csv => csv::options::check_column(field, rules),
             Self::Json => json::options::check_column(field),
             Self::Parquet => Ok(()),
         }
@@ -112,6 +114,18 @@ impl Default for CsvStyle {
     }
 }
 
+/// The switches of a CSV dialect.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct CsvSyntax {
+    /// Whether the quote is an ordinary character.
+    pub(crate) is_unquoted: bool,
+    /// Whether a line that begins with [`COMMENT`] is ignored.
+    pub(crate) has_comments: bool,
+}
+
+/// Begins a comment in CSV.
+const COMMENT: u8 = b'#';
+
 /// How the fields of a text file become values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ValueRules {
@@ -121,14 +135,25 @@ pub(crate) struct ValueRules {
     pub(crate) empty_is_null: bool,
     /// Separates the elements of arrays and rows in a CSV field. Without it they are refused.
     pub(crate) element_delimiter: Option<u8>,
+    /// Whether decimals are written to CSV without trailing zeros, and with an exponent.
+    pub(crate) has_scientific_decimals: bool,
+    /// How CSV deviates from RFC 4180, beyond its [`CsvStyle`].
+    pub(crate) syntax: CsvSyntax,
 }
 
 impl Default for ValueRules {
     fn default() -> Self {
-        Self { nulls_misfits: false, empty_is_null: true, element_delimiter: None }
+        Self {
+            nulls_misfits: false,
+            empty_is_null: true,
+            element_delimiter: None,
+            has_scientific_decimals: false,
+            syntax: CsvSyntax::default(),
+        }
     }
 }
 
+/// U+FEFF in UTF-8.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Returns the length of the byte order mark at the start of a file (0 if there is none), or `None`
@@ -138,54 +163,4 @@ pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
         return Some(BYTE_ORDER_MARK.len());
     }
     (ended || !BYTE_ORDER_MARK.starts_with(content)).then_some(0)
-}
-
-/// Buffers the records of a text file and decodes them into batches.
-///
-/// A decoder consumes no input beyond a full batch. The number of bytes consumed is therefore the
-/// file position after the batch's last row.
-pub(crate) trait RowDecoder: Send {
-    /// Consumes input and returns the number of bytes consumed: all, unless the batch is full.
-    fn push(&mut self, input: &[u8]) -> usize;
-
-    /// Signals the end of the input.
-    fn finish(&mut self);
-
-    /// Returns whether the batch is full.
-    fn is_full(&self) -> bool;
-
-    /// Returns the 1-based line on which the next row begins.
-    fn line(&self) -> u64;
-
-    /// Returns whether a record is incomplete, in which case the batch cannot be taken yet.
-    fn is_inside_record(&self) -> bool;
-
-    /// Returns the current record as malformed if it exceeds a limit. Its end may never arrive.
-    fn oversized(&self) -> Option<Malformed>;
-
-    /// Decodes and removes the buffered records.
-    fn take(&mut self) -> Result<Decoded>;
-
-    /// Returns the estimated memory use in bytes.
-    fn memory_bytes(&self) -> usize;
-}
-
-/// The result of decoding a batch of records.
-#[derive(Debug)]
-pub(crate) struct Decoded {
-    /// The valid rows.
-    pub(crate) rows: RecordBatch,
-    /// The malformed records, in file order.
-    pub(crate) malformed: Vec<Malformed>,
-    /// The records among the rows in which a field was replaced with NULL.
-    pub(crate) nulled: Vec<Malformed>,
-}
-
-/// A record that does not match the format or the schema.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Malformed {
-    /// The 1-based line on which it begins.
-    pub(crate) line: u64,
-    /// Which field, what was found and what was expected.
-    pub(crate) reason: String,
 }

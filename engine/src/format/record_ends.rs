@@ -2,7 +2,7 @@
 
 use memchr::{memchr2, memrchr};
 
-use super::CsvStyle;
+use super::{COMMENT, CsvStyle, CsvSyntax};
 
 /// Finds record boundaries in a sequence of blocks. With few quotes it runs at memory speed.
 ///
@@ -14,6 +14,9 @@ pub(crate) struct RecordEnds {
     state: State,
     /// Whether a quote would open a field if it came next.
     at_begin: bool,
+    /// Whether a comment could begin next.
+    at_line: bool,
+    syntax: CsvSyntax,
 }
 
 #[derive(Clone, Copy)]
@@ -33,6 +36,8 @@ enum State {
     AfterQuote,
     /// After an escape character, in quotes or not.
     Escaped { quoted: bool },
+    /// In a comment.
+    Comment,
 }
 
 impl RecordEnds {
@@ -44,7 +49,18 @@ impl RecordEnds {
 
     /// Starts at the beginning of a line, for formats with one record per line.
     pub(crate) fn lines() -> Self {
-        Self { style: None, state: State::Plain, at_begin: true }
+        Self {
+            style: None,
+            state: State::Plain,
+            at_begin: true,
+            at_line: true,
+            syntax: CsvSyntax::default(),
+        }
+    }
+
+    /// Replaces the default syntax of CSV.
+    pub(crate) fn with_syntax(self, syntax: CsvSyntax) -> Self {
+        Self { syntax, ..self }
     }
 
     /// Scans the next block and returns the offset after the last record that ends in it.
@@ -57,8 +73,21 @@ impl RecordEnds {
         while at < block.len() {
             let rest = &block[at..];
             at += match self.state {
+                State::Plain if self.syntax.has_comments && self.at_line && rest[0] == COMMENT => {
+                    (self.state, self.at_line) = (State::Comment, false);
+                    1
+                }
+                State::Comment => {
+                    let end = memchr2(b'\n', b'\r', rest);
+                    self.state = if end.is_some() { State::Plain } else { State::Comment };
+                    end.unwrap_or(rest.len())
+                }
                 State::Plain => {
+                    // The next line may be a comment, in which quotes mean nothing.
+                    let line = self.syntax.has_comments.then(|| memchr2(b'\n', b'\r', rest));
+                    let rest = line.flatten().map_or(rest, |end| &rest[..=end]);
                     let (taken, end) = self.pass_plain(style, rest);
+                    self.at_line = matches!(rest[taken - 1], b'\n' | b'\r');
                     last = end.map(|end| at + end).or(last);
                     taken
                 }
@@ -91,7 +120,7 @@ impl RecordEnds {
             self.at_begin = [style.delimiter, b'\n', b'\r'].contains(last);
         }
         let Some(special) = special else { return (text.len(), end) };
-        if text[special] == style.quote && self.at_begin {
+        if text[special] == style.quote && self.at_begin && !self.syntax.is_unquoted {
             self.state = State::Quoted;
         } else if Some(text[special]) == style.escape {
             self.state = State::Escaped { quoted: false };

@@ -8,6 +8,7 @@ const FORMATS: &[&dyn MessageFormat] = &[
     &super::avro::AvroFormat,
     &super::avro_confluent::AvroConfluentFormat,
     &super::canal::CanalFormat,
+    &super::csv::CsvFormat,
     &super::debezium::DebeziumFormat,
     &super::json::JsonFormat,
     &super::maxwell::MaxwellFormat,

@@ -5,16 +5,20 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::Expr;
 
+use super::file_format::FileFormat;
 use super::partition::commit::{PREFIXES, PartitionCommit};
+use super::source::file_metadata;
+use super::source::sequence::FileSequence;
 use super::{FilesystemSink, FilesystemSource};
 use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
 use crate::connector::{
-    Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef, SourceRef,
-    TableOptions,
+    Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef, Source,
+    SourceMode, SourceRef, TableOptions,
 };
+use crate::format::message::MessageFormat;
 use crate::graph::{SinkSpec, SourceSpec};
 use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
-use crate::option::{OptionError, OptionResult, OptionSpec};
+use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec};
 
 type Values = BTreeMap<String, String>;
 
@@ -64,18 +68,6 @@ const SPECS: &[OptionSpec] = &[
         Boolean,
         "Whether CSV files are written with a header. By default `csv.header` decides.",
     ),
-    string("csv.field-delimiter", "One ASCII character. `\\t` is a tab.").or(","),
-    string("csv.array-element-delimiter", "One ASCII character between the elements of a field."),
-    OptionSpec::new("csv.empty-string-as-null", Boolean, "Whether an empty string field is NULL.")
-        .or("true"),
-    string("csv.null-literal", "The field that means NULL. By default it is the empty field."),
-    string("csv.quote-character", "One ASCII character.").or("\""),
-    string("csv.escape-character", "One ASCII character that makes the next one literal."),
-    OptionSpec::new("csv.ignore-parse-errors", Boolean, "Skip malformed rows.").or("false"),
-    OptionSpec::new("json.ignore-parse-errors", Boolean, "Skip malformed rows.").or("false"),
-    fixed("csv.allow-comments", &["false"]),
-    fixed("json.fail-on-missing-field", &["false"]),
-    fixed("json.timestamp-format.standard", &["SQL"]),
     OptionSpec::new("sink.rolling-policy.file-size", Size, "Start a new file at this size.")
         .or("128 mb"),
     OptionSpec::new(
@@ -152,11 +144,34 @@ impl Connector for Filesystem {
     }
 
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
-        Ok(Capabilities { sink: Some(SinkMode::Insert), ..Capabilities::of_source(self, table)? })
+        let spec = table.source_spec(self.name());
+        let source = FilesystemSource::from_spec(&spec, &ConnectorContext::for_planning())?;
+        source.check_decoder(&table.partition_by)?;
+        let (source_mode, sink_mode) = if source.has_changes() {
+            (SourceMode::Changelog, SinkMode::Changelog)
+        } else {
+            (SourceMode::Insert, SinkMode::Insert)
+        };
+        Ok(Capabilities {
+            source: Some(source_mode),
+            sink: Some(sink_mode),
+            bounded: source.bounded(),
+        })
+    }
+
+    fn metadata(&self, options: &Values) -> Vec<MetadataColumn> {
+        let format = options.get("format").and_then(|name| FileFormat::named(name).ok());
+        let of_format = format.and_then(FileFormat::messages).map(MessageFormat::metadata);
+        file_metadata::columns().into_iter().chain(of_format.unwrap_or_default()).collect()
     }
 
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
-        Ok(Arc::new(FilesystemSource::from_spec(spec, context)?))
+        let source = FilesystemSource::from_spec(spec, context)?;
+        // A pipe is one split already.
+        if source.has_changes() && !source.waits() {
+            return Ok(Arc::new(FileSequence::new(Arc::new(source))));
+        }
+        Ok(Arc::new(source))
     }
 
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {

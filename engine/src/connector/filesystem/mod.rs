@@ -10,6 +10,7 @@
 
 mod commit;
 mod declaration;
+mod file_format;
 mod options;
 mod overlap;
 mod partition;

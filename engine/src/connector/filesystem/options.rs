@@ -3,14 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use arrow::datatypes::SchemaRef;
 use rainstorm_base::units::parse_size;
 
 use super::commit::overwrite;
+use super::file_format::FileFormat;
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
 use super::table_root::{FILE, parts};
-use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of, suggest};
-use crate::format::{Compression, CsvStyle, Format, ValueRules};
+use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
+use crate::connector::{ConnectorContext, ErrorPolicy};
+use crate::format::message::CodecSpec;
+use crate::format::{
+    Compression, CsvStyle, Format, JsonValues, ValueRules, csv_options, fails_on_missing_field,
+    written_values,
+};
+use crate::option;
 use crate::semantics::Dialect;
 use crate::storage::Input;
 
@@ -24,7 +32,8 @@ pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
 /// ranked by name, or by modification time and then name if the table is monitored.
 pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
 
-/// The options of the connector.
+/// The options of release 0.1.0. [`accepted_options`](crate::connector::accepted_options) returns
+/// all of them.
 pub const OPTIONS: &[&str] = &[
     "path",
     "format",
@@ -37,8 +46,8 @@ pub const OPTIONS: &[&str] = &[
     "csv.header",
     WRITE_HEADER,
     "csv.field-delimiter",
-    ELEMENT_DELIMITER,
-    EMPTY_AS_NULL,
+    "csv.array-element-delimiter",
+    "csv.empty-string-as-null",
     "csv.null-literal",
     "csv.quote-character",
     "csv.escape-character",
@@ -61,32 +70,15 @@ pub const OPTIONS: &[&str] = &[
 ];
 
 /// Flink options that are accepted only with their default value, which is listed here.
-const FIXED: &[(&str, &str)] = &[
-    ("auto-compaction", "false"),
-    ("csv.allow-comments", "false"),
-    ("json.fail-on-missing-field", "false"),
-    ("json.timestamp-format.standard", "SQL"),
-    ("partition.default-name", "__DEFAULT_PARTITION__"),
-];
+const FIXED: &[(&str, &str)] =
+    &[("auto-compaction", "false"), ("partition.default-name", "__DEFAULT_PARTITION__")];
 
-const ESCAPE: &str = "csv.escape-character";
 const WRITE_HEADER: &str = "csv.write-header";
-const ELEMENT_DELIMITER: &str = "csv.array-element-delimiter";
-const EMPTY_AS_NULL: &str = "csv.empty-string-as-null";
 
 /// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// The default target size of written files.
 const FILE_BYTES: u64 = 128 << 20;
-
-/// How malformed rows are handled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnError {
-    /// The job fails.
-    Fail,
-    /// They are counted and skipped.
-    Skip,
-}
 
 /// The path of the standard input.
 const INPUT_PATH: &str = "-";
@@ -106,17 +98,19 @@ fn input_at(url: &str) -> Option<Input> {
 }
 
 /// The parsed options.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) struct Options {
     /// `path`: a URL of a file, a directory or a pattern.
     pub(super) path: String,
     /// `format`.
-    pub(super) format: Format,
+    pub(super) format: FileFormat,
+    /// The options of the format.
+    pub(super) of_format: option::Options,
     /// `compression`. If `None`, it is inferred from the extension when reading, and files are
     /// written uncompressed.
     pub(super) compression: Option<Compression>,
-    /// `on-error`, by default fail.
-    pub(super) on_error: OnError,
+    /// What happens to malformed rows.
+    pub(super) policy: ErrorPolicy,
     /// `source.monitor-interval`: how often to poll for new files, which makes the table unbounded.
     /// By default only the files that exist when the job starts are read.
     pub(super) monitor: Option<Duration>,
@@ -137,18 +131,17 @@ pub(super) struct Options {
     pub(super) csv: CsvStyle,
     /// The options that decide the value of a field.
     pub(super) values: ValueRules,
+    /// How values are written in JSON.
+    pub(super) json: JsonValues,
+    /// `json.fail-on-missing-field`.
+    pub(super) requires_fields: bool,
 }
 
 impl Options {
     /// Parses the options.
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
         let get = |key: &str| options.get(key).map(String::as_str);
-        let format = match required(options, "format")? {
-            "csv" => Format::Csv,
-            "json" => Format::Json,
-            "parquet" => Format::Parquet,
-            other => return Err(unknown_format(other)),
-        };
+        let format = FileFormat::named(required(options, "format")?)?;
         let prefix = format!("{}.", format.name());
         let belongs = |key: &str| {
             !(key.starts_with("csv.") || key.starts_with("json.")) || key.starts_with(&prefix)
@@ -168,47 +161,35 @@ impl Options {
                 ));
             }
         }
-        let compression = match get("compression") {
-            None | Some("auto") => None,
-            Some("none") => Some(Compression::None),
-            Some("gzip" | "gz") => Some(Compression::Gzip),
-            Some("zstd" | "zst") => Some(Compression::Zstd),
-            Some(other) => {
-                return Err(OptionError::invalid_value(
-                    "compression",
-                    other,
-                    "auto, none, gzip or zstd",
-                ));
-            }
-        };
-        if format == Format::Parquet && compression.is_some_and(|kind| kind != Compression::None) {
-            return Err(OptionError::about(
-                "compression",
-                "cannot be used with 'format' = 'parquet', which has its own compression",
-            ));
-        }
+        let compression = compression(options, format)?;
         overwrite::is_dynamic(options)?;
         let monitor = rolling::duration(options, "source.monitor-interval")?;
         let follow = boolean(options, "source.follow")?.unwrap_or(false);
-        if follow && format == Format::Parquet {
-            return Err(OptionError::about(
-                "source.follow",
-                "cannot be used with 'format' = 'parquet', whose files do not grow",
-            ));
+        if follow && !format.has_lines() {
+            let reason = if format == Format::Parquet { "do not grow" } else { "have no lines" };
+            let name = format.name();
+            let problem = format!("cannot be used with 'format' = '{name}', whose files {reason}");
+            return Err(OptionError::about("source.follow", problem));
         }
+        let policy = ErrorPolicy::of(options)?;
+        let all = option::Options::new(options);
+        let (csv, values) = csv_options(&all.under("csv."))?;
         Ok(Self {
             path: required(options, "path")?.to_owned(),
             format,
             compression,
-            on_error: on_error(options, format)?,
+            of_format: all.under(&prefix),
             monitor: monitor.or(follow.then_some(FOLLOW_INTERVAL)),
             follow,
             file_bytes: file_bytes(options)?,
             rollover: rolling::rollover(options)?,
             commit: PartitionCommit::parse(options)?,
             csv_header: csv_header(options)?,
-            csv: csv_style(options)?,
-            values: value_rules(options)?,
+            csv: CsvStyle { header: writes_header(options)?, ..csv },
+            values: ValueRules { nulls_misfits: policy.nulls_invalid_fields(), ..values },
+            json: written_values(&all.under("json."))?,
+            requires_fields: fails_on_missing_field(&all.under("json."))?,
+            policy,
         })
     }
 
@@ -239,10 +220,28 @@ impl Options {
 
     /// Returns the compression of a file that is read.
     pub(super) fn compression_of(&self, file: &str) -> Compression {
-        match (self.format, self.compression) {
-            (Format::Parquet, _) => Compression::None,
-            (_, Some(compression)) => compression,
-            (_, None) => Compression::of_file_name(file),
+        match self.compression {
+            _ if self.format == Format::Parquet => Compression::None,
+            Some(compression) => compression,
+            None => Compression::of_file_name(file),
+        }
+    }
+
+    /// Describes the codec of files with these `columns`. A decoder produces `output`.
+    pub(super) fn codec_spec(
+        &self,
+        columns: SchemaRef,
+        output: SchemaRef,
+        context: &ConnectorContext,
+    ) -> CodecSpec {
+        let ConnectorContext { storage, clock } = context.clone();
+        CodecSpec {
+            options: self.of_format.clone(),
+            columns,
+            output,
+            subject: None,
+            storage,
+            clock,
         }
     }
 }
@@ -251,9 +250,30 @@ fn required<'a>(options: &'a BTreeMap<String, String>, key: &str) -> OptionResul
     options.get(key).map(String::as_str).ok_or_else(|| OptionError::missing_key("filesystem", key))
 }
 
-fn unknown_format(name: &str) -> OptionError {
-    let suggestion = suggest(name, ["csv", "json", "parquet"].into_iter());
-    OptionError::invalid_value("format", name, "csv, json or parquet").with_suggestion(suggestion)
+fn compression(
+    options: &BTreeMap<String, String>,
+    format: FileFormat,
+) -> OptionResult<Option<Compression>> {
+    let compression = match options.get("compression").map(String::as_str) {
+        None | Some("auto") => None,
+        Some("none") => Some(Compression::None),
+        Some("gzip" | "gz") => Some(Compression::Gzip),
+        Some("zstd" | "zst") => Some(Compression::Zstd),
+        Some(other) => {
+            return Err(OptionError::invalid_value(
+                "compression",
+                other,
+                "auto, none, gzip or zstd",
+            ));
+        }
+    };
+    if format.has_own_compression() && compression.is_some_and(|kind| kind != Compression::None) {
+        let name = format.name();
+        let problem =
+            format!("cannot be used with 'format' = '{name}', which has its own compression");
+        return Err(OptionError::about("compression", problem));
+    }
+    Ok(compression)
 }
 
 fn boolean(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<bool>> {
@@ -263,48 +283,6 @@ fn boolean(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option
         Some(text) if text.eq_ignore_ascii_case("false") => Ok(Some(false)),
         Some(other) => Err(OptionError::invalid_value(key, other, "true or false")),
     }
-}
-
-fn character(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<u8>> {
-    match options.get(key).map(String::as_str) {
-        None => Ok(None),
-        Some("\\t") => Ok(Some(b'\t')),
-        Some(text) => match text.as_bytes() {
-            &[byte] if byte.is_ascii() && !matches!(byte, b'\r' | b'\n') => Ok(Some(byte)),
-            _ => Err(OptionError::invalid_value(key, text, "one ASCII character")),
-        },
-    }
-}
-
-fn on_error(options: &BTreeMap<String, String>, format: Format) -> OptionResult<OnError> {
-    let ignore = boolean(options, &format!("{}.ignore-parse-errors", format.name()))?;
-    match (options.get("on-error").map(String::as_str), ignore) {
-        (None | Some("fail"), None | Some(false)) => Ok(OnError::Fail),
-        (None, Some(true)) | (Some("skip" | "null"), None | Some(true)) => Ok(OnError::Skip),
-        (Some("fail" | "skip" | "null"), Some(_)) => Err(OptionError::new(
-            OptionSubject::Connector,
-            "options 'on-error' and 'ignore-parse-errors' contradict each other",
-        )),
-        (Some(other), _) => {
-            Err(OptionError::invalid_value("on-error", other, "fail, skip or null"))
-        }
-    }
-}
-
-/// Returns the rules for values, whose defaults depend on the table's dialect.
-fn value_rules(options: &BTreeMap<String, String>) -> OptionResult<ValueRules> {
-    let is_flink = dialect_of(options) == Dialect::Flink;
-    let ignores = boolean(options, "csv.ignore-parse-errors")?
-        .or(boolean(options, "json.ignore-parse-errors")?);
-    let has_null_literal = options.contains_key("csv.null-literal");
-    Ok(ValueRules {
-        nulls_misfits: match options.get("on-error") {
-            Some(action) => action == "null",
-            None => is_flink && ignores == Some(true),
-        },
-        empty_is_null: boolean(options, EMPTY_AS_NULL)?.unwrap_or(!is_flink || has_null_literal),
-        element_delimiter: character(options, ELEMENT_DELIMITER)?.or(is_flink.then_some(b';')),
-    })
 }
 
 fn writes_header(options: &BTreeMap<String, String>) -> OptionResult<bool> {
@@ -334,53 +312,6 @@ fn csv_header(options: &BTreeMap<String, String>) -> OptionResult<Option<bool>> 
             .map_err(|_| OptionError::invalid_value(KEY, other, "auto, true or false")),
         None => Ok(None),
     }
-}
-
-fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
-    let default = CsvStyle::default();
-    let quote = character(options, "csv.quote-character")?.unwrap_or(default.quote);
-    let style = CsvStyle {
-        header: writes_header(options)?,
-        delimiter: character(options, "csv.field-delimiter")?.unwrap_or(default.delimiter),
-        quote,
-        // An escape equal to the quote means doubling, which is the default anyway.
-        escape: character(options, ESCAPE)?.filter(|escape| *escape != quote),
-        null_literal: options.get("csv.null-literal").cloned().unwrap_or(default.null_literal),
-    };
-    check_style(&style)?;
-    Ok(style)
-}
-
-/// Rejects a dialect whose special characters are ambiguous.
-fn check_style(style: &CsvStyle) -> OptionResult<()> {
-    let other = "a character other than the field delimiter";
-    let clash = |key: &str, byte: u8, expected: &str| {
-        Err(OptionError::invalid_value(key, char::from(byte), expected))
-    };
-    if style.quote == style.delimiter {
-        return clash("csv.quote-character", style.quote, other);
-    }
-    match style.escape {
-        Some(escape) if escape == style.delimiter => return clash(ESCAPE, escape, other),
-        Some(escape @ (b'0' | b'n' | b'r' | b't')) => {
-            return clash(
-                ESCAPE,
-                escape,
-                "a character other than 0, n, r and t, which form escape sequences",
-            );
-        }
-        _ => {}
-    }
-    let is_special = |byte: &u8| {
-        matches!(byte, b'\r' | b'\n')
-            || [style.delimiter, style.quote].contains(byte)
-            || style.escape == Some(*byte)
-    };
-    if style.null_literal.as_bytes().iter().any(is_special) {
-        let expected = "a string without the delimiter, quote, escape character or line breaks";
-        return Err(OptionError::invalid_value("csv.null-literal", &style.null_literal, expected));
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -427,9 +358,9 @@ mod tests {
 
     #[test]
     fn errors_are_skipped_by_either_spelling() {
-        assert_eq!(parse(&[]).unwrap().on_error, OnError::Fail);
-        assert_eq!(parse(&[("on-error", "skip")]).unwrap().on_error, OnError::Skip);
-        assert_eq!(parse(&[("csv.ignore-parse-errors", "true")]).unwrap().on_error, OnError::Skip);
+        assert!(parse(&[]).unwrap().policy.fails());
+        assert!(!parse(&[("on-error", "skip")]).unwrap().policy.fails());
+        assert!(!parse(&[("csv.ignore-parse-errors", "true")]).unwrap().policy.fails());
         let both = parse(&[("csv.ignore-parse-errors", "true"), ("on-error", "fail")]);
         assert!(both.unwrap_err().contains("contradict"));
     }

@@ -58,11 +58,13 @@ fn missing_and_wrong_options_are_refused() {
     );
     assert_eq!(
         refusal("filesystem", &[("path", "file:///a"), ("format", "xml")]),
-        "option 'format' = 'xml': expected csv, json or parquet"
+        "option 'format' = 'xml': expected one of avro, avro-confluent, canal-json, csv, \
+             debezium-json, json, maxwell-json, parquet, protobuf, raw"
     );
     assert_eq!(
         refusal("filesystem", &[("path", "file:///a"), ("format", "csvv")]),
-        "option 'format' = 'csvv': expected csv, json or parquet; did you mean 'csv'?"
+        "option 'format' = 'csvv': expected one of avro, avro-confluent, canal-json, csv, \
+             debezium-json, json, maxwell-json, parquet, protobuf, raw; did you mean 'csv'?"
     );
     assert!(refusal("nexmark", &[("events", "many")]).contains("'events' = 'many'"));
 }

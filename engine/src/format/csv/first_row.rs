@@ -3,7 +3,7 @@
 //! If readers would take that row for a header, a real header is written before it.
 
 use super::header::{first_record, is_header, names};
-use crate::format::CsvStyle;
+use crate::format::{CsvStyle, CsvSyntax};
 
 /// The maximum number of empty lines that are held back. A file that begins with more gets a header.
 const EMPTY_LINES_MAX: usize = 1 << 20;
@@ -26,7 +26,12 @@ impl FirstRowGuard {
 
     /// Returns whether the file needs a header, given its next complete rows. Returns `None` if
     /// they do not decide it and are held back.
-    pub(crate) fn needs_header(&mut self, rows: &[u8], style: &CsvStyle) -> Option<bool> {
+    pub(crate) fn needs_header(
+        &mut self,
+        rows: &[u8],
+        style: &CsvStyle,
+        syntax: CsvSyntax,
+    ) -> Option<bool> {
         if rows.iter().all(|byte| *byte == b'\n') {
             if self.empty_lines + rows.len() > EMPTY_LINES_MAX {
                 return Some(true);
@@ -34,7 +39,7 @@ impl FirstRowGuard {
             self.empty_lines += rows.len();
             return None;
         }
-        Some(first_record(rows, true, style).is_some_and(|first| {
+        Some(first_record(rows, true, style, syntax).is_some_and(|first| {
             is_header(&names(&first.fields, &self.columns), &self.columns, &self.in_file)
         }))
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::records::Records;
-use crate::format::{CsvStyle, ExceededLimit, RECORD_BYTES_MAX, bom_length};
+use crate::format::{CsvStyle, CsvSyntax, ExceededLimit, RECORD_BYTES_MAX, bom_length};
 
 /// The first record of a file, and its extent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +25,15 @@ pub(crate) struct FirstRecord {
 
 /// Reads the first record from the beginning of a file, or returns `None` if `content` holds
 /// only a part of it. `ended` says that there is no more.
-pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Option<FirstRecord> {
+pub(crate) fn first_record(
+    content: &[u8],
+    ended: bool,
+    style: &CsvStyle,
+    syntax: CsvSyntax,
+) -> Option<FirstRecord> {
     let begin = bom_length(content, ended)?;
     let mut records = Records::new(style);
+    records.syntax = syntax;
     let mut end = begin + records.push(&content[begin..], 1);
     let is_unfinished = !records.is_outside() && content.len() > RECORD_BYTES_MAX;
     let excess = records.excess.or(is_unfinished.then_some(ExceededLimit::CsvBytes));
@@ -122,15 +128,22 @@ mod tests {
     fn first_records_may_come_in_parts() {
         let content = "\u{feff}\n name ,\"b\nc\"\n1,2\n".as_bytes();
         for length in 0..16 {
-            assert_eq!(first_record(&content[..length], false, STYLE), None, "{length}");
+            assert_eq!(
+                first_record(&content[..length], false, STYLE, CsvSyntax::default()),
+                None,
+                "{length}"
+            );
         }
-        let first = first_record(content, false, STYLE).unwrap();
+        let first = first_record(content, false, STYLE, CsvSyntax::default()).unwrap();
         assert_eq!(first.fields, ["name", "b\nc"]);
         assert_eq!((first.begin, first.end, first.line, first.next_line), (3, 17, 2, 4));
-        assert_eq!(first_record(b"a,b", true, STYLE).unwrap().fields, ["a", "b"]);
-        assert!(first_record(b"", true, STYLE).unwrap().fields.is_empty());
-        assert_eq!(first_record(b"aa\r", false, STYLE), None);
-        assert_eq!(first_record(b"aa\r\n", false, STYLE).unwrap().end, 4);
+        assert_eq!(
+            first_record(b"a,b", true, STYLE, CsvSyntax::default()).unwrap().fields,
+            ["a", "b"]
+        );
+        assert!(first_record(b"", true, STYLE, CsvSyntax::default()).unwrap().fields.is_empty());
+        assert_eq!(first_record(b"aa\r", false, STYLE, CsvSyntax::default()), None);
+        assert_eq!(first_record(b"aa\r\n", false, STYLE, CsvSyntax::default()).unwrap().end, 4);
     }
 
     #[test]

@@ -2,7 +2,12 @@
 
 pub(crate) mod first_row;
 pub(crate) mod header;
+mod message;
 pub(crate) mod nested;
+pub(crate) mod options;
 pub(crate) mod reader;
 pub(crate) mod records;
+pub(crate) mod scalars;
 pub(crate) mod writer;
+
+pub(super) use self::message::CsvFormat;

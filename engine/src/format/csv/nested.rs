@@ -4,11 +4,9 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, ListArray, RecordBatch, StringViewBuilder, StructArray,
-};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringViewBuilder, StructArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
@@ -16,10 +14,14 @@ use crate::format::ValueRules;
 use crate::format::field::{parse_column, type_name};
 use crate::format::time_text::column_as_text;
 
+/// Returns whether a value of a type is one field or element.
+pub(crate) fn is_scalar(data_type: &DataType) -> bool {
+    *data_type == DataType::Binary || type_name(data_type).is_some()
+}
+
 /// Returns whether a type is an array or a row of scalars that may be NULL.
 pub(crate) fn is_flat(data_type: &DataType) -> bool {
-    let is_scalar =
-        |field: &FieldRef| field.is_nullable() && type_name(field.data_type()).is_some();
+    let is_scalar = |field: &FieldRef| field.is_nullable() && is_scalar(field.data_type());
     match data_type {
         DataType::List(item) => is_scalar(item),
         DataType::Struct(fields) => !fields.is_empty() && fields.iter().all(is_scalar),
@@ -108,29 +110,23 @@ impl<'a> Elements<'a> {
         (is_empty_string || text != self.null_literal).then_some(text)
     }
 
-    /// Replaces the arrays and rows of a batch with their strings.
+    /// Returns the strings of a column of arrays or rows. `as_written` converts their elements.
     ///
     /// # Errors
     /// An element contains the delimiter, so that it could not be read back.
-    pub(crate) fn joined(self, rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-        let mut fields = rows.schema_ref().fields().to_vec();
-        let mut columns = rows.columns().to_vec();
-        for (field, column) in fields.iter_mut().zip(&mut columns) {
-            if field.data_type().is_nested() {
-                *column = self.join(column, field.name())?;
-                *field = Arc::new(Field::new(field.name(), DataType::Utf8View, true));
-            }
-        }
-        RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
-    }
-
-    fn join(self, column: &ArrayRef, name: &str) -> Result<ArrayRef, ArrowError> {
+    pub(super) fn join(
+        self,
+        column: &ArrayRef,
+        name: &str,
+        as_written: impl Fn(&ArrayRef) -> Result<ArrayRef, ArrowError>,
+    ) -> Result<ArrayRef, ArrowError> {
         let list = column.as_list_opt::<i32>();
         let children = match list {
             Some(list) => std::slice::from_ref(list.values()),
             None => column.as_struct().columns(),
         };
-        let children = children.iter().map(column_as_text).collect::<Result<Vec<_>, _>>()?;
+        let children = children.iter().map(|child| column_as_text(&as_written(child)?));
+        let children = children.collect::<Result<Vec<_>, _>>()?;
         let options = FormatOptions::new().with_null(self.null_literal);
         let formatters = children.iter().map(|child| ArrayFormatter::try_new(child, &options));
         let formatters = formatters.collect::<Result<Vec<_>, _>>()?;

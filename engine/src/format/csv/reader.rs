@@ -9,11 +9,11 @@ use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOption
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
-use super::nested::{Elements, is_flat};
-use super::records::Records;
+use super::nested::{Elements, is_flat, is_scalar};
+use super::records::{KeptInput, Records};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{check_type, parse_column, type_name};
-use crate::format::{CsvStyle, Decoded, Malformed, RowDecoder, ValueRules, shortened};
+use crate::format::{CsvStyle, Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, shortened};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
@@ -28,6 +28,8 @@ pub(crate) struct CsvDecoder {
     null_literal: String,
     rules: ValueRules,
     malformed: Vec<Malformed>,
+    /// The size of the input that `malformed` keeps.
+    malformed_bytes: usize,
     nulled: Vec<Malformed>,
 }
 
@@ -41,7 +43,7 @@ impl CsvDecoder {
         line: u64,
     ) -> Result<Self> {
         let place = |field: &Arc<Field>| {
-            if !is_flat(field.data_type()) {
+            if !is_flat(field.data_type()) && !is_scalar(field.data_type()) {
                 check_type("csv", field)?;
             }
             let mut places = (0..names.len()).filter(|place| names[*place] == *field.name());
@@ -66,13 +68,34 @@ impl CsvDecoder {
             null_literal: style.null_literal.clone(),
             rules: ValueRules::default(),
             malformed: Vec::new(),
+            malformed_bytes: 0,
             nulled: Vec::new(),
         })
     }
 
     /// Replaces the default rules for values.
-    pub(crate) fn with_rules(self, rules: ValueRules) -> Self {
+    pub(crate) fn with_rules(mut self, rules: ValueRules) -> Self {
+        self.records.syntax = rules.syntax;
         Self { rules, ..self }
+    }
+
+    /// Consumes a text that ends its last record, even if the batch is full. It begins on `line`.
+    pub(super) fn push_whole(&mut self, mut text: &[u8], line: u64) {
+        (self.records.line, self.records.after_return) = (line, false);
+        while !text.is_empty() {
+            text = &text[self.push_record(text)..];
+        }
+        self.finish();
+    }
+
+    /// Consumes input up to the end of the next record at most.
+    fn push_record(&mut self, input: &[u8]) -> usize {
+        let count = self.records.count();
+        let taken = self.records.push(input, count + 1);
+        if self.records.count() > count {
+            self.check_record();
+        }
+        taken
     }
 
     /// Rejects the last record if it has the wrong number of fields or invalid quoting.
@@ -87,10 +110,11 @@ impl CsvDecoder {
         let line = self.records.lines[self.records.count() - 1];
         if is_padded {
             self.records.pad(self.width);
-            self.nulled.push(Malformed { line, reason });
+            self.nulled.push(Malformed::new(line, reason));
         } else {
-            self.records.pop();
-            self.malformed.push(Malformed { line, reason });
+            let bytes = self.records.pop();
+            self.malformed_bytes += bytes.as_ref().map_or(0, Vec::len);
+            self.malformed.push(Malformed { line, reason, bytes });
         }
     }
 
@@ -109,8 +133,8 @@ impl CsvDecoder {
         };
         // Quoting affects only strings: a quoted number is a number, and a quoted null literal is
         // NULL.
-        let can_be_empty =
-            matches!(field.data_type(), DataType::List(_)) || field.data_type().is_string();
+        let can_be_empty = matches!(field.data_type(), DataType::List(_) | DataType::Binary)
+            || field.data_type().is_string();
         let mut values = Vec::with_capacity(records.count());
         for row in 0..records.count() {
             let index = row * self.width + place;
@@ -162,11 +186,11 @@ impl CsvDecoder {
         }
         let lines = &self.records.lines;
         let nulled = misfits.extract_if(.., |(row, _)| !refused[*row]);
-        self.nulled.extend(nulled.map(|(row, reason)| Malformed { line: lines[row], reason }));
+        self.nulled.extend(nulled.map(|(row, reason)| Malformed::new(lines[row], reason)));
     }
 
     /// Parses all columns and drops the malformed rows.
-    fn decode(&mut self) -> Result<RecordBatch> {
+    fn decode(&mut self, origins: &mut RowOrigins) -> Result<RecordBatch> {
         let failed = |error| Error::compute("read rows of a csv file", error);
         let text = std::str::from_utf8(&self.records.data).ok();
         let mut misfits = Vec::new();
@@ -183,10 +207,10 @@ impl CsvDecoder {
         misfits.sort_by_key(|(row, _)| *row);
         misfits.dedup_by_key(|(row, _)| *row);
         let mut sound = vec![true; self.records.count()];
-        for (row, reason) in misfits {
-            sound[row] = false;
-            self.malformed.push(Malformed { line: self.records.lines[row], reason });
+        for (row, _) in &misfits {
+            sound[*row] = false;
         }
+        self.malformed.extend(origins.remove(misfits));
         self.malformed.sort_by_key(|malformed| malformed.line);
         let nullable =
             schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
@@ -203,13 +227,13 @@ impl RowDecoder for CsvDecoder {
     fn push(&mut self, input: &[u8]) -> usize {
         let mut at = 0;
         while at < input.len() && !self.is_full() {
-            let count = self.records.count();
-            at += self.records.push(&input[at..], count + 1);
-            if self.records.count() > count {
-                self.check_record();
-            }
+            at += self.push_record(&input[at..]);
         }
         at
+    }
+
+    fn keep_bytes(&mut self) {
+        self.records.input = Some(KeptInput::default());
     }
 
     fn finish(&mut self) {
@@ -222,8 +246,8 @@ impl RowDecoder for CsvDecoder {
 
     fn is_full(&self) -> bool {
         let count = self.records.count() + self.malformed.len();
-        let is_full =
-            count >= TARGET_BATCH_ROWS || self.records.complete_bytes() >= TARGET_BATCH_BYTES;
+        let bytes = self.records.complete_bytes() + self.malformed_bytes;
+        let is_full = count >= TARGET_BATCH_ROWS || bytes >= TARGET_BATCH_BYTES;
         is_full && !self.records.after_return
     }
 
@@ -237,7 +261,7 @@ impl RowDecoder for CsvDecoder {
 
     fn oversized(&self) -> Option<Malformed> {
         let excess = self.records.excess.filter(|_| self.is_inside_record())?;
-        Some(Malformed { line: *self.records.lines.last()?, reason: excess.to_string() })
+        Some(Malformed::new(*self.records.lines.last()?, excess.to_string()))
     }
 
     fn memory_bytes(&self) -> usize {
@@ -245,10 +269,14 @@ impl RowDecoder for CsvDecoder {
     }
 
     fn take(&mut self) -> Result<Decoded> {
-        let rows = self.decode()?;
+        let bytes = self.records.input.as_ref().map(KeptInput::records);
+        let mut origins = RowOrigins { lines: self.records.lines.clone(), bytes, records: None };
+        let rows = self.decode(&mut origins)?;
+        self.malformed_bytes = 0;
         self.records.clear();
         let nulled = std::mem::take(&mut self.nulled);
-        Ok(Decoded { rows, malformed: std::mem::take(&mut self.malformed), nulled })
+        let malformed = std::mem::take(&mut self.malformed);
+        Ok(Decoded { rows, weights: None, origins, malformed, nulled })
     }
 }
 

@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
-use crate::format::CsvStyle;
+use arrow::array::BinaryArray;
+
 use crate::format::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
+use crate::format::{COMMENT, CsvStyle, CsvSyntax, without_line_break};
 
 /// The size charged per field in addition to its content, so that empty fields fill a batch too.
 const FIELD_BYTES: usize = 4;
@@ -16,6 +18,9 @@ pub(crate) struct Records {
     quote: u8,
     delimiter: u8,
     escape: Option<u8>,
+    pub(crate) syntax: CsvSyntax,
+    /// The input of the records, if it is kept.
+    pub(crate) input: Option<KeptInput>,
     /// The bytes that end an unquoted field or need special handling.
     is_special: [bool; 256],
     /// Whether an empty line is a record, as it is in files of one column.
@@ -38,6 +43,31 @@ pub(crate) struct Records {
     /// Whether the last line ended with a carriage return, which a line feed may still follow.
     pub(crate) after_return: bool,
     pub(crate) line: u64,
+}
+
+/// The bytes that records were split from.
+#[derive(Default)]
+pub(crate) struct KeptInput {
+    bytes: Vec<u8>,
+    /// Where each record begins.
+    starts: Vec<usize>,
+}
+
+impl KeptInput {
+    /// Returns the records without their line breaks.
+    pub(crate) fn records(&self) -> BinaryArray {
+        let end = |record: usize| self.starts.get(record + 1).copied().unwrap_or(self.bytes.len());
+        let starts = self.starts.iter().enumerate();
+        BinaryArray::from_iter_values(
+            starts.map(|(record, start)| without_line_break(&self.bytes[*start..end(record)])),
+        )
+    }
+
+    fn pop(&mut self) -> Option<Vec<u8>> {
+        let mut record = self.bytes.split_off(self.starts.pop()?);
+        record.truncate(without_line_break(&record).len());
+        Some(record)
+    }
 }
 
 /// The end of a field in the buffer. The field begins where the previous one ends.
@@ -63,12 +93,15 @@ enum State {
     AfterQuote,
     /// After an escape character.
     Escaped,
+    /// In a comment.
+    Comment,
 }
 
 impl Records {
     /// Returns the size of its buffers, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.data.capacity()
+            + self.input.as_ref().map_or(0, |input| input.bytes.capacity())
             + self.fields.capacity() * size_of::<FieldPlace>()
             + self.widths.capacity() * size_of::<usize>()
             + self.lines.capacity() * size_of::<u64>()
@@ -82,6 +115,8 @@ impl Records {
             quote: style.quote,
             delimiter: style.delimiter,
             escape: style.escape,
+            syntax: CsvSyntax::default(),
+            input: None,
             is_special,
             has_empty: false,
             data: Vec::new(),
@@ -122,6 +157,10 @@ impl Records {
                 let line_feed = input[at] == b'\n';
                 self.line += u64::from(line_feed);
                 at += usize::from(line_feed);
+            } else if self.state == State::Comment
+                || (self.syntax.has_comments && self.is_outside() && input[at] == COMMENT)
+            {
+                at += self.read_comment(&input[at..]);
             } else if self.state != State::Outside || !matches!(input[at], b'\n' | b'\r') {
                 at += self.read(&input[at..]);
             } else {
@@ -132,11 +171,31 @@ impl Records {
         at
     }
 
+    /// Consumes input up to the end of a comment at most, and returns the bytes consumed.
+    fn read_comment(&mut self, input: &[u8]) -> usize {
+        let Some(end) = memchr::memchr2(b'\n', b'\r', input) else {
+            self.record = (self.fields.len(), self.data.len());
+            (self.state, self.excess) = (State::Comment, None);
+            return input.len();
+        };
+        self.state = State::Outside;
+        self.after_return = input[end] == b'\r';
+        self.line += u64::from(input[end] == b'\n');
+        end + 1
+    }
+
+    fn begin_record(&mut self) {
+        self.lines.push(self.line);
+        if let Some(input) = &mut self.input {
+            input.starts.push(input.bytes.len());
+        }
+    }
+
     /// Consumes the end of a blank line.
     fn end_blank_line(&mut self, byte: u8) {
         self.after_return = byte == b'\r';
         if self.has_empty {
-            self.lines.push(self.line);
+            self.begin_record();
             self.fields.push(FieldPlace { end: self.data.len(), quoted: false });
             self.widths.push(1);
         }
@@ -146,7 +205,7 @@ impl Records {
     /// Consumes input up to the end of the current record at most, and returns the bytes consumed.
     fn read(&mut self, input: &[u8]) -> usize {
         if self.state == State::Outside {
-            self.lines.push(self.line);
+            self.begin_record();
             (self.flaw, self.excess) = (None, None);
             self.record = (self.fields.len(), self.data.len());
             self.state = State::Begin;
@@ -154,8 +213,8 @@ impl Records {
         let mut rest = input;
         while let [byte, after @ ..] = rest {
             match self.state {
-                State::Outside => break,
-                State::Begin if *byte == self.quote => {
+                State::Outside | State::Comment => break,
+                State::Begin if *byte == self.quote && !self.syntax.is_unquoted => {
                     self.quoted = true;
                     self.state = State::Quoted;
                     rest = after;
@@ -170,7 +229,11 @@ impl Records {
                 }
             }
         }
-        input.len() - rest.len()
+        let taken = input.len() - rest.len();
+        if let Some(kept) = self.input.as_mut().filter(|_| self.excess.is_none()) {
+            kept.bytes.extend_from_slice(&input[..taken]);
+        }
+        taken
     }
 
     /// Consumes unquoted input up to the end of its field, and returns the rest.
@@ -266,7 +329,10 @@ impl Records {
     /// Ends the record that is being read.
     pub(crate) fn finish(&mut self) {
         match self.state {
-            State::Outside => return,
+            State::Outside | State::Comment => {
+                self.state = State::Outside;
+                return;
+            }
             State::Quoted => self.complain("its quote is not closed"),
             State::Escaped => self.complain("nothing follows its escape character"),
             State::Begin | State::Plain | State::AfterQuote => {}
@@ -293,12 +359,13 @@ impl Records {
         self.fields.extend(std::iter::repeat_n(empty, missing));
     }
 
-    /// Removes the last record.
-    pub(crate) fn pop(&mut self) {
+    /// Removes the last record, and returns its input if all of it was kept.
+    pub(crate) fn pop(&mut self) -> Option<Vec<u8>> {
         let width = self.widths.pop().unwrap_or(0);
         self.lines.pop();
         self.fields.truncate(self.fields.len() - width);
         self.data.truncate(self.fields.last().map_or(0, |field| field.end));
+        self.input.as_mut()?.pop().filter(|_| self.excess.is_none())
     }
 
     pub(crate) fn clear(&mut self) {
@@ -306,6 +373,9 @@ impl Records {
         self.fields.clear();
         self.widths.clear();
         self.lines.clear();
+        if let Some(input) = &mut self.input {
+            *input = KeptInput::default();
+        }
     }
 }
 

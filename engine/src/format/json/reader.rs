@@ -1,16 +1,18 @@
 //! Decodes JSON Lines into columns.
 
-use arrow::datatypes::SchemaRef;
+use arrow::array::BinaryArray;
+use arrow::datatypes::{Fields, SchemaRef};
 
 use super::rows::{DecodedObjects, JsonRows};
 use crate::Result;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::limits::{ExceededLimit, JSON_LINE_BYTES_MAX};
-use crate::format::{Decoded, Malformed, RowDecoder, ValueRules};
+use crate::format::{Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, without_line_break};
 
 /// Decodes a file with one JSON object per line.
 pub(crate) struct JsonDecoder {
     rows: JsonRows,
+    keeps_bytes: bool,
     lines: Vec<u8>,
     /// Where each complete line ends, and its number.
     ends: Vec<(usize, u64)>,
@@ -26,6 +28,7 @@ impl JsonDecoder {
     pub(crate) fn new(schema: &SchemaRef, line: u64) -> Self {
         Self {
             rows: JsonRows::new(schema),
+            keeps_bytes: false,
             lines: Vec::new(),
             ends: Vec::new(),
             line,
@@ -37,6 +40,11 @@ impl JsonDecoder {
     /// Replaces the default rules for values.
     pub(crate) fn with_rules(self, rules: ValueRules) -> Self {
         Self { rows: self.rows.with_nulled_misfits(rules.nulls_misfits), ..self }
+    }
+
+    /// Sets the fields that each object must have.
+    pub(crate) fn with_required(self, fields: Option<Fields>) -> Self {
+        Self { rows: self.rows.with_required(fields), ..self }
     }
 
     /// Returns the size of the complete lines, which is where the current line begins.
@@ -90,6 +98,10 @@ impl RowDecoder for JsonDecoder {
         at
     }
 
+    fn keep_bytes(&mut self) {
+        self.keeps_bytes = true;
+    }
+
     fn finish(&mut self) {
         self.end_line();
     }
@@ -105,7 +117,7 @@ impl RowDecoder for JsonDecoder {
 
     fn oversized(&self) -> Option<Malformed> {
         let reason = self.is_oversized.then(|| ExceededLimit::JsonBytes.to_string())?;
-        Some(Malformed { line: self.line, reason })
+        Some(Malformed::new(self.line, reason))
     }
 
     fn line(&self) -> u64 {
@@ -121,14 +133,19 @@ impl RowDecoder for JsonDecoder {
         let line = |(end, _): &(usize, u64)| &self.lines[std::mem::replace(&mut begin, *end)..*end];
         let objects: Vec<_> = self.ends.iter().map(line).collect();
         let DecodedObjects { rows, malformed, nulled } = self.rows.decode(&objects)?;
-        let located = |(index, reason): (usize, _)| Malformed { line: self.ends[index].1, reason };
-        let nulled = nulled.into_iter().map(located).collect();
-        let mut malformed: Vec<_> = malformed.into_iter().map(located).collect();
+        let bytes = objects.iter().copied().map(without_line_break);
+        let mut origins = RowOrigins {
+            lines: self.ends.iter().map(|(_, line)| *line).collect(),
+            bytes: self.keeps_bytes.then(|| BinaryArray::from_iter_values(bytes)),
+            records: None,
+        };
+        let nulled = nulled.into_iter().map(|(at, why)| origins.malformed(at, why)).collect();
+        let mut malformed = origins.remove(malformed);
         malformed.append(&mut self.dropped);
         malformed.sort_by_key(|malformed| malformed.line);
         self.lines.clear();
         self.ends.clear();
-        Ok(Decoded { rows, malformed, nulled })
+        Ok(Decoded { rows, weights: None, origins, malformed, nulled })
     }
 }
 

@@ -94,6 +94,11 @@ impl JsonRows {
         Self { nulls_misfits, ..self }
     }
 
+    /// Sets the fields that each object must have.
+    pub(crate) fn with_required(self, required: Option<Fields>) -> Self {
+        Self { required, ..self }
+    }
+
     /// Decodes objects. A malformed one does not affect the others.
     pub(crate) fn decode(&self, objects: &[&[u8]]) -> Result<DecodedObjects> {
         let failed = |error| Error::compute("read rows of json", error);

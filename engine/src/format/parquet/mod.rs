@@ -1,6 +1,6 @@
 //! Reading Apache Parquet, with projection and predicate pushdown.
 
-mod columns;
+pub(super) mod columns;
 mod fetch;
 pub(crate) mod predicate;
 mod pruning;

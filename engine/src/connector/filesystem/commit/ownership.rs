@@ -9,6 +9,7 @@ use object_store::path::Path;
 
 use super::log::{CommitLog, Since};
 use super::packs::{CommitRange, FOLDER};
+use crate::connector::filesystem::file_format::FileFormat;
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::format::{Compression, Format};
@@ -21,7 +22,7 @@ use crate::{Error, Result};
 /// `Invalid` if another file would be read as data. The message names it.
 pub(crate) async fn replaceable_files(
     root: &TableRoot,
-    format: Format,
+    format: FileFormat,
 ) -> Result<Option<Vec<String>>> {
     let (files, system) = root.list_with_system_data().await?;
     if files.keys().any(|name| CommitRange::of_name(name).is_some()) {
@@ -48,7 +49,7 @@ pub(crate) async fn replaceable_files(
 /// Returns the adopted files that may be deleted. The others are only removed from the table.
 pub(crate) async fn deletable<'a>(
     root: &TableRoot,
-    format: Format,
+    format: FileFormat,
     mut adopted: Vec<&'a str>,
 ) -> Result<Vec<&'a str>> {
     if adopted.is_empty() {
@@ -65,7 +66,7 @@ pub(crate) async fn deletable<'a>(
 /// has all names below the table's directory.
 async fn foreign<'a, 'b>(
     root: &TableRoot,
-    format: Format,
+    format: FileFormat,
     listing: impl Iterator<Item = &'b String>,
     names: &[&'a str],
 ) -> Result<BTreeMap<&'a str, String>> {
@@ -108,7 +109,7 @@ fn table_of_commit(name: &str) -> Option<&str> {
 }
 
 /// Returns whether a name has the format's extension, optionally followed by a compression suffix.
-fn has_extension(name: &str, format: Format) -> bool {
+fn has_extension(name: &str, format: FileFormat) -> bool {
     let mut extensions = name.rsplit('.').take(name.matches('.').count());
     if format != Format::Parquet && Compression::of_file_name(name) != Compression::None {
         extensions.next();
@@ -123,10 +124,10 @@ mod tests {
     #[test]
     fn extensions_may_be_followed_by_a_compression() {
         for name in ["a.csv", "p=1/A.CSV", "a.b.csv.gz", "a.csv.zst"] {
-            assert!(has_extension(name, Format::Csv), "{name}");
+            assert!(has_extension(name, FileFormat::Native(Format::Csv)), "{name}");
         }
         for name in ["csv", "csv.gz", "a.gz", "a.csv.bak", "a.json", "a.csv/b"] {
-            assert!(!has_extension(name, Format::Csv), "{name}");
+            assert!(!has_extension(name, FileFormat::Native(Format::Csv)), "{name}");
         }
     }
 }

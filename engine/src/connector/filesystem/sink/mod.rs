@@ -1,5 +1,6 @@
 //! The `filesystem` sink.
 
+mod encoder;
 pub(crate) mod name_limits;
 mod part;
 pub(crate) mod rolling;
@@ -10,10 +11,11 @@ pub(crate) mod writer;
 
 use std::sync::Arc;
 
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 
+use self::encoder::PartEncoder;
 use self::writer::{Names, STAGING, TableWriter};
 use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
@@ -24,8 +26,6 @@ use super::table_root::TableRoot;
 use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
 use crate::format::check_type;
 use crate::graph::{SinkSpec, SinkTarget};
-use crate::storage::Storage;
-use crate::time::ClockRef;
 use crate::{Error, Generation, JobId, OperatorId, Result};
 
 /// Writes a table's files. They are staged until a commit moves them into the table.
@@ -37,8 +37,7 @@ pub struct FilesystemSink {
     partition_by: Vec<usize>,
     /// Set for INSERT OVERWRITE, whose output appears and replaces other files when the job ends.
     overwrite: Option<Overwrite>,
-    storage: Storage,
-    clock: ClockRef,
+    context: ConnectorContext,
     /// The state cached by the last commit.
     known: Mutex<Option<CommitterState>>,
     warnings: Mutex<Vec<String>>,
@@ -70,6 +69,19 @@ impl FilesystemSink {
                 options.format.check_column(field, options.values)?;
             }
         }
+        if options.format.has_changes() && !partition_by.is_empty() {
+            return Err(Error::Invalid(format!(
+                "a table with PARTITIONED BY cannot be written in format '{}': its changes would \
+                 lose their order between partitions",
+                options.format.name()
+            )));
+        }
+        if options.format.messages().is_some() {
+            let fields = spec.schema.fields().iter().enumerate();
+            let stored = fields.filter(|(index, _)| !partition_by.contains(index));
+            let stored = Schema::new(stored.map(|(_, it)| Arc::clone(it)).collect::<Vec<_>>());
+            PartEncoder::new(&options, &spec.schema, &Arc::new(stored), context)?;
+        }
         if let Some(commit) = &options.commit {
             let fields = partition_by.iter().map(|index| spec.schema.field(*index).name().as_str());
             commit.check(&fields.collect::<Vec<_>>())?;
@@ -80,15 +92,14 @@ impl FilesystemSink {
             schema: SchemaRef::clone(&spec.schema),
             partition_by: partition_by.clone(),
             overwrite: overwrite.transpose()?,
-            storage: context.storage.clone(),
-            clock: Arc::clone(&context.clock),
+            context: context.clone(),
             known: Mutex::default(),
             warnings: Mutex::default(),
         })
     }
 
     fn root(&self) -> Result<TableRoot> {
-        let root = TableRoot::resolve(&self.options.path, &self.storage)?;
+        let root = TableRoot::resolve(&self.options.path, &self.context.storage)?;
         if root.is_pattern() {
             let (url, wildcard) = (root.url(), root.wildcard());
             return Err(Error::Invalid(format!("'{url}' cannot be written: it is {wildcard}")));
@@ -129,7 +140,7 @@ impl FilesystemSink {
             sink: self.id,
             format: self.options.format,
             partitions: self.options.commit.as_ref(),
-            now_ms: self.clock.now_ms(),
+            now_ms: self.context.clock.now_ms(),
         }
     }
 }
@@ -160,13 +171,13 @@ impl Sink for FilesystemSink {
             staging: format!("{STAGING}/{}/{attempt}", self.id),
             writer: format!("{attempt}-{subtask}"),
         };
-        let (mut options, clock) = (self.options.clone(), Arc::clone(&self.clock));
+        let (mut options, context) = (self.options.clone(), self.context.clone());
         if let Some(commit) = options.commit.as_mut().filter(|_| self.overwrite.is_some()) {
             // All partitions are published, and complete, at the end.
             commit.trigger = Trigger::Published;
         }
         let (schema, partition_by) = (&self.schema, &self.partition_by);
-        Ok(Box::new(TableWriter::new(root, options, clock, schema, partition_by, names)?))
+        Ok(Box::new(TableWriter::new(root, options, context, schema, partition_by, names)?))
     }
 
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {

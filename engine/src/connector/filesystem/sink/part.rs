@@ -3,17 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
 
+use super::encoder::PartEncoder;
 use super::spool::{Extent, Spool};
 use super::writer::Staged;
+use crate::batch::Batch;
 use crate::connector::filesystem::commit::record::TableFile;
-use crate::format::Encoder;
 use crate::time::Instant;
 use crate::{Error, Result};
 
@@ -31,7 +31,7 @@ pub(crate) struct Part {
     /// Spooled rows that have not been encoded yet, and their size in the spool.
     deferred: Vec<Extent>,
     deferred_bytes: u64,
-    encoder: Encoder,
+    encoder: PartEncoder,
     content: Content,
 }
 
@@ -40,7 +40,7 @@ impl Part {
         begun_at: Instant,
         staged: String,
         name: String,
-        encoder: Encoder,
+        encoder: PartEncoder,
         content: Content,
     ) -> Self {
         Self {
@@ -74,13 +74,12 @@ impl Part {
     }
 
     /// Encodes the deferred rows, followed by the given ones.
-    pub(crate) async fn write(&mut self, more: Option<RecordBatch>, spool: &Spool) -> Result<()> {
+    pub(crate) async fn write(&mut self, more: Option<Batch>, spool: &Spool) -> Result<()> {
         self.deferred_bytes = 0;
-        for rows in
-            spool.get_rows(std::mem::take(&mut self.deferred)).await?.into_iter().chain(more)
-        {
+        let deferred = spool.get_rows(std::mem::take(&mut self.deferred)).await?;
+        for rows in deferred.into_iter().map(Batch::insert).chain(more) {
             self.rows += rows.num_rows() as u64;
-            self.content.push(self.encoder.encode(&rows)?);
+            self.content.push(self.encoder.encode(&rows).await?);
         }
         self.content.send_whole_parts(spool).await
     }

@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use serde_json::{Value, json};
 
+use super::encoder::PartEncoder;
 use super::name_limits::{check_length, check_not_a_file};
 use super::part::{Content, Part};
 use super::spool::Spool;
@@ -21,9 +22,9 @@ use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition::commit::{PartitionCommit, check_folder};
 use crate::connector::filesystem::partition::partitioner::Partitioner;
 use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Committable, SinkWriter};
-use crate::format::{Compression, Encoder};
-use crate::time::{ClockRef, Watermark};
+use crate::connector::{Committable, ConnectorContext, SinkWriter};
+use crate::format::Compression;
+use crate::time::Watermark;
 use crate::{Epoch, Error, Result};
 
 /// The folder of files that have not been committed.
@@ -112,7 +113,7 @@ pub(crate) struct Names {
 pub(crate) struct TableWriter {
     root: TableRoot,
     options: Options,
-    clock: ClockRef,
+    context: ConnectorContext,
     schema: SchemaRef,
     partitioner: Partitioner,
     names: Names,
@@ -132,7 +133,7 @@ impl TableWriter {
     pub(crate) fn new(
         root: TableRoot,
         options: Options,
-        clock: ClockRef,
+        context: ConnectorContext,
         schema: &SchemaRef,
         partition_by: &[usize],
         names: Names,
@@ -140,7 +141,7 @@ impl TableWriter {
         Ok(Self {
             root,
             options,
-            clock,
+            context,
             schema: Arc::clone(schema),
             partitioner: Partitioner::new(schema, partition_by)?,
             names,
@@ -169,12 +170,7 @@ impl TableWriter {
         let (folders, batches): (Vec<_>, Vec<_>) =
             self.partitioner.split(&rows)?.into_iter().unzip();
         for folder in &folders {
-            if !self.parts.contains_key(folder) {
-                check_folder(self.options.commit.as_ref(), folder)?;
-                let part = self.begin(folder)?;
-                check_not_a_file(&self.root, folder).await?;
-                self.parts.insert(folder.clone(), part);
-            }
+            self.open_part(folder).await?;
         }
         if self.is_crowded() {
             let enough = DEFERRED_BYTES.min(self.options.file_bytes);
@@ -185,13 +181,24 @@ impl TableWriter {
             }
         } else {
             for (folder, rows) in folders.into_iter().zip(batches) {
-                self.write_part(folder, Some(rows)).await?;
+                self.write_part(folder, Some(Batch::insert(rows))).await?;
             }
         }
         self.spill().await
     }
 
-    async fn write_part(&mut self, folder: String, rows: Option<RecordBatch>) -> Result<()> {
+    /// Begins a file in a folder, unless it has one.
+    async fn open_part(&mut self, folder: &str) -> Result<()> {
+        if !self.parts.contains_key(folder) {
+            check_folder(self.options.commit.as_ref(), folder)?;
+            let part = self.begin(folder)?;
+            check_not_a_file(&self.root, folder).await?;
+            self.parts.insert(folder.to_owned(), part);
+        }
+        Ok(())
+    }
+
+    async fn write_part(&mut self, folder: String, rows: Option<Batch>) -> Result<()> {
         let is_crowded = self.is_crowded();
         let Some(part) = self.parts.get_mut(&folder) else {
             return Err(Error::Internal("a newly opened part file is missing".to_owned()));
@@ -227,7 +234,7 @@ impl TableWriter {
     /// Closes the files that are older than the rollover interval.
     async fn close_old(&mut self) -> Result<()> {
         let Some(interval) = self.options.rollover else { return Ok(()) };
-        let limit = self.clock.instant() - interval;
+        let limit = self.context.clock.instant() - interval;
         let old = self.parts.iter().filter(|(_, part)| part.begun_at <= limit);
         let old = old.map(|(folder, _)| folder.clone()).collect::<Vec<_>>();
         self.close(old).await
@@ -238,7 +245,9 @@ impl TableWriter {
     }
 
     fn begin(&mut self, folder: &str) -> Result<Part> {
-        let number = self.begun;
+        // Changes keep their order if the files are read by name.
+        let digits = if self.options.format.has_changes() { 10 } else { 0 };
+        let number = format!("{:0digits$}", self.begun);
         self.begun += 1;
         let compression = self.options.compression.unwrap_or(Compression::None);
         let extension = format!("{}{}", self.options.format.name(), compression.extension());
@@ -247,11 +256,7 @@ impl TableWriter {
         let staged = format!("{staging}/{writer}-{number}.{extension}");
         let path = join(&self.root.path, &staged)?;
         let (store, schema) = (Arc::clone(&self.root.store), self.partitioner.schema());
-        let Options { format, csv, values, .. } = &self.options;
-        let mut encoder = Encoder::new(*format, csv, compression, schema)?.with_rules(*values);
-        if self.options.csv_header.is_none() {
-            encoder = encoder.with_header_detection(&self.schema, schema);
-        }
+        let encoder = PartEncoder::new(&self.options, &self.schema, schema, &self.context)?;
         let display = self.root.display(&path);
         let content = Content::new(store, path, display);
         let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");
@@ -259,7 +264,7 @@ impl TableWriter {
         if let Some(commit) = &self.options.commit {
             check_length(&self.root, &format!("{folder}/{}", commit.success_file))?;
         }
-        Ok(Part::new(self.clock.instant(), staged, name, encoder, content))
+        Ok(Part::new(self.context.clock.instant(), staged, name, encoder, content))
     }
 
     /// Closes the open files of these folders.
@@ -278,15 +283,20 @@ impl TableWriter {
 #[async_trait]
 impl SinkWriter for TableWriter {
     async fn write(&mut self, batch: Batch) -> Result<()> {
-        let (rows, weights) = batch.into_parts();
-        if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
+        let (has_changes, weights) = (self.options.format.has_changes(), batch.weights());
+        if !has_changes && weights.is_some_and(|it| it.values().iter().any(|weight| *weight < 0)) {
             let url = self.root.url();
             return Err(Error::Internal(format!("cannot retract a row from the files at '{url}'")));
         }
         // The table's column names replace the query's.
-        let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), batch.rows().columns().to_vec())
             .map_err(|error| Error::compute("write rows into a table", error))?;
         self.close_old().await?;
+        if has_changes {
+            // Such a table has no partitions.
+            self.open_part("").await?;
+            return self.write_part(String::new(), Some(batch.with_rows(rows)?)).await;
+        }
         // This includes the strings of filtered-out rows, which string views keep alive.
         self.gathered_bytes += rows.get_array_memory_size();
         self.gathered.push(rows);

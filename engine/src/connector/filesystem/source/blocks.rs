@@ -37,9 +37,9 @@ pub(crate) struct Blocks {
 enum Origin {
     /// A file, and the prefetch of its next block, if any.
     File(Box<FileBlocks>, Option<Ahead>),
-    /// A pipe. Only complete records are returned, so that rows already read never wait for the
-    /// rest of a partial record.
-    Input(InputBlocks, WholeRecords),
+    /// A pipe. If it has lines, only complete records are returned, so that rows already read
+    /// never wait for the rest of a partial record.
+    Input(InputBlocks, Option<WholeRecords>),
 }
 
 /// Buffers a partial record until its end arrives.
@@ -113,9 +113,9 @@ impl Blocks {
     pub(crate) fn of_input(
         input: InputBlocks,
         compression: Compression,
-        ends: RecordEnds,
+        ends: Option<RecordEnds>,
     ) -> Result<Self> {
-        let records = WholeRecords { ends, begun: Vec::new() };
+        let records = ends.map(|ends| WholeRecords { ends, begun: Vec::new() });
         Self::new(Origin::Input(input, records), compression)
     }
 
@@ -136,7 +136,7 @@ impl Blocks {
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
             let block = self.next_block().await?;
-            let Origin::Input(_, records) = &mut self.origin else { return Ok(block) };
+            let Origin::Input(_, Some(records)) = &mut self.origin else { return Ok(block) };
             let whole = records.push(block.as_ref());
             if whole.is_some() || block.is_none() {
                 return Ok(whole);

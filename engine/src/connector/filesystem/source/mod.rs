@@ -1,10 +1,14 @@
 //! The `filesystem` source. Each file is a split, which several readers can share.
 
 mod blocks;
+mod context;
+pub(crate) mod file_metadata;
+mod messages;
 pub(crate) mod pieces;
 pub(crate) mod position;
 pub(crate) mod pushdown;
 pub(crate) mod reader;
+pub(crate) mod sequence;
 pub(crate) mod tail;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -16,7 +20,7 @@ mod text_reader;
 
 use std::sync::Arc;
 
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 use object_store::path::Path;
@@ -33,12 +37,12 @@ use super::watch::follow::{GuardedPieces, LogFollower};
 use super::watch::monitor::{self, DirectoryMonitor, Poller};
 use crate::connector::options::{OptionError, OptionResult, has_order_columns};
 use crate::connector::{
-    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState,
+    TableLayout, Watch,
 };
 use crate::format::Format;
 use crate::graph::SourceSpec;
-use crate::storage::{Input, Storage};
-use crate::time::ClockRef;
+use crate::storage::Input;
 use crate::{Error, Result};
 
 /// Reads a table's files.
@@ -54,8 +58,7 @@ pub struct FilesystemSource {
     order_columns: Option<[String; 3]>,
     limit: Option<u64>,
     has_watermark: bool,
-    storage: Storage,
-    clock: ClockRef,
+    context: ConnectorContext,
 }
 
 impl FilesystemSource {
@@ -78,15 +81,12 @@ impl FilesystemSource {
             .into());
         }
         let input = options.input()?;
-        for field in spec.table_schema.fields() {
+        let physical = TableLayout::of(&spec.table_schema).physical;
+        for field in physical.fields() {
             let checked = options.format.check_column(field, options.values);
             checked.map_err(|error| OptionError::of_column(field.name(), error))?;
         }
-        let last = spec
-            .table_schema
-            .fields()
-            .last_chunk::<3>()
-            .filter(|_| has_order_columns(&spec.options));
+        let last = physical.fields().last_chunk::<3>().filter(|_| has_order_columns(&spec.options));
         Ok(Self {
             order_columns: last.map(|fields| fields.each_ref().map(|field| field.name().clone())),
             options,
@@ -96,13 +96,35 @@ impl FilesystemSource {
             predicates: Predicates::new(&spec.filters, &spec.table_schema),
             limit: spec.limit,
             has_watermark: spec.watermark.is_some(),
-            storage: context.storage.clone(),
-            clock: Arc::clone(&context.clock),
+            context: context.clone(),
         })
     }
 
+    /// Returns whether the files hold changes.
+    pub(super) fn has_changes(&self) -> bool {
+        self.options.format.has_changes()
+    }
+
+    /// Checks that a message format can decode the columns that are not in `partition_by`.
+    pub(super) fn check_decoder(&self, partition_by: &[usize]) -> OptionResult<()> {
+        let Some(format) = self.options.format.messages() else { return Ok(()) };
+        let physical = TableLayout::of(&self.table_schema).physical;
+        let mut fields = physical.fields().to_vec();
+        let partitions: Vec<_> = partition_by
+            .iter()
+            .filter_map(|index| self.table_schema.fields().get(*index))
+            .collect();
+        fields.retain(|field| {
+            !partitions.contains(&field)
+                && self.order_columns.as_ref().is_none_or(|names| !names.contains(field.name()))
+        });
+        let columns = Arc::new(Schema::new(fields));
+        let spec = self.options.codec_spec(Arc::clone(&columns), columns, &self.context);
+        messages::check(format, &spec)
+    }
+
     fn root(&self) -> Result<TableRoot> {
-        TableRoot::resolve(&self.options.path, &self.storage)
+        TableRoot::resolve(&self.options.path, &self.context.storage)
     }
 
     /// Opens a split's file at its position. Returns `None` if it is finished or all its rows are
@@ -117,6 +139,7 @@ impl FilesystemSource {
             schema: &self.schema,
             predicates: &self.predicates,
             order_columns: self.order_columns.as_ref(),
+            context: &self.context,
         };
         if let Some(input) = &self.input {
             if *position != Position::default() {
@@ -125,9 +148,11 @@ impl FilesystemSource {
                     reason: "it cannot be read again".to_owned(),
                 });
             }
-            let origin = TextOrigin::Input(&self.storage, input);
+            let origin = TextOrigin::Input(&self.context.storage, input);
             let file = TextFile { origin, options: &self.options };
-            return OpenFile::open_text(&file, Vec::new(), position, &wanted).await.map(Some);
+            return OpenFile::open_text(&file, file_metadata::values(None), position, &wanted)
+                .await
+                .map(Some);
         }
         let root = self.root()?;
         let path = Path::parse(&split.id)
@@ -180,7 +205,7 @@ impl Source for FilesystemSource {
             // A log may continue in a file with another identity, which could be in another
             // worker's shard.
             let rotates = self.options.follow && !self.root()?.is_remote();
-            let is_one = self.has_watermark || rotates;
+            let is_one = self.has_watermark || rotates || self.has_changes();
             return Ok(if self.options.follow {
                 monitor::unknown(is_one)
             } else {
@@ -262,7 +287,7 @@ impl Divisible for FilesystemSource {
             // Another worker monitors the table for new files.
             return Ok(None);
         }
-        let (root, poller) = (self.root()?, Poller::new(Arc::clone(&self.clock), interval));
+        let (root, poller) = (self.root()?, Poller::new(Arc::clone(&self.context.clock), interval));
         Ok(Some(if self.options.follow {
             Arc::new(LogFollower::new(root, poller, self.options.clone(), splits)?)
         } else {

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use super::context::FileContext;
 use super::position::Position;
-use super::reader::{EndedReader, FileContext, FileReader, OpenFile, Opened};
+use super::reader::{EndedReader, FileReader, OpenFile, Opened};
 use super::text_pieces::{Growth, TextPieces};
 use super::text_reader::TextLayout;
-use crate::Result;
 use crate::connector::{PieceSize, Pieces, Split, SplitReader};
 use crate::format::ParquetFile;
+use crate::{Error, Result};
 
 /// Cuts a file into pieces.
 pub(crate) struct FilePieces {
@@ -25,6 +26,8 @@ pub(crate) struct FilePieces {
 enum Cut {
     Text(Arc<TextLayout>, Box<TextPieces>),
     Parquet(Arc<ParquetFile>),
+    /// The only piece of a file whose records cannot be found without reading them.
+    Whole(Option<Opened>),
 }
 
 impl FilePieces {
@@ -33,15 +36,17 @@ impl FilePieces {
         position.log.iter_mut().for_each(|log| log.end = None);
         let cut = match file.rows {
             Opened::Parquet(file) => Cut::Parquet(file),
-            Opened::Text(layout, content) => {
-                let growth = match position.log {
-                    None => Growth::Fixed,
-                    Some(_) if position.is_closed => Growth::Closed,
-                    Some(_) => Growth::Growing,
-                };
-                let pieces = TextPieces::new(content, layout.record_ends(), size, growth);
-                Cut::Text(layout, Box::new(pieces))
-            }
+            Opened::Text(layout, content) => match layout.record_ends() {
+                Some(ends) => {
+                    let growth = match position.log {
+                        None => Growth::Fixed,
+                        Some(_) if position.is_closed => Growth::Closed,
+                        Some(_) => Growth::Growing,
+                    };
+                    Cut::Text(layout, Box::new(TextPieces::new(content, ends, size, growth)))
+                }
+                None => Cut::Whole(Some(Opened::Text(layout, content))),
+            },
         };
         Self { id: id.to_owned(), parts: file.parts, cut, next: position, has_more: true }
     }
@@ -68,6 +73,12 @@ impl Pieces for FilePieces {
                 }
                 self.has_more = pieces.has_more();
                 (Opened::Text(Arc::clone(layout), content), self.next.byte)
+            }
+            Cut::Whole(rows) => {
+                let rows =
+                    rows.take().ok_or_else(|| Error::Internal("no piece is left".to_owned()))?;
+                (self.has_more, self.next.ended) = (false, true);
+                (rows, piece.end())
             }
             Cut::Parquet(file) => {
                 self.next.row = file.piece_end(piece.row).min(piece.end());

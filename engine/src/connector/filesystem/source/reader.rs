@@ -1,28 +1,26 @@
 //! Reads one file of a table, or a piece of it.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 
-use arrow::array::{Int64Array, RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
 
+use super::context::{ColumnSource, FileContext, Places, Projection};
+use super::file_metadata;
+use super::messages::MessageRows;
 use super::position::Position;
 use super::pushdown::{InFile, Predicates};
 use super::text_content::TextContent;
 use super::text_reader::{CsvLayout, TextFile, TextLayout, TextOrigin, TextRows};
-use crate::connector::filesystem::options::{OnError, Options};
+use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Read, SplitReader};
-use crate::format::{Format, Malformed, ParquetFile, ParquetRows, parse_value, shortened};
+use crate::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
+use crate::format::{Format, ParquetFile, ParquetRows, parse_value, shortened};
 use crate::{Error, Result};
-
-/// How many skipped rows of a file are logged.
-const LOGGED_ROWS: u64 = 5;
 
 /// The options, columns and predicates with which a file is read.
 pub(crate) struct ReadRequest<'a> {
@@ -32,82 +30,7 @@ pub(crate) struct ReadRequest<'a> {
     pub(crate) predicates: &'a Predicates,
     /// The names of the order columns (rank, file and position), if the table has them.
     pub(crate) order_columns: Option<&'a [String; 3]>,
-}
-
-/// Where each column of a batch comes from.
-struct Projection {
-    schema: SchemaRef,
-    columns: Vec<Origin>,
-}
-
-enum Origin {
-    File(usize),
-    /// A constant: a partition value or NULL.
-    Known(ScalarValue),
-    /// A number that increases within the file.
-    RowNumber,
-}
-
-impl Projection {
-    fn assemble(&self, rows: RecordBatch, first: i64) -> Result<RecordBatch> {
-        if rows.schema_ref() == &self.schema {
-            return Ok(rows);
-        }
-        let failed = |error| Error::compute("add the columns that a file lacks", error);
-        let column = |origin: &Origin| match origin {
-            Origin::File(index) => Ok(Arc::clone(rows.column(*index))),
-            Origin::Known(value) => value.to_array_of_size(rows.num_rows()),
-            Origin::RowNumber => {
-                Ok(Arc::new(Int64Array::from_iter_values(first..first + rows.num_rows() as i64))
-                    as _)
-            }
-        };
-        let columns = self.columns.iter().map(column).collect::<Result<_, _>>().map_err(failed)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
-            .map_err(|error| failed(error.into()))
-    }
-}
-
-/// The state that all readers of a file share.
-pub(crate) struct FileContext {
-    name: String,
-    projection: Projection,
-    on_error: OnError,
-    /// The number of malformed rows that were logged.
-    logged_rows: AtomicU64,
-}
-
-impl FileContext {
-    /// Fails for a record that exceeds a limit, without waiting for its end. If malformed rows are
-    /// skipped, it is counted when it ends.
-    pub(crate) fn check_unfinished(&self, oversized: Option<Malformed>) -> Result<()> {
-        self.sort_out(oversized.filter(|_| self.on_error == OnError::Fail).as_slice())
-    }
-
-    /// Fails on the first malformed row, or logs the first few if they are skipped.
-    fn sort_out(&self, malformed: &[Malformed]) -> Result<()> {
-        for Malformed { line, reason } in malformed {
-            if self.on_error == OnError::Fail {
-                return Err(Error::MalformedRow {
-                    location: format!("{}:{line}", self.name),
-                    reason: reason.clone(),
-                });
-            }
-            if self.logged_rows.fetch_add(1, Relaxed) < LOGGED_ROWS {
-                tracing::warn!(file = self.name, line, reason, "skipped a malformed row");
-            }
-        }
-        Ok(())
-    }
-
-    /// Logs the first few rows in which a field was replaced with NULL.
-    fn log_nulled(&self, nulled: &[Malformed]) {
-        let is_logged = |_: &&Malformed| self.logged_rows.fetch_add(1, Relaxed) < LOGGED_ROWS;
-        for Malformed { line, reason } in nulled.iter().take_while(is_logged) {
-            tracing::warn!(file = self.name, line, reason, "read a malformed field as NULL");
-        }
-    }
+    pub(crate) context: &'a ConnectorContext,
 }
 
 /// A file that has been opened for a [`ReadRequest`].
@@ -133,7 +56,8 @@ impl OpenFile {
         let relative =
             if root.is_pattern() { meta.location.as_ref() } else { root.relative(&meta.location) };
         let name = root.display(&meta.location);
-        let folders = folder_values(relative, wanted.table_schema, &name)?;
+        let mut folders = folder_values(relative, wanted.table_schema, &name)?;
+        folders.extend(file_metadata::values(Some(&meta)));
         if wanted.options.format != Format::Parquet {
             let file = TextFile { origin: TextOrigin::File(root, meta), options: wanted.options };
             return Self::open_text(&file, folders, position, wanted).await.map(Some);
@@ -145,10 +69,10 @@ impl OpenFile {
         if root.is_remote() {
             file.read_ahead(&(position.row..position.end()));
         }
-        Ok(Some(Self::new(name, projection, Opened::Parquet(Arc::new(file)), wanted)))
+        Ok(Some(Self::new(&name, projection, Opened::Parquet(Arc::new(file)), wanted)))
     }
 
-    /// Opens a text file at a position. `folders` are its partition values.
+    /// Opens a text file at a position. `folders` are its partition values and its metadata.
     pub(crate) async fn open_text(
         file: &TextFile<'_>,
         folders: Vec<(String, ScalarValue)>,
@@ -160,15 +84,22 @@ impl OpenFile {
             open_csv(file, folders, position, wanted).await?
         } else {
             let (projection, in_file) = plan(&folders, wanted);
-            let (layout, content) = file.open_json(&in_file, position).await?;
+            let stored = stored_columns(&folders, wanted);
+            let (layout, content) = match wanted.options.format.messages() {
+                Some(format) => {
+                    let spec = wanted.options.codec_spec(stored, in_file, wanted.context);
+                    file.open_messages(format, spec, position).await?
+                }
+                None => file.open_json(&stored, &in_file, position).await?,
+            };
             (projection, Opened::Text(Arc::new(layout), content))
         };
-        Ok(Self::new(file.name(), projection, rows, wanted))
+        Ok(Self::new(&file.name(), projection, rows, wanted))
     }
 
-    fn new(name: String, projection: Projection, rows: Opened, wanted: &ReadRequest<'_>) -> Self {
-        let (on_error, logged_rows) = (wanted.options.on_error, AtomicU64::new(0));
-        Self { parts: Arc::new(FileContext { name, projection, on_error, logged_rows }), rows }
+    fn new(name: &str, projection: Projection, rows: Opened, wanted: &ReadRequest<'_>) -> Self {
+        let parts = FileContext::new(name, projection, wanted.options.policy.clone());
+        Self { parts: Arc::new(parts), rows }
     }
 }
 
@@ -179,10 +110,12 @@ pub(crate) struct FileReader {
     position: Position,
     skipped_rows: u64,
     remaining: u64,
+    details: RowDetails,
 }
 
 enum FormatReader {
     Text(Box<TextRows>),
+    Messages(Box<MessageRows>),
     Parquet(Box<ParquetRows>),
 }
 
@@ -190,34 +123,58 @@ impl FileReader {
     /// Reads from a position up to its end, and at most `limit` rows.
     pub(crate) fn new(file: OpenFile, position: Position, limit: Option<u64>) -> Result<Self> {
         let rows = match file.rows {
-            Opened::Text(layout, content) => {
-                FormatReader::Text(Box::new(TextRows::new(layout, content)?))
-            }
+            Opened::Text(layout, content) => match layout.messages() {
+                Some(layout) => {
+                    FormatReader::Messages(Box::new(MessageRows::new(layout, content)?))
+                }
+                None => FormatReader::Text(Box::new(TextRows::new(layout, content, &file.parts)?)),
+            },
             Opened::Parquet(file) => {
                 FormatReader::Parquet(Box::new(file.rows(position.row..position.end())?))
             }
         };
         let remaining = limit.unwrap_or(u64::MAX);
-        Ok(Self { parts: file.parts, rows, position, skipped_rows: 0, remaining })
+        Ok(Self {
+            parts: file.parts,
+            rows,
+            position,
+            skipped_rows: 0,
+            remaining,
+            details: RowDetails::default(),
+        })
     }
 
+    /// Returns the next rows, and sets their details.
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
-        match &mut self.rows {
+        let decoded = match &mut self.rows {
             FormatReader::Parquet(rows) => {
+                let before = rows.next_row();
                 let found = rows.read().await?;
                 self.position.row = rows.next_row();
                 self.position.ended = rows.ended();
-                Ok(found)
+                let count = found.as_ref().map_or(0, RecordBatch::num_rows) as u64;
+                let has_gaps = before + count != self.position.row;
+                let places = if has_gaps { Places::Unknown } else { Places::RowsAfter(before) };
+                self.details.origins = Some(self.parts.origins(places));
+                return Ok(found);
             }
             FormatReader::Text(rows) => {
                 let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
                 rows.locate(&mut self.position);
-                self.parts.sort_out(&decoded.malformed)?;
-                self.parts.log_nulled(&decoded.nulled);
-                self.skipped_rows += decoded.malformed.len() as u64;
-                Ok(Some(decoded.rows))
+                decoded
             }
-        }
+            FormatReader::Messages(rows) => {
+                let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
+                rows.locate(&mut self.position);
+                decoded
+            }
+        };
+        self.details.rejected = self.parts.rejected(decoded.malformed)?;
+        self.details.weights = decoded.weights;
+        self.details.origins = Some(self.parts.origins(Places::Records(decoded.origins)));
+        self.parts.log_nulled(&decoded.nulled);
+        self.skipped_rows += self.details.rejected.len() as u64;
+        Ok(Some(decoded.rows))
     }
 }
 
@@ -227,15 +184,21 @@ impl SplitReader for FileReader {
         while self.remaining > 0 {
             // Every row takes at least one line.
             let first = (self.position.lines + self.position.row) as i64;
-            let Some(rows) = self.next().await? else { return Ok(Read::End) };
-            let wanted = self.remaining.min(rows.num_rows() as u64);
-            self.remaining -= wanted;
-            if wanted > 0 {
-                let rows = self.parts.projection.assemble(rows.slice(0, wanted as usize), first)?;
+            let Some(rows) = self.next().await? else { break };
+            let wanted = self.remaining.min(rows.num_rows() as u64) as usize;
+            self.remaining -= wanted as u64;
+            if wanted > 0 || !self.details.rejected.is_empty() {
+                self.details.weights = self.details.weights.take().map(|it| it.slice(0, wanted));
+                let rows = self.parts.projection.assemble(rows.slice(0, wanted), first)?;
                 return Ok(Read::Rows(rows));
             }
         }
+        self.details = RowDetails::default();
         Ok(Read::End)
+    }
+
+    fn take_details(&mut self) -> RowDetails {
+        std::mem::take(&mut self.details)
     }
 
     fn position(&self) -> String {
@@ -250,6 +213,7 @@ impl SplitReader for FileReader {
         match &self.rows {
             FormatReader::Parquet(rows) => rows.memory_bytes(),
             FormatReader::Text(rows) => rows.memory_bytes(),
+            FormatReader::Messages(rows) => rows.memory_bytes(),
         }
     }
 }
@@ -358,6 +322,13 @@ fn folder_values(
     Ok(values)
 }
 
+/// Returns the columns of the table that a file holds.
+fn stored_columns(known: &[(String, ScalarValue)], wanted: &ReadRequest<'_>) -> SchemaRef {
+    let mut fields = TableLayout::of(wanted.table_schema).physical.fields().to_vec();
+    fields.retain(|field| known.iter().all(|(name, _)| name != field.name()));
+    Arc::new(Schema::new(fields))
+}
+
 /// Returns the source of each requested column, and the columns to read from the file.
 ///
 /// If malformed rows are skipped, all columns are read, so that the set of rows does not depend on
@@ -366,16 +337,17 @@ fn plan(known: &[(String, ScalarValue)], wanted: &ReadRequest<'_>) -> (Projectio
     let mut in_file = Vec::new();
     let origin = |field: &FieldRef| {
         if wanted.order_columns.is_some_and(|[.., number]| field.name() == number) {
-            return Origin::RowNumber;
+            return ColumnSource::RowNumber;
         }
         if let Some((_, value)) = known.iter().find(|(name, _)| name == field.name()) {
-            return Origin::Known(value.clone());
+            return ColumnSource::Known(value.clone());
         }
         in_file.push(Arc::clone(field));
-        Origin::File(in_file.len() - 1)
+        ColumnSource::File(in_file.len() - 1)
     };
     let columns = wanted.schema.fields().iter().map(origin).collect();
-    if wanted.options.on_error == OnError::Skip {
+    // A message format validates the other columns itself.
+    if !wanted.options.policy.fails() && wanted.options.format.messages().is_none() {
         let is_wanted = |field: &&FieldRef| {
             wanted.schema.index_of(field.name()).is_ok()
                 || known.iter().any(|(name, _)| name == field.name())

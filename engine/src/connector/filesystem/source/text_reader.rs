@@ -1,28 +1,30 @@
-//! Reads the rows of a CSV or JSON file.
+//! Opens a file that is read as a stream of bytes, and reads the rows of CSV and JSON.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{Fields, Schema, SchemaRef};
 use bytes::Bytes;
 use object_store::ObjectMeta;
 
 use super::blocks::Blocks;
+use super::context::FileContext;
+use super::messages::MessageLayout;
 use super::position::Position;
-use super::reader::FileContext;
 use super::text_content::TextContent;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::table_root::TableRoot;
+use crate::format::message::{CodecSpec, MessageFormat};
 use crate::format::{
     CsvDecoder, CsvStyle, Decoded, ExceededLimit, FirstRecord, Format, JSON_LINE_BYTES_MAX,
-    JsonDecoder, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, ValueRules, bom_length,
-    first_record, hint, is_header, names,
+    JsonDecoder, MESSAGE_BYTES_MAX, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
+    ValueRules, bom_length, first_record, hint, is_header, names,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
 
-/// A CSV or JSON file, or a pipe in one of these formats.
+/// A file in any format but Parquet, or a pipe.
 pub(crate) struct TextFile<'a> {
     pub(crate) origin: TextOrigin<'a>,
     pub(crate) options: &'a Options,
@@ -59,8 +61,13 @@ pub(crate) struct TextLayout {
 }
 
 enum TextFormat {
-    Csv { style: CsvStyle, names: Vec<String> },
-    Json,
+    Csv {
+        style: CsvStyle,
+        names: Vec<String>,
+    },
+    /// With the fields that each object must have.
+    Json(Option<Fields>),
+    Messages(MessageLayout),
 }
 
 impl TextLayout {
@@ -69,26 +76,39 @@ impl TextLayout {
             TextFormat::Csv { style, names } => {
                 Box::new(CsvDecoder::new(style, names, &self.schema, line)?.with_rules(self.rules))
             }
-            TextFormat::Json => {
-                Box::new(JsonDecoder::new(&self.schema, line).with_rules(self.rules))
+            TextFormat::Json(required) => {
+                let decoder = JsonDecoder::new(&self.schema, line).with_rules(self.rules);
+                Box::new(decoder.with_required(required.clone()))
+            }
+            TextFormat::Messages(_) => {
+                return Err(Error::Internal("messages are not read as text".to_owned()));
             }
         })
+    }
+
+    /// Returns the layout of the messages, unless the file is CSV or JSON.
+    pub(super) fn messages(&self) -> Option<&MessageLayout> {
+        if let TextFormat::Messages(layout) = &self.format { Some(layout) } else { None }
     }
 
     /// Returns the record that begins on `line` as malformed if `bytes` exceeds the limit.
     pub(crate) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
         let (limit, excess) = match self.format {
             TextFormat::Csv { .. } => (RECORD_BYTES_MAX, ExceededLimit::CsvBytes),
-            TextFormat::Json => (JSON_LINE_BYTES_MAX, ExceededLimit::JsonBytes),
+            TextFormat::Json(_) => (JSON_LINE_BYTES_MAX, ExceededLimit::JsonBytes),
+            TextFormat::Messages(_) => (MESSAGE_BYTES_MAX, ExceededLimit::MessageBytes),
         };
-        (bytes > limit as u64).then(|| Malformed { line, reason: excess.to_string() })
+        (bytes > limit as u64).then(|| Malformed::new(line, excess.to_string()))
     }
 
-    /// Returns the scanner for record boundaries.
-    pub(crate) fn record_ends(&self) -> RecordEnds {
+    /// Returns the scanner for record boundaries, or `None` if the file has no lines.
+    pub(crate) fn record_ends(&self) -> Option<RecordEnds> {
         match &self.format {
-            TextFormat::Csv { style, .. } => RecordEnds::csv(style),
-            TextFormat::Json => RecordEnds::lines(),
+            TextFormat::Csv { style, .. } => {
+                Some(RecordEnds::csv(style).with_syntax(self.rules.syntax))
+            }
+            TextFormat::Json(_) => Some(RecordEnds::lines()),
+            TextFormat::Messages(layout) => layout.has_lines().then(RecordEnds::lines),
         }
     }
 }
@@ -109,9 +129,11 @@ impl TextFile<'_> {
             }
             TextOrigin::Input(storage, input) => {
                 let compression = self.options.compression_of(&input.to_string());
-                let ends = match self.options.format {
-                    Format::Csv => RecordEnds::csv(&self.options.csv),
-                    _ => RecordEnds::lines(),
+                let Options { format, csv, values, .. } = self.options;
+                let ends = if *format == Format::Csv {
+                    Some(RecordEnds::csv(csv).with_syntax(values.syntax))
+                } else {
+                    format.has_lines().then(RecordEnds::lines)
                 };
                 Blocks::of_input(storage.take_input(input)?, compression, ends)
             }
@@ -152,7 +174,8 @@ impl TextFile<'_> {
         let style = &self.options.csv;
         // The first line may lie before the piece that is read.
         let until = if position.byte == 0 { position.end() } else { u64::MAX };
-        let find = |content: &[u8], ended| first_record(content, ended, style);
+        let find =
+            |content: &[u8], ended| first_record(content, ended, style, self.options.values.syntax);
         let (first, begin) = self.look(position.start()..until, find).await?;
         if let Some(excess) = first.excess.filter(|_| self.options.csv_header == Some(true)) {
             let location = format!("{}:{}", self.name(), first.line);
@@ -201,14 +224,40 @@ impl TextFile<'_> {
         Ok((layout, self.content(begin, byte, lines, position)?))
     }
 
-    /// Opens a JSON file for the columns in `schema`.
+    /// Opens a file of a message format.
+    pub(crate) async fn open_messages(
+        &self,
+        format: &'static dyn MessageFormat,
+        spec: CodecSpec,
+        position: &Position,
+    ) -> Result<(TextLayout, TextContent)> {
+        let schema = Arc::clone(&spec.output);
+        let mut layout = MessageLayout::new(format, spec);
+        let content = if layout.has_header() {
+            let (header, begin) = self.look(0..u64::MAX, MessageLayout::header).await?;
+            let (container, length) =
+                header.map_err(|reason| Error::MalformedRow { location: self.name(), reason })?;
+            layout.container = container;
+            self.content(begin, length as u64, 0, position)?
+        } else {
+            self.content_at(&Position {
+                byte: position.byte.max(position.start()),
+                ..position.clone()
+            })?
+        };
+        let (format, rules) = (TextFormat::Messages(layout), self.options.values);
+        Ok((TextLayout { format, schema, rules, hint: None }, content))
+    }
+
+    /// Opens a JSON file, which holds the columns `stored`, for those in `schema`.
     pub(crate) async fn open_json(
         &self,
+        stored: &Schema,
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
         let layout = TextLayout {
-            format: TextFormat::Json,
+            format: TextFormat::Json(self.options.requires_fields.then(|| stored.fields().clone())),
             schema: Arc::clone(schema),
             rules: self.options.values,
             hint: None,
@@ -253,8 +302,15 @@ pub(crate) struct TextRows {
 }
 
 impl TextRows {
-    pub(crate) fn new(layout: Arc<TextLayout>, content: TextContent) -> Result<Self> {
-        let decoder = layout.decoder(content.lines() + 1)?;
+    pub(crate) fn new(
+        layout: Arc<TextLayout>,
+        content: TextContent,
+        file: &FileContext,
+    ) -> Result<Self> {
+        let mut decoder = layout.decoder(content.lines() + 1)?;
+        if file.keeps_bytes() {
+            decoder.keep_bytes();
+        }
         Ok(Self { layout, content, decoder, ended: false })
     }
 

@@ -10,12 +10,12 @@ use object_store::path::Path;
 
 use super::log::{CommitLog, LogEnd, Since, folders, pack};
 use super::record::{Author, Change, Commit, CommitTimes, TableFile};
+use crate::connector::filesystem::file_format::FileFormat;
 use crate::connector::filesystem::partition::commit::PartitionCommit;
 use crate::connector::filesystem::sink::name_limits::check_length;
 use crate::connector::filesystem::sink::writer::{Prepared, STAGING, Staged, join};
 use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::connector::{CommitId, Committable};
-use crate::format::Format;
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Generation, OperatorId, Result};
 
@@ -26,7 +26,7 @@ const MOVES_AT_ONCE: usize = 8;
 pub(crate) struct Committer<'a> {
     pub(crate) root: &'a TableRoot,
     pub(crate) sink: OperatorId,
-    pub(crate) format: Format,
+    pub(crate) format: FileFormat,
     /// The partition commit policy, if any.
     pub(crate) partitions: Option<&'a PartitionCommit>,
     /// The current wall-clock time.

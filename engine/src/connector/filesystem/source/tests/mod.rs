@@ -1,6 +1,8 @@
 //! Tests of reading tables.
 
+mod details;
 mod layout;
+mod messages;
 mod parquet_times;
 mod pieces;
 mod pushdown;

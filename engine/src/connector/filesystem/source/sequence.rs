@@ -1,0 +1,198 @@
+//! Reads all files of a table one after another, as a single split.
+//!
+//! A retraction must not overtake the row that it retracts, so files of changes have one reader,
+//! whatever the parallelism is. The split's position holds the splits of the unfinished files.
+
+use std::borrow::Borrow;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+
+use super::FilesystemSource;
+use crate::connector::position_version::versioned;
+use crate::connector::{
+    Divisible, PieceSize, Pieces, Read, RowDetails, Source, Split, SplitReader, SplitState, Watch,
+};
+use crate::{Error, Result};
+
+/// The newest version of the position that this release reads.
+const VERSION: u64 = 1;
+/// The id of the split. No file path begins with a slash.
+const ALL_FILES: &str = "/all files";
+
+/// A table whose files are read in order.
+#[derive(Debug)]
+pub(crate) struct FileSequence(Arc<FilesystemSource>);
+
+impl FileSequence {
+    pub(crate) fn new(files: Arc<FilesystemSource>) -> Self {
+        Self(files)
+    }
+}
+
+#[async_trait]
+impl Source for FileSequence {
+    fn bounded(&self) -> bool {
+        self.0.bounded()
+    }
+
+    fn waits(&self) -> bool {
+        !self.bounded()
+    }
+
+    fn split_name(&self, _id: &str) -> String {
+        self.0.options.path.clone()
+    }
+
+    async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
+        let mut files = self.0.splits(1).await?;
+        files.sort_by_cached_key(FilesystemSource::rank_of);
+        let entries: Vec<_> = files.iter().map(entry).collect();
+        Ok(vec![Split { id: ALL_FILES.to_owned(), position: print(&entries) }])
+    }
+
+    async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
+        let mut files: Vec<_> =
+            parse(&split.position)?.into_iter().map(SplitState::unread).collect();
+        let watch = self.0.watch(&mut files)?;
+        Ok(Box::new(SequenceReader {
+            source: Arc::clone(&self.0),
+            current: None,
+            queue: files.into_iter().map(|file| queued(file.split)).collect(),
+            appended: VecDeque::new(),
+            pieces: None,
+            watch,
+            look: None,
+            skipped_rows: 0,
+        }))
+    }
+}
+
+/// Encodes the split of a file. A position is needed after each batch, and may list thousands of
+/// files, so those in the queue are encoded only once.
+fn entry(file: &Split) -> String {
+    json!([file.id, file.position]).to_string()
+}
+
+fn print(entries: &[impl Borrow<str>]) -> String {
+    format!(r#"{{"version":{VERSION},"files":[{}]}}"#, entries.join(","))
+}
+
+fn queued(file: Split) -> (String, Split) {
+    (entry(&file), file)
+}
+
+fn parse(position: &str) -> Result<Vec<Split>> {
+    const WHAT: &str = "the position in a sequence of files";
+    let split = |file: &Value| {
+        let part = |index: usize| file.get(index)?.as_str().map(str::to_owned);
+        Some(Split { id: part(0)?, position: part(1)? })
+    };
+    let files = versioned(position, WHAT, VERSION)?
+        .and_then(|position| position.get("files")?.as_array()?.iter().map(split).collect());
+    files.ok_or_else(|| Error::Restore {
+        what: WHAT.to_owned(),
+        reason: "it is not a list of files".to_owned(),
+    })
+}
+
+struct SequenceReader {
+    source: Arc<FilesystemSource>,
+    /// The id of the file that is being read, and its reader.
+    current: Option<(String, Box<dyn SplitReader>)>,
+    /// The files after it, each with its [`entry`]. New files are looked for only if it is empty.
+    queue: VecDeque<(String, Split)>,
+    /// The followed files that have new lines. The watch stores how far they have been cut.
+    appended: VecDeque<Split>,
+    /// Cuts the first of them.
+    pieces: Option<Box<dyn Pieces>>,
+    watch: Option<Arc<dyn Watch>>,
+    /// The pending poll.
+    look: Option<BoxFuture<'static, Result<Vec<Split>>>>,
+    /// The skipped rows of the finished readers.
+    skipped_rows: u64,
+}
+
+impl SequenceReader {
+    /// Opens the next file or piece. Returns `None` at the end of a bounded table. Cancel safe.
+    async fn open_next(&mut self) -> Result<Option<(String, Box<dyn SplitReader>)>> {
+        loop {
+            if let Some((_, file)) = self.queue.front() {
+                let reader = self.source.open(file).await?;
+                return Ok(self.queue.pop_front().map(|(_, file)| (file.id, reader)));
+            }
+            let Some(watch) = self.watch.clone() else { return Ok(None) };
+            if let Some((pieces, file)) = self.pieces.as_mut().zip(self.appended.front()) {
+                let (piece, reader) = pieces.next().await?;
+                watch.cut(&file.id, &pieces.position(), pieces.has_more());
+                if !pieces.has_more() {
+                    self.pieces = None;
+                    self.appended.pop_front();
+                }
+                return Ok(Some((piece.id, reader)));
+            }
+            if let Some(file) = self.appended.front() {
+                let size = PieceSize { readers: 1, bytes: PieceSize::BYTES };
+                self.pieces = Some(self.source.pieces(file, size).await?);
+                continue;
+            }
+            let look = || {
+                let watch = Arc::clone(&watch);
+                async move { watch.look().await }.boxed()
+            };
+            let found = self.look.get_or_insert_with(look).await;
+            self.look = None;
+            let found = found?;
+            watch.add(&found);
+            if watch.follows() {
+                self.appended.extend(found);
+            } else {
+                self.queue.extend(found.into_iter().map(queued));
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl SplitReader for SequenceReader {
+    async fn read(&mut self) -> Result<Read> {
+        loop {
+            if let Some((_, reader)) = &mut self.current {
+                match reader.read().await? {
+                    Read::End => self.skipped_rows += reader.skipped_rows(),
+                    rows => return Ok(rows),
+                }
+                self.current = None;
+            }
+            self.current = self.open_next().await?;
+            if self.current.is_none() {
+                return Ok(Read::End);
+            }
+        }
+    }
+
+    fn take_details(&mut self) -> RowDetails {
+        self.current.as_mut().map(|(_, reader)| reader.take_details()).unwrap_or_default()
+    }
+
+    fn position(&self) -> String {
+        let current = self.current.iter();
+        let current = current.map(|(id, it)| Split { id: id.clone(), position: it.position() });
+        let unknown = self.watch.iter().flat_map(|watch| watch.splits());
+        let changing: Vec<_> = unknown.chain(current).map(|split| entry(&split)).collect();
+        let entries = changing.iter().chain(self.queue.iter().map(|(entry, _)| entry));
+        print(&entries.map(String::as_str).collect::<Vec<_>>())
+    }
+
+    fn skipped_rows(&self) -> u64 {
+        self.skipped_rows + self.current.as_ref().map_or(0, |(_, reader)| reader.skipped_rows())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.current.as_ref().map_or(0, |(_, reader)| reader.memory_bytes())
+    }
+}
