@@ -71,6 +71,10 @@ impl Settings {
         self.0.values.get(name).map(|(_, value)| value.as_str())
     }
 
+    fn number(&self, name: &str) -> Option<i64> {
+        self.get(name)?.parse().ok()
+    }
+
     /// Returns the brokers, for messages.
     pub(crate) fn brokers(&self) -> String {
         self.redact(self.get("bootstrap.servers").unwrap_or_default())
@@ -80,7 +84,7 @@ impl Settings {
     pub(super) fn producer_config(&self) -> ClientConfig {
         let mut config = self.config(Role::Producer, PRODUCER_DEFAULTS);
         // As in Java, properties that rule out idempotence turn it off, unless it is asked for.
-        let number = |name| self.get(name).and_then(|value| value.parse::<i64>().ok());
+        let number = |name| self.number(name);
         let is_ruled_out = number("acks").is_some_and(|acks| acks != -1)
             || number("retries") == Some(0)
             || number("max.in.flight.requests.per.connection").is_some_and(|count| count > 5);
@@ -95,6 +99,10 @@ impl Settings {
         let mut config = self.config(Role::Consumer, CONSUMER_DEFAULTS);
         config.set("enable.auto.commit", "false").set("enable.auto.offset.store", "false");
         config.set("auto.offset.reset", "error").set("allow.auto.create.topics", "false");
+        // librdkafka refuses a limit for fetches that is below its limit for requests.
+        if let Some(bytes) = self.number("fetch.max.bytes").filter(|bytes| *bytes < 1_000_000) {
+            config.set("message.max.bytes", bytes.to_string());
+        }
         config
     }
 
@@ -114,6 +122,10 @@ impl Settings {
                 config.set(*name, value);
             }
         }
+        // Java takes the larger of the two, and librdkafka refuses them.
+        let limit = config.get("reconnect.backoff.max.ms").and_then(|it| it.parse().ok());
+        let backoff = self.number("reconnect.backoff.ms").unwrap_or(100);
+        config.set("reconnect.backoff.max.ms", backoff.max(limit.unwrap_or(0)).to_string());
         let is_debugged = self.get("debug").is_some();
         config.set_log_level(if is_debugged {
             RDKafkaLogLevel::Debug

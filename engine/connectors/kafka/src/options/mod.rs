@@ -69,6 +69,7 @@ pub(crate) const PROPERTIES: &[OptionSpec] = &[
     secret("properties.sasl.jaas.config", "The user and password for SASL, in Java's notation."),
     secret("properties.ssl.keystore.key", "The client's private key, as PEM text."),
     secret("properties.*key.pem", "The same, under librdkafka's name `ssl.key.pem`."),
+    secret("properties.*user.info", "The login at a schema registry. It is ignored here."),
     secret("properties.*password", "A password, such as `sasl.password` or `ssl.key.password`."),
     OptionSpec::new(
         "properties.*",

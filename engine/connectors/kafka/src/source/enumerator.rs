@@ -17,7 +17,7 @@ use super::offsets::initial_positions;
 use super::position::Position;
 use super::reader::KafkaReader;
 use super::scan::{Bound, Scan};
-use crate::client::{ClientResult, Cluster, PartitionId, Settings};
+use crate::client::{ClientError, ClientErrorKind, ClientResult, Cluster, PartitionId, Settings};
 use crate::table::{KafkaTable, TableKind, Topics};
 
 /// Creates the source of a table.
@@ -55,8 +55,15 @@ impl KafkaEnumerator {
         let positions = Cluster::ask(&settings, move |cluster| {
             let action = |what: &str| format!("read {what} at {}", own_settings.brokers());
             let partitions = partitions(cluster, &topics, action)?;
-            initial_positions(cluster, &own_settings, &scan, &partitions)
-                .map_err(|error| error.during(action(&topics.to_string())))
+            initial_positions(cluster, &own_settings, &scan, &partitions).map_err(|error| {
+                let error = error.during(action(&topics.to_string()));
+                // A matching topic was deleted after it had been listed.
+                if error.kind() == ClientErrorKind::Missing && matches!(topics, Topics::Pattern(_))
+                {
+                    return ClientError::new(ClientErrorKind::Transient, error.to_string());
+                }
+                error
+            })
         });
         Ok(positions.await?.iter().map(Position::to_split).collect())
     }

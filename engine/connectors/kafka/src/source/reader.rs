@@ -25,6 +25,8 @@ struct Partition {
     is_caught_up: bool,
     /// Whether a problem has been logged since the latest message.
     has_warned: bool,
+    /// Whether no message may be taken yet, because the topic may be another than the position's.
+    awaits_id: bool,
 }
 
 /// The result of work that outlives a call of `read`.
@@ -87,6 +89,7 @@ impl KafkaReader {
                         consumer.assign(split, id, *offset)?;
                     }
                     (partition.stop, partition.may_have_more) = (None, false);
+                    partition.awaits_id = partition.position.topic_id.is_some();
                 }
                 self.consumer = Some(consumer);
             }
@@ -130,8 +133,11 @@ impl KafkaReader {
             return Err(failure.into());
         }
         let mut recreated = None;
-        for (split, Partition { position, .. }) in self.partitions.iter_mut().enumerate() {
-            if let Some(id) = news.topic_ids.get(&*position.partition.topic)
+        for (split, Partition { position, awaits_id, .. }) in self.partitions.iter_mut().enumerate()
+        {
+            let id = news.topic_ids.get(&*position.partition.topic);
+            *awaits_id &= id.is_none() && !news.has_settled;
+            if let Some(id) = id
                 && position.topic_id.get_or_insert_with(|| id.clone()) != id
                 && !position.has_ended()
             {
@@ -180,6 +186,8 @@ impl KafkaReader {
                 return Ok(None);
             } else if position.has_ended() {
                 return Ok(Some(self.empty_fetch(split)));
+            } else if self.partitions[split].awaits_id {
+                break;
             }
             let (contents, limit) = (self.contents, position.end.unwrap_or(i64::MAX));
             let taken = self.consumer.as_mut().and_then(|it| it.take(split, contents, limit));
@@ -247,6 +255,7 @@ impl SourceReader for KafkaReader {
             consumer.assign(self.partitions.len(), &position.partition, position.offset)?;
         }
         self.partitions.push(Partition {
+            awaits_id: position.topic_id.is_some(),
             position,
             stop: None,
             may_have_more: false,

@@ -153,6 +153,19 @@ async fn specific_offsets_include_the_start_and_exclude_the_end() {
 }
 
 #[tokio::test]
+async fn values_that_only_java_accepts_together_do_not_stop_the_client() {
+    let broker = broker_with(&[ROW]);
+    let options = [
+        EARLIEST,
+        BOUNDED,
+        ("properties.group.id", ""),
+        ("properties.fetch.max.bytes", "4096"),
+        ("properties.reconnect.backoff.ms", "2000"),
+    ];
+    assert_eq!(read_all(&*source(&broker.address(), &options, &[]).unwrap()).await, ["1 2"]);
+}
+
+#[tokio::test]
 async fn the_next_job_starts_at_the_committed_checkpoint() {
     let broker = broker_with(&[ROW; 2]);
     let group = ("properties.group.id", "g");

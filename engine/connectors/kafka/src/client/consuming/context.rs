@@ -29,6 +29,8 @@ pub(crate) struct News {
     pub(crate) failure: Option<ClientError>,
     /// The id of each topic. It changes if the topic is deleted and created again.
     pub(crate) topic_ids: BTreeMap<String, String>,
+    /// Whether the brokers have had time to report ids. Those before Kafka 2.8 have none.
+    pub(crate) has_settled: bool,
 }
 
 pub(super) struct Context {
@@ -62,7 +64,7 @@ impl Context {
         self.report(|news| news.failure = news.failure.take().or(Some(error)));
     }
 
-    fn report(&self, change: impl FnOnce(&mut News)) {
+    pub(super) fn report(&self, change: impl FnOnce(&mut News)) {
         change(&mut lock(&self.news));
         self.has_news.store(true, Ordering::Release);
         self.wake.notify_one();

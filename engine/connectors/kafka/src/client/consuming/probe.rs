@@ -34,6 +34,7 @@ pub(super) struct Probe<'a> {
     /// When the latest warning was logged, if the latest probe failed.
     warned_at: Option<Instant>,
     denied_since: Option<Instant>,
+    first_success: Option<Instant>,
     missing_since: BTreeMap<PartitionId, Instant>,
 }
 
@@ -47,6 +48,7 @@ impl<'a> Probe<'a> {
             timeout,
             warned_at: None,
             denied_since: None,
+            first_success: None,
             missing_since: BTreeMap::new(),
         }
     }
@@ -105,7 +107,12 @@ impl<'a> Probe<'a> {
     }
 
     fn succeed(&mut self, partition: &PartitionId) {
-        self.client.context().diagnostics.clear();
+        let context = self.client.context();
+        context.diagnostics.clear();
+        let has_settled = self.first_success.get_or_insert_with(Instant::now).elapsed() >= INTERVAL;
+        if has_settled && !lock(&context.news).has_settled {
+            context.report(|news| news.has_settled = true);
+        }
         self.denied_since = None;
         if self.warned_at.take().is_some() && self.missing_since.is_empty() {
             tracing::info!("topic {} can be read again", partition.topic);

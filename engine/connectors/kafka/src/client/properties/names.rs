@@ -84,7 +84,14 @@ const RANGES: &[(&str, i64, i64)] = &[
 ];
 
 /// Properties that have no effect here, with the reason. A name that ends in a dot is a prefix.
-const IGNORED: [(&str, &str); 5] = [
+const IGNORED: [(&str, &str); 8] = [
+    ("set 'sink.transactional-id-prefix' instead", "transactional.id"),
+    ("set 'scan.topic-partition-discovery.interval' instead", "partition.discovery.interval.ms"),
+    (
+        "a schema registry is configured with the options of the format",
+        "auto.register.schemas basic.auth.credentials.source basic.auth.user.info \
+         schema.registry.url specific.avro.reader use.latest.version",
+    ),
     (
         "only the Java client has it",
         "auto.include.jmx.reporter compression.gzip.level compression.lz4.level \
@@ -119,10 +126,8 @@ const IGNORED: [(&str, &str); 5] = [
 ];
 
 /// Properties that would change the result if they were ignored, with the advice.
-const REFUSED: [(&str, &str); 6] = [
-    ("set 'sink.transactional-id-prefix' instead", "transactional.id"),
+const REFUSED: [(&str, &str); 4] = [
     ("set 'sink.partitioner' instead", "partitioner.class partitioner.ignore.keys"),
-    ("set 'scan.topic-partition-discovery.interval' instead", "partition.discovery.interval.ms"),
     (
         "OAUTHBEARER is not available; use PLAIN, SCRAM or mutual TLS",
         "enable.sasl.oauthbearer.unsecure.jwt sasl.oauthbearer.",

@@ -96,7 +96,16 @@ impl Translation {
         role: Role,
         text: String,
     ) -> OptionResult<()> {
+        if own == "group.id" && text.is_empty() {
+            return Ok(());
+        }
         let value = match text.parse::<i64>() {
+            _ if own == "auto.offset.reset" => match text.as_str() {
+                "smallest" | "beginning" => "earliest".to_owned(),
+                "largest" | "end" => "latest".to_owned(),
+                "error" => "none".to_owned(),
+                _ => text,
+            },
             _ if is_secret(name) || matches!(own, "group.id" | "client.id" | "client.rack") => text,
             Ok(bytes) if name == "buffer.memory" => names::clamp(own, bytes / 1024).to_string(),
             Ok(number) => names::clamp(own, number).to_string(),
