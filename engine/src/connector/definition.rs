@@ -75,6 +75,11 @@ pub trait Connector: Debug + Send + Sync {
         &[]
     }
 
+    /// Returns the formats that those options may name beside the message formats.
+    fn own_formats(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Returns the metadata columns of a table with these options, those of its format included.
     fn metadata(&self, _options: &Values) -> Vec<MetadataColumn> {
         Vec::new()
@@ -113,10 +118,12 @@ pub trait Connector: Debug + Send + Sync {
         Err(OptionError::new(OptionSubject::Connector, message))
     }
 
-    /// Returns whether an option says *which* data the table has. Only those options feed operator
-    /// ids, so a stopped job resumes after a change of the others, such as a password.
+    /// Returns whether an option says *which* data the table has, as a topic does. A stopped job
+    /// does not resume after a change of such an option. No other option feeds an operator id.
+    ///
+    /// Checkpoints depend on the answer, so it must not change for an option that was released.
     fn identifies_data(&self, _key: &str) -> bool {
-        true
+        false
     }
 
     /// Returns warnings about a valid table, such as options that are ignored.

@@ -1,5 +1,14 @@
 //! Connectors: the sources that read tables and the sinks that write them.
 //!
+//! # Declaring a connector
+//!
+//! Implement [`Connector`]. It declares the options and metadata columns, validates a table, and
+//! creates its source and sink. List it in `BUILT_IN` in `registry/mod.rs`, or [`register`] it from
+//! another crate. [`values`] is a small example of a source, and [`blackhole`] of a sink.
+//!
+//! The registry checks the keys of a table's options, and accepts [`SOURCE_OPTIONS`] and
+//! [`SINK_OPTIONS`] for every connector. [`TableLayout`] finds the metadata columns in a schema.
+//!
 //! # Writing a source
 //!
 //! Implement [`Source`] and [`SplitReader`]. The master calls [`Source::splits`] when a job starts
@@ -11,6 +20,10 @@
 //! [`Divisible`] and [`Watch`] are optional. They let several subtasks share one split, and let an
 //! unbounded source discover new splits.
 //!
+//! If splits never end and one reader must wait for many of them, implement [`SplitEnumerator`] and
+//! [`SourceReader`] instead, and pass the enumerator to [`enumerated()`]. Either kind of reader
+//! reports retractions and malformed input in [`RowDetails`].
+//!
 //! # Writing a sink
 //!
 //! Implement [`Sink`] and [`SinkWriter`], which form a two-phase commit:
@@ -21,11 +34,6 @@
 //! 3. Once the checkpoint is complete, one committer calls [`Sink::commit`] with the committables
 //!    of all subtasks. The call can be repeated after a failure, so it must be idempotent.
 //! 4. If the job is restored from an older checkpoint, [`Sink::roll_back`] undoes later commits.
-//!
-//! # Registering a connector
-//!
-//! Implement [`Connector`] and list it in `BUILT_IN` in `registry/mod.rs`, or [`register`] it from
-//! another crate. [`values`] is a small example of a source, and [`blackhole`] of a sink.
 
 pub mod blackhole;
 pub mod datagen;
@@ -70,7 +78,7 @@ pub use options::{
 };
 pub use registry::{
     AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,
-    describe, enforces, is_read_once, named, names, overlap, register, sink, source,
+    data_identity, describe, enforces, is_read_once, named, names, overlap, register, sink, source,
     supplies_positions, validate,
 };
 

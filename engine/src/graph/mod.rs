@@ -51,6 +51,10 @@ use crate::{Opaque, OperatorId, StageId};
 /// The table option that selects the kinds of changes in a changelog file: `all` or `upsert`.
 pub(crate) const CHANGELOG_MODE_OPTION: &str = "changelog.mode";
 
+/// The option in which the planner says which data a source or a sink has, such as a topic. The id
+/// of a source depends on it, so that its positions are never restored for other data.
+pub const DATA_IDENTITY: &str = "data identity";
+
 /// A DAG of stages. Stages are in topological order: every edge leads to a later stage.
 #[derive(Debug, Clone)]
 pub struct JobGraph {

@@ -198,6 +198,10 @@ impl Connector for Filesystem {
         super::is_read_once(options)
     }
 
+    fn own_formats(&self) -> &'static [&'static str] {
+        &["parquet"]
+    }
+
     fn can_overwrite(&self) -> bool {
         true
     }

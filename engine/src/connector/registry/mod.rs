@@ -94,6 +94,21 @@ pub fn accepted_options(
     named(connector).map_or_else(Vec::new, |connector| keys::accepted(connector, options))
 }
 
+/// Returns the options that [identify a table's data](Connector::identifies_data), or `None` if it
+/// has none. Secret options are never among them. Operator ids depend on this text.
+#[must_use]
+pub fn data_identity(connector: &str, options: &BTreeMap<String, String>) -> Option<String> {
+    let connector = named(connector)?;
+    let declared = keys::declared(connector, options);
+    let is_public = |key: &str| {
+        let mut matching = declared.iter().filter(|option| option.matches(key)).peekable();
+        matching.peek().is_some() && matching.all(|option| !option.spec.is_secret)
+    };
+    let chosen = options.iter().filter(|(key, _)| connector.identifies_data(key) && is_public(key));
+    let pairs: Vec<_> = chosen.map(|(key, value)| format!("'{key}' = '{value}'")).collect();
+    (!pairs.is_empty()).then(|| pairs.join(", "))
+}
+
 /// A summary of a table's [`Capabilities`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectorInfo {

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use datafusion::physical_expr::expressions::Column;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::{
-    ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkTarget, Term,
-    canonical_type, hash_of, lineages, structural_ids,
+    ChangelogMode, DATA_IDENTITY, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec,
+    SinkTarget, Term, canonical_type, hash_of, lineages, structural_ids,
 };
 use rainstorm_engine::migration::release_0_1_0;
 use rainstorm_engine::wording::expression_sql;
@@ -67,7 +67,7 @@ pub(crate) enum Role {
     Source,
     /// The operator's name.
     Operator(String),
-    /// The path of the table, if the rows are stored.
+    /// The path or the data identity of the table, if the rows are stored.
     Sink(Option<String>),
 }
 
@@ -110,7 +110,7 @@ impl Outline {
             let retracting = ports.iter().flatten().filter(|input| input.retracts);
             Part {
                 structure: OperatorKey(structure),
-                by_names: OperatorKey(by_names),
+                by_names: OperatorKey(if has_data_identity(node) { structure } else { by_names }),
                 updates: retracting.map(|input| Updates::of(input, &nodes)).collect(),
                 stored: match &node.kind {
                     NodeKind::Operator(operator) => stored_columns(operator, &ports),
@@ -145,10 +145,11 @@ impl Part {
         let (role, title, clauses) = match &node.kind {
             NodeKind::Source(source) => {
                 let filters: Vec<_> = source.filters.iter().map(expression_sql).collect();
-                let clauses = vec![
+                let mut clauses = vec![
                     ("name", source.table.clone()),
                     ("WHERE condition", filters.join(" AND ")),
                 ];
+                clauses.extend(source.options.get(DATA_IDENTITY).map(|it| ("data", it.clone())));
                 (Role::Source, table_title(&source.table), clauses)
             }
             NodeKind::Operator(operator) => {
@@ -158,7 +159,9 @@ impl Part {
             }
             NodeKind::Sink(sink) => {
                 let path = match &sink.target {
-                    SinkTarget::Connector { options, .. } => options.get("path"),
+                    SinkTarget::Connector { options, .. } => {
+                        options.get(DATA_IDENTITY).or_else(|| options.get("path"))
+                    }
                     SinkTarget::Client => None,
                 };
                 let path = path.map(|path| path.trim_end_matches('/').to_owned());
@@ -173,6 +176,11 @@ impl Part {
     pub(crate) fn is_sink(&self) -> bool {
         matches!(self.role, Role::Sink(_))
     }
+}
+
+/// Returns whether a node is a source whose name alone does not say which data it reads.
+fn has_data_identity(node: &Node<'_>) -> bool {
+    matches!(node.kind, NodeKind::Source(source) if source.options.contains_key(DATA_IDENTITY))
 }
 
 pub(crate) fn table_title(table: &str) -> String {
