@@ -19,7 +19,7 @@ use crate::catalog::{
 use crate::parse::pin::{Pin, has_pin};
 use crate::query;
 use crate::session::Session;
-use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show};
+use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, Metadata, NameFilter, Show};
 use crate::types::{identifier_sql, type_sql};
 
 /// The newest version of the stored catalog's format. Version 2 adds dialects and time zones.
@@ -111,6 +111,7 @@ pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
     let extras = |column: &Column| match &column.kind {
         ColumnKind::Physical => String::new(),
         ColumnKind::Computed(expr) => format!("AS {expr}"),
+        ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };
     let key = |column: &Column| {
         let is_key = table.primary_key.contains(&column.name);
@@ -230,15 +231,22 @@ impl TableDefinition {
 
 fn column_sql(column: &Column) -> String {
     let name = identifier_sql(&column.name);
+    let typed =
+        format!("{name} {}{}", column.declared, if column.nullable { "" } else { " NOT NULL" });
     let mut sql = match &column.kind {
         ColumnKind::Computed(expr) => format!("{name} AS {expr}"),
-        ColumnKind::Physical if column.nullable => format!("{name} {}", column.declared),
-        ColumnKind::Physical => format!("{name} {} NOT NULL", column.declared),
+        ColumnKind::Physical => typed,
+        ColumnKind::Metadata(metadata) => format!("{typed} {}", metadata_sql(metadata)),
     };
     if let Some(comment) = &column.comment {
         let _ = write!(sql, " COMMENT {}", text_sql(comment));
     }
     sql
+}
+
+fn metadata_sql(Metadata { from, is_virtual }: &Metadata) -> String {
+    let from = from.as_ref().map_or_else(String::new, |key| format!(" FROM {}", text_sql(key)));
+    format!("METADATA{from}{}", if *is_virtual { " VIRTUAL" } else { "" })
 }
 
 impl ViewDefinition {

@@ -153,6 +153,16 @@ pub struct CreateMode {
     pub temporary: bool,
 }
 
+/// The METADATA clause of a column.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Metadata {
+    /// The key after FROM. Without it, the column's name is the key.
+    pub from: Option<String>,
+    /// VIRTUAL: whether INSERT leaves the column out.
+    pub is_virtual: bool,
+}
+
 /// CREATE TABLE.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CreateTable {
@@ -168,7 +178,7 @@ pub struct CreateTable {
     pub primary_key: Vec<Ident>,
     /// PARTITIONED BY.
     pub partitioned_by: Vec<Ident>,
-    /// The options in WITH.
+    /// The options in WITH, and then those of LIKE.
     pub options: Vec<TableOption>,
     /// LIKE.
     pub like: Option<Ident>,
@@ -181,13 +191,13 @@ pub struct CreateTable {
 pub struct ColumnClause {
     /// The name.
     pub name: Ident,
-    /// Whether the column is physical or computed.
+    /// Whether the column is physical, computed or metadata.
     pub kind: ColumnClauseKind,
     /// COMMENT.
     pub comment: Option<String>,
 }
 
-/// The definition of a physical or a computed column.
+/// The definition of a column.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "there are few of them, and none on a hot path")]
 pub enum ColumnClauseKind {
@@ -202,6 +212,17 @@ pub enum ColumnClauseKind {
     },
     /// `name AS expression`.
     Computed(Expr),
+    /// `name TYPE [NOT NULL] METADATA [FROM 'key'] [VIRTUAL]`.
+    Metadata {
+        /// The type.
+        data_type: DataType,
+        /// The type as declared.
+        declared: String,
+        /// Whether the column is nullable.
+        nullable: bool,
+        /// The key, and whether the column is virtual.
+        metadata: Metadata,
+    },
 }
 
 /// A `'key' = 'value'` option in WITH or in a hint.
@@ -286,4 +307,92 @@ pub struct ParsedStatement {
     pub statement: Statement,
     /// The span from its first token to its last.
     pub span: Span,
+}
+
+/// How LIKE treats a [part](LikeFeature) of the other table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LikeStrategy {
+    Including,
+    Excluding,
+    /// It is copied, unless the new table has a column of the same name.
+    Overwriting,
+}
+
+impl LikeStrategy {
+    pub(crate) const EACH: [Self; 3] = [Self::Including, Self::Excluding, Self::Overwriting];
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Including => "INCLUDING",
+            Self::Excluding => "EXCLUDING",
+            Self::Overwriting => "OVERWRITING",
+        }
+    }
+}
+
+/// A part of a table that LIKE can copy. Its strategy is among [`CreateTable::options`], because
+/// that struct can get no new field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LikeFeature {
+    All,
+    Constraints,
+    Distribution,
+    Generated,
+    Metadata,
+    Options,
+    Partitions,
+    Watermarks,
+}
+
+impl LikeFeature {
+    pub(crate) const EACH: [Self; 8] = [
+        Self::All,
+        Self::Constraints,
+        Self::Distribution,
+        Self::Generated,
+        Self::Metadata,
+        Self::Options,
+        Self::Partitions,
+        Self::Watermarks,
+    ];
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::All => "ALL",
+            Self::Constraints => "CONSTRAINTS",
+            Self::Distribution => "DISTRIBUTION",
+            Self::Generated => "GENERATED",
+            Self::Metadata => "METADATA",
+            Self::Options => "OPTIONS",
+            Self::Partitions => "PARTITIONS",
+            Self::Watermarks => "WATERMARKS",
+        }
+    }
+
+    /// Returns the key of the option that holds its strategy.
+    pub(crate) fn key(self) -> String {
+        format!("the LIKE option {}", self.word())
+    }
+
+    pub(crate) fn allows(self, strategy: LikeStrategy) -> bool {
+        strategy != LikeStrategy::Overwriting
+            || matches!(self, Self::Generated | Self::Metadata | Self::Options | Self::Watermarks)
+    }
+}
+
+impl CreateTable {
+    /// Returns how LIKE treats a part of the other table.
+    pub(crate) fn like_strategy(&self, feature: LikeFeature) -> LikeStrategy {
+        let given = |feature: LikeFeature| {
+            let option = self.options.iter().find(|option| option.key == feature.key())?;
+            LikeStrategy::EACH.into_iter().find(|strategy| strategy.word() == option.value)
+        };
+        given(feature).or_else(|| given(LikeFeature::All)).unwrap_or(LikeStrategy::Including)
+    }
+
+    /// Returns the options in WITH.
+    pub(crate) fn with_options(&self) -> impl Iterator<Item = &TableOption> {
+        let keys = LikeFeature::EACH.map(LikeFeature::key);
+        self.options.iter().filter(move |option| !keys.contains(&option.key))
+    }
 }

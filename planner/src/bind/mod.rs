@@ -13,6 +13,7 @@ mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
+mod metadata;
 mod pinned;
 mod probe;
 mod relation;
@@ -58,8 +59,7 @@ pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
 use crate::catalog::{
-    CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,
-    followed,
+    CatalogTable, ColumnKind, Relation, TableDefinition, ViewDefinition, followed,
 };
 use crate::coerce::decimals::DecimalOperations;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
@@ -70,7 +70,7 @@ use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
 use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::stream::{Pinned, Results, WINDOW_COLUMNS, derive, plan_of};
-use crate::types::{coarser_unit, with_declared_digits};
+use crate::types::coarser_unit;
 use crate::visit::check_cancelled;
 
 /// Binds a query. Tables become scans, and views are inlined.
@@ -280,8 +280,9 @@ impl<'a> Binder<'a> {
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
         let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
-        let lines = table.ordered_lines().map(Arc::new);
-        let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
+        let read = Arc::new(table.for_source().map_err(fail)?);
+        let lines = read.ordered_lines().map(Arc::new);
+        let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened =
             table.physical_columns().any(|column| coarser_unit(&column.declared).is_some());
@@ -296,15 +297,17 @@ impl<'a> Binder<'a> {
         } else if lines.is_some() {
             scan = changelog::rows(scan, self.context.functions)?;
         }
-        if shortened {
-            let columns = table.physical_columns().map(|column| self.declared(column));
-            scan = scan.project(columns.collect::<Result<Vec<_>>>()?)?;
+        if shortened || table.columns.iter().any(|column| column.metadata_key().is_some()) {
+            let given = table.columns.iter().filter(|column| !column.is_computed());
+            let columns = given.map(|column| self.declared(column, scan.schema()));
+            let columns = columns.collect::<Result<Vec<_>>>()?;
+            scan = scan.project(columns)?;
         }
         let scan = scan.build()?;
         let mut columns = Vec::with_capacity(table.columns.len());
         for column in &table.columns {
             columns.push(match &column.kind {
-                ColumnKind::Physical => physical(&column.name),
+                ColumnKind::Physical | ColumnKind::Metadata(_) => physical(&column.name),
                 ColumnKind::Computed(expr) => {
                     self.expression(expr, scan.schema())?.alias(&column.name)
                 }
@@ -326,14 +329,6 @@ impl<'a> Binder<'a> {
             plan = self.with_watermark(plan, time, expr)?;
         }
         Ok(Arc::new(PlannedRelation::new(plan)))
-    }
-
-    /// Returns a physical column truncated to its declared precision, which the values from a
-    /// connector may exceed.
-    fn declared(&self, column: &TableColumn) -> Result<Expr> {
-        let read = physical(&column.name);
-        let value = with_declared_digits(read.clone(), &column.declared, self.context.functions)?;
-        Ok(if value == read { read } else { value.alias(&column.name) })
     }
 
     fn view(&self, view: &ViewDefinition) -> Result<Arc<dyn TableSource>> {

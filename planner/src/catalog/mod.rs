@@ -1,5 +1,6 @@
 //! The catalog: definitions of tables, views and SQL functions.
 
+mod metadata;
 mod source;
 mod system;
 
@@ -10,8 +11,8 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{
-    DEAD_LETTER_TABLE, ErrorPolicy, POSITIONS, SourceMode, TableOptions, capabilities, dialect_of,
-    supplies_positions,
+    Connector, DEAD_LETTER_TABLE, ErrorPolicy, POSITIONS, SourceMode, TableOptions, capabilities,
+    dialect_of, supplies_positions,
 };
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
@@ -21,7 +22,7 @@ use sqlparser::ast::{Expr, Query};
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
-use crate::statement::{ObjectKind, TableOption};
+use crate::statement::{Metadata, ObjectKind, TableOption};
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +59,7 @@ pub struct Column {
     pub declared: String,
     /// Whether the column is nullable.
     pub nullable: bool,
-    /// Whether the column is physical or computed.
+    /// Whether the column is physical, computed or metadata.
     pub kind: ColumnKind,
     /// COMMENT.
     pub comment: Option<String>,
@@ -69,8 +70,10 @@ pub struct Column {
 pub enum ColumnKind {
     /// The connector reads and writes the column.
     Physical,
-    /// The column is computed from the physical columns and cannot be written.
+    /// The column is computed from the physical and metadata columns and cannot be written.
     Computed(Opaque<Expr>),
+    /// The connector has the value beside the row, as it has the offset of a message.
+    Metadata(Metadata),
 }
 
 /// Returns whether the options describe an upsert table.
@@ -101,7 +104,7 @@ impl TableDefinition {
     pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expr> {
         let computed = self.columns.iter().filter_map(|column| match &column.kind {
             ColumnKind::Computed(expr) => Some(&**expr),
-            ColumnKind::Physical => None,
+            ColumnKind::Physical | ColumnKind::Metadata(_) => None,
         });
         computed.chain(self.watermark.iter().map(|(_, expr)| &**expr))
     }
@@ -218,9 +221,14 @@ impl TableDefinition {
 
     /// Returns whether a field that a query does not use can decide that a row is rejected.
     pub(crate) fn checks_unused_fields(&self) -> bool {
-        let computes = self.columns.iter().any(|it| matches!(it.kind, ColumnKind::Computed(_)));
+        let computes = self.columns.iter().any(Column::is_computed);
         let skips = ErrorPolicy::of(&self.options).is_ok_and(|it| it.skips_failing_rows());
         self.has_dead_letters() || (computes && skips)
+    }
+
+    /// Returns whether the table describes the cluster itself.
+    pub(crate) fn is_system(&self) -> bool {
+        self.implementation().is_some_and(Connector::is_system)
     }
 
     /// Returns whether this is an upsert table, whose lines replace earlier lines with the same
@@ -238,7 +246,7 @@ impl TableDefinition {
             for column in &mut Arc::make_mut(&mut table).columns {
                 column.data_type = without_instants(&column.data_type);
             }
-        } else if self.connector == "system" && semantics.zone != Zone::UTC {
+        } else if self.is_system() && semantics.zone != Zone::UTC {
             for column in &mut Arc::make_mut(&mut table).columns {
                 if let DataType::Timestamp(unit, None) = column.data_type {
                     column.data_type = instant_type(unit);
@@ -267,7 +275,11 @@ impl TableDefinition {
 }
 
 impl Column {
-    fn field(&self) -> Field {
+    pub(crate) fn is_computed(&self) -> bool {
+        matches!(self.kind, ColumnKind::Computed(_))
+    }
+
+    pub(crate) fn field(&self) -> Field {
         Field::new(&self.name, self.data_type.clone(), self.nullable)
     }
 }

@@ -85,7 +85,7 @@ pub(crate) fn system_tables() -> &'static Catalog {
 
 /// Returns the unbounded form of `rainstorm.logs`, or `None` for any other table.
 pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> {
-    (table.name == LOGS && table.connector == "system").then(|| {
+    (table.name == LOGS && table.is_system()).then(|| {
         // Its reader supplies the watermark, which lags the clock by this delay.
         let watermark = Some(delayed(IntervalMonthDayNano::new(0, 0, 10_000_000_000)));
         let mut table = TableDefinition { watermark, ..table.clone() };

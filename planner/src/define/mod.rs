@@ -1,6 +1,7 @@
 //! Applies CREATE and DROP to a session's catalogs.
 
 mod function;
+mod like;
 mod table;
 
 use std::sync::Arc;
@@ -145,6 +146,16 @@ impl Definer<'_> {
         layer(session, create.mode.temporary).put_function(Arc::new(function));
         Ok(format!("function {} created", name.value))
     }
+}
+
+/// Returns the connector's warnings about the table that a statement has defined.
+pub(crate) fn warnings(session: &Session, create: &CreateTable) -> Vec<String> {
+    let layer = if create.mode.temporary { &session.temporary } else { &session.catalog };
+    let Some(Relation::Table(table)) = layer.relation(&create.name.value) else {
+        return Vec::new();
+    };
+    let warnings = table.implementation().into_iter().flat_map(|it| it.warnings(&table.options));
+    warnings.map(|warning| format!("table '{}': {warning}", table.name)).collect()
 }
 
 /// Drops a table, view or function.

@@ -1,21 +1,19 @@
 //! Validates CREATE TABLE and builds its definition.
 
-use std::collections::BTreeMap;
-
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::connector::DIALECT;
 use rainstorm_engine::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;
+use super::like::{overwrites, template};
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
-use crate::parse::pin::{Pin, needs_no_pin};
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
-use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, TableOption};
-use crate::table_options::{absolute_url, check_options};
+use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
+use crate::table_options::{absolute_url, check_options, is_path};
 use crate::types::type_sql;
 
 impl Definer<'_> {
@@ -25,7 +23,8 @@ impl Definer<'_> {
         create: &CreateTable,
     ) -> Result<TableDefinition, SqlErrors> {
         let mut table = template(context, create)?;
-        add_columns(context, &mut table, &create.columns)?;
+        add_columns(context, &mut table, create)?;
+        check_copied(context, &mut table, create)?;
         let schema = table.schema();
         let mut errors = Vec::new();
         if !create.primary_key.is_empty() {
@@ -68,16 +67,18 @@ impl Definer<'_> {
             // The options that LIKE copied belong to another connector.
             table.options.clear();
         }
-        for TableOption { key, value, .. } in &create.options {
-            match key.as_str() {
-                "connector" => table.connector.clone_from(value),
-                "path" => {
-                    let url = absolute_url(value, self.base_directory);
-                    table.options.insert(key.clone(), url);
-                }
-                _ => {
-                    table.options.insert(key.clone(), value.clone());
-                }
+        for option in create.with_options() {
+            if option.key == "connector" {
+                table.connector.clone_from(&option.value);
+            } else {
+                table.options.insert(option.key.clone(), option.value.clone());
+            }
+        }
+        // Which options are paths depends on the connector and its formats.
+        for option in &create.options {
+            if is_path(table, &option.key) {
+                let url = absolute_url(&option.value, self.base_directory);
+                table.options.insert(option.key.clone(), url);
             }
         }
         if table.connector.is_empty() {
@@ -90,102 +91,94 @@ impl Definer<'_> {
     }
 }
 
-/// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
-fn template(context: QueryContext<'_>, create: &CreateTable) -> Result<TableDefinition, SqlErrors> {
-    let name = create.name.value.clone();
-    let (temporary, comment) = (create.mode.temporary, create.comment.clone());
-    let Some(like) = &create.like else {
-        return Ok(TableDefinition {
-            name,
-            columns: Vec::new(),
-            watermark: None,
-            primary_key: Vec::new(),
-            partitioned_by: Vec::new(),
-            connector: String::new(),
-            options: BTreeMap::new(),
-            temporary,
-            comment,
-        });
-    };
-    let Some(table) = context.session.table(&like.value) else {
-        let message = format!("there is no table '{}'", like.value);
-        let error = SqlError::at(SqlErrorCode::UnknownTable, like.span, message);
-        let suggestion = suggest(&like.value, context.session.relation_names());
-        return Err(error.with_suggestion(suggestion).into());
-    };
-    let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
-    if table.dialect() != context.semantics().dialect {
-        pin_expressions(&mut copy);
-    }
-    Ok(copy)
-}
-
-/// Makes the expressions of a table keep their meaning in a copy that has another dialect.
-fn pin_expressions(table: &mut TableDefinition) {
-    let pin = Pin { dialect: Some(table.dialect()), zone: None };
-    let computed = table.columns.iter_mut().filter_map(|column| match &mut column.kind {
-        ColumnKind::Computed(expr) => Some(expr),
-        ColumnKind::Physical => None,
-    });
-    for expr in computed.chain(table.watermark.iter_mut().map(|(_, expr)| expr)) {
-        if !needs_no_pin(expr) {
-            *expr = pin.wrap((**expr).clone()).into();
-        }
-    }
-}
-
 fn add_columns(
     context: QueryContext<'_>,
     table: &mut TableDefinition,
-    clauses: &[ColumnClause],
+    create: &CreateTable,
 ) -> Result<(), SqlErrors> {
-    let physical = physical_with(table, clauses);
-    let mut errors = Vec::new();
-    for clause in clauses {
-        if table.columns.iter().any(|column| column.name == clause.name.value) {
-            let message = format!("duplicate column name '{}'", clause.name.value);
-            let code = SqlErrorCode::InvalidStatement;
-            errors.push(SqlError::at(code, clause.name.span, message));
+    let inputs = inputs_of(&table.columns, &create.columns);
+    let (mut errors, mut declared) = (Vec::new(), Vec::new());
+    for clause in &create.columns {
+        let name = &clause.name.value;
+        let known = table.columns.iter().position(|column| column.name == *name);
+        let replaces = known.is_none_or(|index| overwrites(create, clause, &table.columns[index]));
+        if !replaces || declared.contains(&name) {
+            let message = format!("duplicate column name '{name}'");
+            errors.push(SqlError::at(SqlErrorCode::InvalidStatement, clause.name.span, message));
             continue;
         }
-        match column(context, clause, &physical) {
-            Ok(column) => table.columns.push(column),
-            Err(found) => errors.extend(found.0),
+        declared.push(name);
+        match (column(context, clause, &inputs), known) {
+            (Ok(column), Some(index)) => table.columns[index] = column,
+            (Ok(column), None) => table.columns.push(column),
+            (Err(found), _) => errors.extend(found.0),
         }
     }
     SqlErrors::check(errors)
 }
 
-/// Returns the physical columns of a table, including those of additional column clauses.
-fn physical_with(table: &TableDefinition, clauses: &[ColumnClause]) -> Schema {
-    let mut with = TableDefinition { columns: table.columns.clone(), ..table.clone() };
+/// Returns the physical and metadata columns, which computed columns may use.
+fn inputs_of(copied: &[Column], clauses: &[ColumnClause]) -> Schema {
+    let copied = copied.iter().filter(|column| !column.is_computed());
+    let mut fields: Vec<Field> = copied.map(Column::field).collect();
     for clause in clauses {
-        if let ColumnClauseKind::Physical { data_type, declared, nullable } = &clause.kind {
-            with.columns.push(Column {
-                name: clause.name.value.clone(),
-                data_type: data_type.clone(),
-                declared: declared.clone(),
-                nullable: *nullable,
-                kind: ColumnKind::Physical,
-                comment: None,
-            });
+        if let ColumnClauseKind::Physical { data_type, nullable, .. }
+        | ColumnClauseKind::Metadata { data_type, nullable, .. } = &clause.kind
+        {
+            fields.retain(|field| *field.name() != clause.name.value);
+            fields.push(Field::new(&clause.name.value, data_type.clone(), *nullable));
         }
     }
-    (*with.physical_schema()).clone()
+    Schema::new(fields)
+}
+
+/// Checks the expressions that LIKE has copied, if it has left out or replaced some columns.
+fn check_copied(
+    context: QueryContext<'_>,
+    table: &mut TableDefinition,
+    create: &CreateTable,
+) -> Result<(), SqlErrors> {
+    let is_whole = |feature| create.like_strategy(feature) == LikeStrategy::Including;
+    let Some(like) = &create.like else { return Ok(()) };
+    if is_whole(LikeFeature::Generated) && is_whole(LikeFeature::Metadata) {
+        return Ok(());
+    }
+    let refused = |what: &str, errors: SqlErrors| {
+        let why = errors.0.first().map_or("", |error| &error.message);
+        let message = format!("{what} of table '{}' cannot be copied: {why}", like.value);
+        SqlErrors::from(SqlError::at(SqlErrorCode::InvalidStatement, like.span, message))
+    };
+    let inputs = inputs_of(&table.columns, &[]);
+    for copied in &mut table.columns {
+        if let ColumnKind::Computed(expr) = &copied.kind {
+            let kind = ColumnClauseKind::Computed((**expr).clone());
+            let (name, comment) = (Ident::new(&copied.name), copied.comment.clone());
+            *copied = column(context, &ColumnClause { name, kind, comment }, &inputs)
+                .map_err(|errors| refused(&format!("column '{}'", copied.name), errors))?;
+        }
+    }
+    if let Some((time, expr)) = table.watermark.as_ref().filter(|_| create.watermark.is_none()) {
+        watermark(context, &table.schema(), &Ident::new(time), expr)
+            .map_err(|errors| refused("the watermark", errors))?;
+    }
+    Ok(())
 }
 
 fn column(
     context: QueryContext<'_>,
     clause: &ColumnClause,
-    physical: &Schema,
+    inputs: &Schema,
 ) -> Result<Column, SqlErrors> {
     let (data_type, declared, nullable, kind) = match &clause.kind {
         ColumnClauseKind::Physical { data_type, declared, nullable } => {
             (data_type.clone(), declared.clone(), *nullable, ColumnKind::Physical)
         }
+        ColumnClauseKind::Metadata { data_type, declared, nullable, metadata } => {
+            (data_type.clone(), declared.clone(), *nullable, ColumnKind::Metadata(metadata.clone()))
+        }
         ColumnClauseKind::Computed(expr) => {
-            let expr = resolve_expression(context, expr, physical)?;
-            let field = expression_type(context, &expr, physical)?;
+            let expr = resolve_expression(context, expr, inputs)?;
+            let field = expression_type(context, &expr, inputs)?;
             let data_type = field.data_type().clone();
             let declared = type_sql(&data_type);
             (data_type, declared, field.is_nullable(), ColumnKind::Computed(expr.into()))

@@ -6,11 +6,12 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, JoinConstraint, LimitClause, OrderByKind, Query, Select, SetExpr,
-    Spanned, TableFactor, TypedString, Value, Visit, Visitor,
+    Distinct, Expr, GroupByExpr, JoinConstraint, LimitClause, ObjectName, ObjectNamePart,
+    OrderByKind, Query, Select, SetExpr, Spanned, TableFactor, TypedString, Value, Visit, Visitor,
 };
 use sqlparser::tokenizer::Span;
 
+use crate::error::{SqlError, SqlErrorCode};
 use crate::resolve::constraint;
 use crate::visit::{visit, visit_expressions};
 
@@ -23,6 +24,24 @@ pub(super) fn literal_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
         }
         _ => None,
     })
+}
+
+/// Finds the first use of the table whose options an error is about.
+pub(super) fn table_in<T: Visit>(error: &SqlError, node: &T) -> Option<Span> {
+    struct Named<'a>(&'a str);
+    impl Visitor for Named<'_> {
+        type Break = Span;
+
+        fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<Span> {
+            match relation.0.last().and_then(ObjectNamePart::as_ident) {
+                Some(name) if name.value == self.0 => ControlFlow::Break(name.span),
+                _ => ControlFlow::Continue(()),
+            }
+        }
+    }
+    let message = Some(&error.message).filter(|_| error.code == SqlErrorCode::InvalidOption)?;
+    let (name, _) = message.split_once("table '")?.1.split_once('\'')?;
+    visit(node, &mut Named(name)).break_value().filter(|span| span.start.line > 0)
 }
 
 /// Finds the only string literal in `node` that a message quotes.

@@ -80,7 +80,8 @@ fn placed<T: Visit + Spanned>(error: SqlError, node: &T) -> SqlError {
     if error.line > 0 {
         return error;
     }
-    let span = locate::literal_in(&error.message, node)
+    let span = locate::table_in(&error, node)
+        .or_else(|| locate::literal_in(&error.message, node))
         .or_else(|| locate::construct_in(&error.message, node))
         .or_else(|| locate::operation_in(&error.message, node));
     error.or_at(span.unwrap_or_else(|| node.span()))

@@ -77,7 +77,7 @@ fn of_table(context: QueryContext<'_>, create: &CreateTable) -> Vec<Difference> 
     let Some(table) = context.session.table(&create.name.value) else { return Vec::new() };
     let computed = create.columns.iter().filter_map(|column| match &column.kind {
         ColumnClauseKind::Computed(expr) => Some(expr),
-        ColumnClauseKind::Physical { .. } => None,
+        ColumnClauseKind::Physical { .. } | ColumnClauseKind::Metadata { .. } => None,
     });
     let exprs = computed.chain(create.watermark.iter().map(|(_, expr)| expr));
     exprs.flat_map(|expr| of_expression(context, expr, &table.schema())).collect()

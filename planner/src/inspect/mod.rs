@@ -8,14 +8,12 @@ mod timestamp_digits;
 
 use std::collections::BTreeMap;
 
-use datafusion::error::Result;
+use datafusion::common::Column;
+use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::connector::ConnectorInfo;
-use rainstorm_engine::connector::datagen::FIELD_OPTIONS_PREFIX;
-use rainstorm_engine::connector::{self};
-use rainstorm_engine::connector::{PRIMARY_KEY, SourceMode};
-use rainstorm_engine::graph::EMITS_CHANGES;
-use rainstorm_engine::option::metadata_field_name;
+use rainstorm_engine::connector::{self, ConnectorContext, ConnectorInfo, PRIMARY_KEY, SourceMode};
+use rainstorm_engine::graph::{DATA_IDENTITY, EMITS_CHANGES, SinkSpec, SourceSpec};
+use rainstorm_engine::option::metadata_key;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
@@ -37,18 +35,50 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
     })
 }
 
-/// Returns the names of a table's metadata fields in which a retraction differs from its row.
+/// Returns the names of a table's metadata columns in which a retraction differs from its row. For
+/// the table of a scan, these are the names of fields.
 pub(crate) fn varying_metadata(table: &TableDefinition) -> Vec<String> {
-    let known = connector::named(&table.connector).map(|it| it.metadata(&table.options));
-    let varying = known.into_iter().flatten().filter(|column| !column.is_constant);
-    let schema = table.physical_schema();
-    let names = varying.map(|column| metadata_field_name(&column.key));
-    names.filter(|name| schema.column_with_name(name).is_some()).collect()
+    let varying = table.columns.iter().filter(|column| {
+        let field = column.field();
+        let key = column.metadata_key().or_else(|| metadata_key(&field));
+        key.and_then(|key| table.offered(column, key).ok()).is_some_and(|it| !it.is_constant)
+    });
+    varying.map(|column| column.name.clone()).collect()
+}
+
+/// Checks what only a source requires, such as a consumer group.
+///
+/// # Errors
+/// `InvalidOption`, without a position.
+pub(crate) fn check_source(spec: &SourceSpec) -> Result<()> {
+    let source = connector::source(spec, &ConnectorContext::for_planning());
+    source.map(drop).map_err(|error| refusal(&spec.table, &error, Span::empty()))
+}
+
+/// Checks what only a sink requires, such as a single topic.
+///
+/// # Errors
+/// `InvalidOption` at `span`.
+pub(crate) fn check_sink(spec: &SinkSpec, span: Span) -> Result<()> {
+    let sink = connector::sink(spec, &ConnectorContext::for_planning());
+    sink.map(drop).map_err(|error| refusal(&spec.table, &error, span))
+}
+
+fn refusal(table: &str, error: &rainstorm_engine::Error, span: Span) -> DataFusionError {
+    let (title, reason) = (format!("table '{table}'"), error.to_string());
+    let message = if reason.contains(&title) { reason } else { format!("{title}: {reason}") };
+    fail(SqlError::at(SqlErrorCode::InvalidOption, span, message))
 }
 
 /// Returns whether a predicate can be pushed down into a table's source.
 pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
-    connector::enforces(&table.connector, &table.connector_options(), condition)
+    let options = table.connector_options();
+    let is_metadata = |column: &Column| {
+        let field = options.table_schema.field_with_name(&column.name);
+        field.is_ok_and(|field| metadata_key(field).is_some())
+    };
+    !condition.column_refs().into_iter().any(is_metadata)
+        && connector::enforces(&table.connector, &options, condition)
 }
 
 /// Returns whether a table's sink needs the watermark of its input.
@@ -61,12 +91,21 @@ pub(crate) fn awaits_watermark(table: &TableDefinition) -> bool {
 pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
     let by_place = one.connector == other.connector
         && connector::overlap(&one.connector, &one.options, &other.options);
-    by_place || one == other
+    // An unbounded scan of a log runs beside the writer of its own table.
+    by_place || (one == other && describe(one).is_ok_and(|info| info.bounded))
 }
 
-/// Returns the options for reading a table. For `datagen` they include the declared column lengths.
-pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
+/// Returns a table's options with its [`DATA_IDENTITY`], if it has one.
+pub(crate) fn identified_options(table: &TableDefinition) -> BTreeMap<String, String> {
     let mut options = table.options.clone();
+    let identity = connector::data_identity(&table.connector, &options);
+    options.extend(identity.map(|identity| (DATA_IDENTITY.to_owned(), identity)));
+    options
+}
+
+/// Returns the options for reading a table, with those that follow from declared column lengths.
+pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
+    let mut options = identified_options(table);
     if table.emits_changes() {
         options.insert(EMITS_CHANGES.to_owned(), String::new());
     }
@@ -75,14 +114,10 @@ pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String
         let key: Vec<String> = key.iter().map(ToString::to_string).collect();
         options.insert(PRIMARY_KEY.to_owned(), key.join(";"));
     }
-    if table.connector == "datagen" {
-        for column in table.physical_columns() {
-            if let Some(length) = declared_length(&column.declared) {
-                let key = |option| format!("{FIELD_OPTIONS_PREFIX}{}.{option}", column.name);
-                if options.get(&key("kind")).is_none_or(|kind| kind != "sequence") {
-                    options.entry(key("length")).or_insert_with(|| length.to_string());
-                }
-            }
+    let Some(connector) = table.implementation() else { return options };
+    for column in table.physical_columns() {
+        if let Some(length) = declared_length(&column.declared) {
+            connector.add_declared_length(&mut options, &column.name, length);
         }
     }
     options

@@ -102,6 +102,7 @@ impl Flow {
     fn insert(&mut self, node: FlowNode, zone: Zone) -> FlowId {
         let is_equal = |(known, in_order): (&FlowNode, &bool)| {
             *in_order == self.in_order
+                && known.parallelism == node.parallelism
                 && known.ports == node.ports
                 && known.schema == node.schema
                 && known.kind.does_the_same(&node.kind)

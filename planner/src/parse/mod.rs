@@ -12,6 +12,7 @@ mod hint;
 mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod json;
+mod like;
 pub(crate) mod pin;
 mod query;
 mod secret;

@@ -10,7 +10,7 @@ use super::tokens::is_word;
 use super::types::{parse_declared, parse_nullable};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
-    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Statement, TableOption,
+    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Metadata, Statement, TableOption,
 };
 
 /// The elements between the parentheses of CREATE TABLE.
@@ -51,12 +51,12 @@ impl StatementParser<'_> {
         } else {
             Vec::new()
         };
-        let options = if self.parser.parse_keyword(Keyword::WITH) {
+        let mut options = if self.parser.parse_keyword(Keyword::WITH) {
             self.parse_options()?
         } else {
             Vec::new()
         };
-        let like = if self.accept("LIKE") { Some(self.parse_like()?) } else { None };
+        let like = if self.accept("LIKE") { Some(self.parse_like(&mut options)?) } else { None };
         if self.next_is("AS") {
             return Err(create_as(self.parser.peek_token_ref().span));
         }
@@ -164,13 +164,7 @@ impl StatementParser<'_> {
         }
         let (data_type, declared) = parse_declared(&mut self.parser)?;
         let mut nullable = parse_nullable(&mut self.parser);
-        if self.next_is("METADATA") {
-            return Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                self.parser.peek_token_ref().span,
-                format!("metadata columns such as '{}' are not supported", name.value),
-            ));
-        }
+        let metadata = self.parse_metadata()?;
         if self.accept("CONSTRAINT") {
             self.parser.parse_identifier()?;
         }
@@ -185,9 +179,29 @@ impl StatementParser<'_> {
             return Err(SqlError::at(SqlErrorCode::Unsupported, span, message));
         }
         let comment = self.parse_comment()?;
-        let kind = ColumnClauseKind::Physical { data_type, declared, nullable };
+        let kind = match metadata {
+            Some(metadata) => {
+                ColumnClauseKind::Metadata { data_type, declared, nullable, metadata }
+            }
+            None => ColumnClauseKind::Physical { data_type, declared, nullable },
+        };
         elements.columns.push(ColumnClause { name, kind, comment });
         Ok(())
+    }
+
+    fn parse_metadata(&mut self) -> Result<Option<Metadata>, SqlError> {
+        if !self.accept("METADATA") {
+            return Ok(None);
+        }
+        let mut from = None;
+        if self.accept("FROM") {
+            let key = self.parser.next_token();
+            let Token::SingleQuotedString(text) = key.token else {
+                return Ok(self.parser.expected("a metadata key in single quotes", key)?);
+            };
+            from = Some(text);
+        }
+        Ok(Some(Metadata { from, is_virtual: self.accept("VIRTUAL") }))
     }
 
     fn parse_names_in_parentheses(&mut self) -> Result<Vec<Ident>, SqlError> {
@@ -236,17 +250,5 @@ impl StatementParser<'_> {
         }
         let span = Span::new(first.span.start, end);
         Ok(Ident::with_span(span, self.source.slice(span)))
-    }
-
-    fn parse_like(&mut self) -> Result<Ident, SqlError> {
-        let name = self.parse_name()?;
-        if self.parser.peek_token_ref().token == Token::LParen {
-            return Err(SqlError::at(
-                SqlErrorCode::Unsupported,
-                self.parser.peek_token_ref().span,
-                "LIKE with INCLUDING or EXCLUDING is not supported",
-            ));
-        }
-        Ok(name)
     }
 }

@@ -29,7 +29,8 @@ fn check_error(sql: &str, expected: &[&str]) {
 
 fn describe(table: &CreateTable) -> Vec<String> {
     let column = |column: &ColumnClause| match &column.kind {
-        ColumnClauseKind::Physical { data_type, nullable, .. } => {
+        ColumnClauseKind::Physical { data_type, nullable, .. }
+        | ColumnClauseKind::Metadata { data_type, nullable, .. } => {
             let not_null = if *nullable { "" } else { " NOT NULL" };
             format!("{} {}{not_null}", column.name.value, type_sql(data_type))
         }
@@ -206,8 +207,8 @@ fn what_is_not_supported_is_named() {
         ],
     );
     check_error(
-        "CREATE TABLE t (a INT METADATA FROM 'offset')",
-        &["unsupported 1:23: metadata columns such as 'a' are not supported"],
+        "CREATE TABLE t (a INT DEFAULT 1)",
+        &["unsupported 1:23: DEFAULT in a column definition is not supported"],
     );
     check_error(
         "CREATE TABLE t (a INT, PRIMARY KEY (a))",

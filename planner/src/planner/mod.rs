@@ -255,14 +255,22 @@ impl<'a> ScriptPlanner<'a> {
             checked,
         };
         let session = &mut self.session;
+        let mut warnings = Vec::new();
         let message = match statement {
-            Statement::CreateTable(create) => definer.create_table(session, create)?,
+            Statement::CreateTable(create) => {
+                let message = definer.create_table(session, create)?;
+                warnings = define::warnings(session, create);
+                message
+            }
             Statement::CreateView(create) => definer.create_view(session, create)?,
             Statement::CreateFunction(create) => definer.create_function(session, create)?,
             Statement::Drop(drop) => define::drop(session, drop)?,
             _ => return Ok(()),
         };
         self.push(Step::Done { message });
+        for message in warnings {
+            self.push(Step::Warning { message });
+        }
         Ok(())
     }
 

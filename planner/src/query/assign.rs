@@ -9,7 +9,7 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, lit};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, ident, lit};
 use rainstorm_engine::connector::filesystem::partition_folder;
 use rainstorm_engine::function::{ASSIGN, renamed};
 use rainstorm_engine::time::Zone;
@@ -103,6 +103,30 @@ pub(super) fn to_table(
         .project(exprs)
         .and_then(LogicalPlanBuilder::build)
         .map_err(|error| from_datafusion(&error, span))
+}
+
+/// Converts the columns that an INSERT assigns to those of its [sink](TableDefinition::for_sink):
+/// metadata follows the physical columns, and has the connector's types.
+///
+/// # Errors
+/// If a metadata column cannot be cast.
+pub(super) fn to_sink(
+    context: QueryContext<'_>,
+    plan: LogicalPlan,
+    table: &TableDefinition,
+    sink: &TableDefinition,
+) -> Result<LogicalPlan, DataFusionError> {
+    if sink.columns.iter().all(|field| table.writer_of(&field.name).is_none()) {
+        return Ok(plan);
+    }
+    let value_of = |field: &Column| {
+        let Some(column) = table.writer_of(&field.name) else { return Ok(ident(&field.name)) };
+        let target = Column { name: column.name.clone(), ..field.clone() };
+        let value = assigned(context, ident(&column.name), &column.data_type, &target, table)?;
+        Ok(value.alias(&field.name))
+    };
+    let exprs: Result<Vec<Expr>, DataFusionError> = sink.physical_columns().map(value_of).collect();
+    LogicalPlanBuilder::from(plan).project(exprs?)?.build()
 }
 
 /// Returns the folders that the PARTITION clause of an INSERT OVERWRITE names, one for each column.

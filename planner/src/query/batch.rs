@@ -21,7 +21,7 @@ use sqlparser::tokenizer::Span;
 use super::{arrival, constants};
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlErrors, fail, unsupported};
-use crate::inspect::{enforces, source_options};
+use crate::inspect::{check_source, enforces, source_options};
 use crate::lower::{add_checks, free_name, part_name, physical};
 use crate::rejects::Rejects;
 use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
@@ -223,6 +223,7 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
             query: None,
         };
         add_checks(&mut spec, &rejects.checks(table, false)?)?;
+        check_source(&spec)?;
         scan.source = QueryTable::source(spec);
         Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
     })?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
-use rainstorm_engine::connector::{is_read_once, print};
+use rainstorm_engine::connector::{Connector, is_read_once};
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
 use rainstorm_engine::semantics::Semantics;
@@ -65,8 +65,9 @@ struct StreamRows {
 
 /// Returns a target table as a session with these semantics writes it.
 fn in_session(mut table: TableDefinition, semantics: Semantics) -> Arc<TableDefinition> {
-    if table.connector == "print" && semantics.zone != Zone::UTC {
-        let zone = table.options.entry(print::TIME_ZONE.to_owned());
+    let option = table.implementation().and_then(Connector::time_zone_option);
+    if let Some(key) = option.filter(|_| semantics.zone != Zone::UTC) {
+        let zone = table.options.entry(key.to_owned());
         zone.or_insert_with(|| semantics.zone.to_string());
     }
     Arc::new(table).seen_with(semantics)
@@ -84,7 +85,8 @@ impl BoundInsert {
             let message = format!("there is no table '{}'", insert.table.value);
             SqlError::at(SqlErrorCode::UnknownTable, span, message)
         })?;
-        let table = &in_session(table.with_options(&insert.options), context.semantics());
+        let declared = in_session(table.with_options(&insert.options), context.semantics());
+        let table = &Arc::new(declared.for_sink().map_err(|error| error.or_at(span))?);
         let place =
             |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);
         let settings = &context.session.settings;
@@ -98,7 +100,9 @@ impl BoundInsert {
             let bound = seal_pinned(bound, engine, context).map_err(place)?;
             let prepared = prepare(bound, engine, context).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;
-            let plan = assign::to_table(context, &prepared, typed, table, &insert)?;
+            let plan =
+                assign::to_table(context, &prepared, typed, &declared.for_insert(), &insert)?;
+            let plan = assign::to_sink(context, plan, &declared, table).map_err(place)?;
             check_constants(&plan).map_err(place)?;
             Ok::<_, SqlErrors>(plan)
         };

@@ -3,7 +3,7 @@
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
-use rainstorm_engine::connector::is_read_once;
+use rainstorm_engine::connector::{Connector, is_read_once};
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
@@ -70,7 +70,9 @@ impl Inputs {
                         if table.has_dead_letters() {
                             inputs.with_dead_letters = Some(table.name.clone());
                         }
-                        inputs.are_files &= table.connector == "filesystem" && !is_pipe;
+                        let connector = table.implementation();
+                        inputs.are_files &=
+                            connector.is_some_and(Connector::prefers_batch_mode) && !is_pipe;
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;

@@ -31,7 +31,7 @@ fn reads_system(plan: &LogicalPlan) -> bool {
     let LogicalPlan::TableScan(scan) = plan else {
         return plan.inputs().into_iter().any(reads_system);
     };
-    CatalogTable::definition_of(&scan.source).is_some_and(|table| table.connector == "system")
+    CatalogTable::definition_of(&scan.source).is_some_and(|table| table.is_system())
 }
 
 fn bound(condition: &Expr) -> Option<Expr> {

@@ -130,7 +130,7 @@ impl<'a> Resolver<'a> {
             self.errors.extend(errors.0);
         }
         self.insert_partition(insert, &table.partitioned_by);
-        let physical = Columns::of_schema(&table.physical_schema());
+        let physical = Columns::of_schema(&table.for_insert().physical_schema());
         let all = Columns::of_schema(&table.schema());
         let partition = insert.partition.iter_mut().map(|(name, _)| name);
         let mut given = BTreeSet::new();
@@ -141,8 +141,11 @@ impl<'a> Resolver<'a> {
                     let message = format!("column '{}' is written twice", column.name);
                     self.errors.push(SqlError::at(SqlErrorCode::Ambiguous, name.span, message));
                 }
-            } else if all.find(&name.value).one().is_some() {
-                let message = format!("column '{}' is computed and cannot be written", name.value);
+            } else if let Some(found) = all.find(&name.value).one() {
+                let is_virtual =
+                    table.columns.iter().any(|it| it.name == found.name && it.is_virtual());
+                let kind = if is_virtual { "VIRTUAL" } else { "computed" };
+                let message = format!("column '{}' is {kind} and cannot be written", name.value);
                 let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
                 self.errors.push(error);
             } else {

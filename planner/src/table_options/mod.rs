@@ -1,12 +1,15 @@
 //! Validation of table options, from CREATE TABLE or from a hint.
 
+mod metadata;
 mod path;
 
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
-use rainstorm_engine::connector::{DIALECT, OptionSubject, validate};
+use rainstorm_engine::connector::{DIALECT, OptionSubject, accepted_options, capabilities};
+use rainstorm_engine::option::OptionType;
 use rainstorm_engine::secret::MASK;
 use sqlparser::tokenizer::Span;
 
+use self::metadata::check_metadata;
 pub(crate) use self::path::absolute_url;
 use self::path::wrong_scheme;
 use crate::catalog::TableDefinition;
@@ -15,7 +18,13 @@ use crate::passwords::is_secret_key;
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, TableOption};
 
-/// Validates the options of a hint on a table, and makes a `path` among them absolute.
+/// Returns whether an option of a table is declared as a path.
+pub(crate) fn is_path(table: &TableDefinition, key: &str) -> bool {
+    let accepted = accepted_options(&table.connector, &table.options);
+    accepted.iter().find(|it| it.matches(key)).is_some_and(|it| it.spec.kind == OptionType::Path)
+}
+
+/// Validates the options of a hint on a table, and makes the paths among them absolute.
 ///
 /// # Errors
 /// `InvalidOption`, as for the same options in CREATE TABLE.
@@ -28,6 +37,7 @@ pub(crate) fn check_hint(
         let error = SqlError::at(SqlErrorCode::InvalidOption, span, message);
         Err(error.with_help(help).into())
     };
+    let hinted = table.with_options(options);
     for option in options.iter_mut() {
         if ["connector", DIALECT].contains(&&*option.key) {
             let message = format!("a hint cannot change a table's {}", option.key);
@@ -45,7 +55,7 @@ pub(crate) fn check_hint(
                 "use CREATE TABLE … LIKE to define a table with other options",
             );
         }
-        if option.key == "path" {
+        if is_path(&hinted, &option.key) {
             if path::is_relative(&option.value) && context.base_directory.is_none() {
                 let message =
                     "a view cannot have a relative path, because it may be used from any directory";
@@ -55,7 +65,21 @@ pub(crate) fn check_hint(
         }
     }
     let span = options.first().map_or_else(Span::empty, |option| option.key_span);
-    check_options(&table.with_options(options), options, &[], span)
+    let hinted = table.with_options(options);
+    check_options(&hinted, options, &[], span)?;
+    // A table's scan is planned before the hint is applied to it.
+    let form = |table: &TableDefinition| {
+        let changes = capabilities(&table.connector, &table.connector_options()).ok()?.source;
+        Some((changes, table.for_source().ok().map(|read| read.physical_schema())))
+    };
+    if form(table).is_some_and(|before| Some(before) != form(&hinted)) {
+        return refused(
+            span,
+            "a hint cannot change the kinds of changes or the metadata that a table has",
+            "use CREATE TABLE … LIKE to define a table with other options",
+        );
+    }
+    Ok(())
 }
 
 /// Validates a table's options with its connector. `options` and `columns` supply positions for
@@ -70,9 +94,13 @@ pub(crate) fn check_options(
     whole: Span,
 ) -> Result<(), SqlErrors> {
     check_unmasked(options)?;
-    let Err(error) = validate(&table.connector, &table.connector_options()) else {
-        check_changelog(table, options, whole)?;
-        return check_path(table, options, whole);
+    let error = match capabilities(&table.connector, &table.connector_options()) {
+        Ok(found) => {
+            check_changelog(table, options, whole)?;
+            check_metadata(table, found.source.is_some(), columns, whole)?;
+            return check_paths(table, options, whole);
+        }
+        Err(error) => error,
     };
     let option = |key: &str| options.iter().find(|option| option.key == key);
     let span = match &error.subject {
@@ -144,14 +172,15 @@ fn wrong_mode(table: &TableDefinition) -> Option<&'static str> {
     faults.into_iter().find_map(|(is_wrong, message)| is_wrong.then_some(message))
 }
 
-fn check_path(
+fn check_paths(
     table: &TableDefinition,
     options: &[TableOption],
     whole: Span,
 ) -> Result<(), SqlErrors> {
-    let url = table.options.get("path").filter(|_| table.connector == "filesystem");
-    let Some(message) = url.and_then(|url| wrong_scheme(url)) else { return Ok(()) };
-    let option = options.iter().find(|option| option.key == "path");
+    let mut paths = table.options.iter().filter(|(key, _)| is_path(table, key));
+    let wrong = paths.find_map(|(key, url)| Some((key, wrong_scheme(url)?)));
+    let Some((key, message)) = wrong else { return Ok(()) };
+    let option = options.iter().find(|option| option.key == *key);
     let span = option.map_or(whole, |option| option.value_span);
     Err(SqlError::at(SqlErrorCode::InvalidOption, span, message).into())
 }

@@ -1,4 +1,4 @@
-//! Conversion of the `path` option to an absolute URL.
+//! Conversion of an option that is a path to an absolute URL.
 
 /// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
 /// other path is a local file, relative to `base`.

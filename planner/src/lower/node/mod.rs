@@ -7,6 +7,7 @@ pub(super) mod join_names;
 pub(super) mod keyed;
 pub(super) mod materialize;
 pub(super) mod over;
+mod parallelism;
 pub(super) mod scan;
 pub(super) mod session;
 pub(super) mod sink;

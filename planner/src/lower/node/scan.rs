@@ -9,12 +9,13 @@ use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::utils::conjunction;
 use rainstorm_engine::OperatorId;
+use rainstorm_engine::connector::TableLayout;
 use rainstorm_engine::graph::{
     ChangelogMode, OperatorNode, OperatorSpec, SourceSpec, WatermarkSpec,
 };
 
 use crate::error::{fail, unsupported};
-use crate::inspect::{describe, narrowed, source_options};
+use crate::inspect::{check_source, describe, narrowed, source_options};
 use crate::lower::expr::physical;
 use crate::lower::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of};
@@ -70,7 +71,7 @@ impl Lowering<'_> {
         let used = site.columns.iter().chain(checks.iter().map(|check| &check.expr));
         let schema = match narrowed(&table_schema, used)? {
             _ if site.table.has_dead_letters() => Arc::clone(&table_schema),
-            none if none.fields().is_empty() => cheapest(&table_schema),
+            none if none.fields().is_empty() => cheapest(&TableLayout::of(&table_schema).physical),
             schema => schema,
         };
         let schema = with_whole_rows(schema, &table_schema, site);
@@ -93,6 +94,7 @@ impl Lowering<'_> {
             watermark: None,
             query: None,
         };
+        check_source(&spec)?;
         let output = steps.last().map_or(&schema, |(_, output)| output).clone();
         let watermark = watermark(site, &output)?;
         let prepared_at_source = watermark.is_some();
@@ -113,7 +115,7 @@ impl Lowering<'_> {
             ports: Vec::new(),
             schema: node_schema,
             changelog,
-            parallelism: self.parallelism,
+            parallelism: self.readers_of(&site.table)?,
             partitioned: None,
         });
         Ok(if prepared_at_source { node } else { chain(&mut self.flow, node, steps) })

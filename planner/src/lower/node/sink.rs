@@ -7,8 +7,8 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::OperatorId;
-use rainstorm_engine::connector::SinkMode;
 use rainstorm_engine::connector::filesystem::OverwriteClause;
+use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode};
 use rainstorm_engine::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
 };
@@ -16,7 +16,7 @@ use rainstorm_engine::semantics::SemanticsVersion;
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
-use crate::inspect::describe;
+use crate::inspect::{check_sink, describe, identified_options};
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::node::upsert::is_in_key_order;
@@ -52,6 +52,7 @@ impl Lowering<'_> {
         let (nodes, distribution) = self.in_order(nodes, &derived, (table, mode), &mut spec)?;
         let parallelism = Relation { nodes: nodes.clone(), ..input }.parallelism(&self.flow);
         let port = Port { from: nodes, distribution };
+        let (port, parallelism) = self.writers_of(table, port, parallelism)?;
         match table.lines() {
             Some(lines) => {
                 self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism)?;
@@ -76,7 +77,7 @@ impl Lowering<'_> {
         let is_replayed = mode == SinkMode::Upsert || table.emits_changes();
         let mut parallelisms = nodes.iter().map(|node| self.flow.node(*node).parallelism);
         let first = parallelisms.next();
-        let is_redistributed = table.options.contains_key("sink.parallelism")
+        let is_redistributed = table.options.contains_key(SINK_PARALLELISM.key)
             || (is_replayed && parallelisms.any(|other| Some(other) != first));
         if key.is_empty() && retracts && is_redistributed {
             // With round robin, a retraction could overtake its row.
@@ -135,9 +136,10 @@ impl Lowering<'_> {
         });
         self.restarts = true;
         let port = Port { from: vec![source], distribution: Distribution::Forward };
+        let (port, parallelism) = self.writers_of(table, port, 1)?;
         match table.lines() {
-            Some(lines) => self.add_changelog(&lines, overwrite, None, port, 1)?,
-            None => self.add_sink(sink_of(table, overwrite), port, 1),
+            Some(lines) => self.add_changelog(&lines, overwrite, None, port, parallelism)?,
+            None => self.add_sink(sink_of(table, overwrite), port, parallelism),
         }
         Ok(())
     }
@@ -151,12 +153,13 @@ impl Lowering<'_> {
             );
             return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, self.span, message)));
         };
-        if overwrite && table.connector != "filesystem" {
+        if overwrite && !table.implementation().is_some_and(Connector::can_overwrite) {
             return self.unsupported(
                 format!("INSERT OVERWRITE into a table with connector '{}'", table.connector),
                 "use INSERT INTO",
             );
         }
+        check_sink(&sink_of(table.lines().as_ref().unwrap_or(table), None), self.span)?;
         Ok(mode)
     }
 
@@ -264,6 +267,7 @@ pub(in crate::lower) fn sink_of(
     overwrite: Option<&OverwriteClause>,
 ) -> SinkSpec {
     let mut options = table.connector_options();
+    options.options = identified_options(table);
     if let Some(clause) = overwrite {
         clause.add_to(&mut options.options);
     }

@@ -1,0 +1,95 @@
+//! Copies the parts of a table that CREATE TABLE … LIKE includes.
+
+use std::collections::BTreeMap;
+
+use rainstorm_engine::connector::DIALECT;
+
+use crate::catalog::{Column, ColumnKind, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
+use crate::parse::pin::{Pin, needs_no_pin};
+use crate::session::QueryContext;
+use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
+
+/// Returns a copy of the LIKE table under the new name, or an empty table without LIKE.
+pub(super) fn template(
+    context: QueryContext<'_>,
+    create: &CreateTable,
+) -> Result<TableDefinition, SqlErrors> {
+    let name = create.name.value.clone();
+    let (temporary, comment) = (create.mode.temporary, create.comment.clone());
+    let Some(like) = &create.like else {
+        return Ok(TableDefinition {
+            name,
+            columns: Vec::new(),
+            watermark: None,
+            primary_key: Vec::new(),
+            partitioned_by: Vec::new(),
+            connector: String::new(),
+            options: BTreeMap::new(),
+            temporary,
+            comment,
+        });
+    };
+    let Some(table) = context.session.table(&like.value) else {
+        let message = format!("there is no table '{}'", like.value);
+        let error = SqlError::at(SqlErrorCode::UnknownTable, like.span, message);
+        let suggestion = suggest(&like.value, context.session.relation_names());
+        return Err(error.with_suggestion(suggestion).into());
+    };
+    let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
+    apply_strategies(&mut copy, create);
+    if table.dialect() != context.semantics().dialect {
+        pin_expressions(&mut copy);
+    }
+    Ok(copy)
+}
+
+/// Removes from a copy what LIKE excludes.
+fn apply_strategies(table: &mut TableDefinition, create: &CreateTable) {
+    let excludes = |feature| create.like_strategy(feature) == LikeStrategy::Excluding;
+    table.columns.retain(|column| {
+        let feature = match column.kind {
+            ColumnKind::Physical => return true,
+            ColumnKind::Computed(_) => LikeFeature::Generated,
+            ColumnKind::Metadata(_) => LikeFeature::Metadata,
+        };
+        !excludes(feature)
+    });
+    if excludes(LikeFeature::Constraints) {
+        table.primary_key.clear();
+    }
+    if excludes(LikeFeature::Partitions) {
+        table.partitioned_by.clear();
+    }
+    if excludes(LikeFeature::Watermarks) {
+        table.watermark = None;
+    }
+    if excludes(LikeFeature::Options) {
+        table.connector.clear();
+        table.options.retain(|key, _| key == DIALECT);
+    }
+}
+
+/// Returns whether a column of the statement replaces a copied column that has its name.
+pub(super) fn overwrites(create: &CreateTable, clause: &ColumnClause, copied: &Column) -> bool {
+    let feature = match (&clause.kind, &copied.kind) {
+        (ColumnClauseKind::Computed(_), ColumnKind::Computed(_)) => LikeFeature::Generated,
+        (ColumnClauseKind::Metadata { .. }, ColumnKind::Metadata(_)) => LikeFeature::Metadata,
+        _ => return false,
+    };
+    create.like_strategy(feature) == LikeStrategy::Overwriting
+}
+
+/// Makes the expressions of a table keep their meaning in a copy that has another dialect.
+fn pin_expressions(table: &mut TableDefinition) {
+    let pin = Pin { dialect: Some(table.dialect()), zone: None };
+    let computed = table.columns.iter_mut().filter_map(|column| match &mut column.kind {
+        ColumnKind::Computed(expr) => Some(expr),
+        ColumnKind::Physical | ColumnKind::Metadata(_) => None,
+    });
+    for expr in computed.chain(table.watermark.iter_mut().map(|(_, expr)| expr)) {
+        if !needs_no_pin(expr) {
+            *expr = pin.wrap((**expr).clone()).into();
+        }
+    }
+}
