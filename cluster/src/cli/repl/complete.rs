@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rainstorm_engine::connector::{self, datagen, filesystem, nexmark, print};
 use rainstorm_engine::escape;
 use rainstorm_planner::settings::Settings;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 
+use super::table_options;
 use crate::cli::session::{KnownNames, NameCache};
 
 const KEYWORDS: &str = "ALTER AND ARRAY AS ASC BETWEEN BIGINT BOOLEAN BY CASE CAST COUNT CREATE \
     CUMULATE DATE DECIMAL DELETE DESC DESCRIBE DESCRIPTOR DISTINCT DOUBLE DROP ELSE END EXECUTE \
     EXISTS EXPLAIN FALSE FILTER FLOAT FOR FROM FULL FUNCTION FUNCTIONS GROUP HAVING HOP HOUR IF IN \
-    INNER INSERT INT INTERVAL INTO IS JOBS JOIN KEY LEFT LIKE LIMIT MAP MINUTE NOT NULL OF OFFSET \
-    ON OR ORDER OVER OVERWRITE PARTITIONED PRIMARY RESET RIGHT ROW SECOND SELECT SESSION SET SHOW \
-    STATEMENT STRING SYSTEM_TIME TABLE TABLES TEMPORARY THEN TIMESTAMP TRUE TUMBLE UNION USING \
-    VALUES VARCHAR VIEW VIEWS WATERMARK WHEN WHERE WITH";
+    INNER INSERT INT INTERVAL INTO IS JOBS JOIN KEY LEFT LIKE LIMIT MAP METADATA MINUTE NOT NULL OF \
+    OFFSET ON OR ORDER OVER OVERWRITE PARTITIONED PRIMARY RESET RIGHT ROW SECOND SELECT SESSION SET \
+    SHOW STATEMENT STRING SYSTEM_TIME TABLE TABLES TEMPORARY THEN TIMESTAMP TRUE TUMBLE UNION \
+    USING VALUES VARCHAR VIEW VIEWS VIRTUAL WATERMARK WHEN WHERE WITH";
 
 /// Keywords that are followed by a parenthesis.
 const CALLED: [&str; 6] = ["CAST", "COUNT", "CUMULATE", "DESCRIPTOR", "HOP", "TUMBLE"];
@@ -68,7 +68,7 @@ impl Completer for SqlCompleter {
             candidates.values.push(line[candidates.start..position].to_owned());
         }
         let suggestion = |value: String| Suggestion {
-            append_whitespace: completes && !value.ends_with(['(', '/']),
+            append_whitespace: completes && !value.ends_with(['(', '/', '.']),
             value,
             span: Span::new(candidates.start, position),
             ..Suggestion::default()
@@ -195,7 +195,7 @@ fn columns(text: &str, known: &KnownNames) -> BTreeSet<String> {
 fn quoted(text: &str, before: &str, word: &str, known: &KnownNames) -> Vec<String> {
     let before = before.trim_end();
     let closed = |values: Vec<String>| {
-        let close = |value: String| if value.ends_with('/') { value } else { value + "'" };
+        let close = |value: String| if value.ends_with(['/', '.']) { value } else { value + "'" };
         values.into_iter().map(close).collect::<Vec<_>>()
     };
     let last = before.split_whitespace().next_back().unwrap_or_default();
@@ -204,35 +204,22 @@ fn quoted(text: &str, before: &str, word: &str, known: &KnownNames) -> Vec<Strin
     }
     if let Some(before) = before.strip_suffix('=') {
         let key = before.trim_end().trim_end_matches('\'').rsplit('\'').next();
-        return match key.unwrap_or_default() {
-            "path" => closed(paths(word)),
-            "connector" => closed(with_prefix(word, connector::names())),
-            "format" => closed(with_prefix(word, ["csv", "json", "parquet"])),
-            "compression" => closed(with_prefix(word, ["auto", "gzip", "none", "zstd"])),
-            "on-error" => closed(with_prefix(word, ["fail", "skip"])),
-            key if key.starts_with("csv.") || key.starts_with("json.") => {
-                closed(with_prefix(word, ["false", "true"]))
-            }
-            key => closed(with_prefix(word, Settings::choices(key))),
-        };
+        let key = key.unwrap_or_default();
+        if table_options::is_path(text, key) {
+            return closed(paths(word));
+        }
+        let mut values = with_prefix(word, table_options::values(text, key));
+        values.extend(with_prefix(word, Settings::choices(key)));
+        return closed(values);
     }
-    let in_options = before.ends_with(['(', ',']) && before.to_uppercase().contains("WITH");
-    if in_options { closed(with_prefix(word, keys(text))) } else { Vec::new() }
-}
-
-/// Returns the options of the connector that `text` names, or of all connectors.
-fn keys(text: &str) -> BTreeSet<&'static str> {
-    let all: [(&str, &[&str]); 4] = [
-        ("filesystem", filesystem::OPTIONS),
-        ("datagen", datagen::OPTIONS),
-        ("nexmark", nexmark::OPTIONS),
-        ("print", print::OPTIONS),
-    ];
-    let named: Vec<_> = all.iter().filter(|it| text.contains(&format!("'{}'", it.0))).collect();
-    let chosen = if named.is_empty() { all.iter().collect() } else { named };
-    let mut keys: BTreeSet<_> = chosen.iter().flat_map(|(_, keys)| keys.iter().copied()).collect();
-    keys.insert("connector");
-    keys
+    let upper = before.to_uppercase();
+    if upper.strip_suffix("FROM").is_some_and(|rest| rest.trim_end().ends_with("METADATA")) {
+        return closed(with_prefix(word, table_options::metadata_keys(text)));
+    }
+    if !before.ends_with(['(', ',']) || !(upper.contains("WITH") || upper.contains("OPTIONS")) {
+        return Vec::new();
+    }
+    closed(with_prefix(word, table_options::keys(text)))
 }
 
 /// Completes a local path. Directories end with a slash.
@@ -314,14 +301,18 @@ mod tests {
         let with = "CREATE TABLE t (a INT) WITH (";
         assert_eq!(check(&format!("{with}'conn|")), "connector'");
         assert_eq!(check(&format!("{with}'connector' = 'file|")), "filesystem'");
+        let datagen = format!("{with}'connector' = 'datagen', ");
+        assert_eq!(check(&format!("{datagen}'r|")), "rows-per-second'");
+        assert_eq!(check(&format!("{datagen}'f|")), "fields.");
+        assert_eq!(check(&format!("{datagen}'fields.a.kind' = '|")), "random' sequence'");
+        assert_eq!(check(&format!("{datagen}'scan.p|")), "scan.parallelism'");
+        let files = format!("{with}'connector' = 'filesystem', ");
+        assert_eq!(check(&format!("{files}'format'='p|")), "parquet' protobuf'");
         assert_eq!(
-            check(&format!("{with}'connector' = 'datagen', '|")),
-            "connector' number-of-rows' rows-per-second' seed'"
+            check(&format!("{files}'format'='json', 'json.f|")),
+            "json.fail-on-missing-field'"
         );
-        assert_eq!(
-            check(&format!("{with}'connector' = 'filesystem', 'format'='|")),
-            "csv' json' parquet'"
-        );
+        assert_eq!(check("CREATE TABLE t (a STRING METADATA FROM 'file.n|"), "file.name'");
         assert_eq!(check("SET 'execution.runtime-mode' = '|"), "streaming' batch' automatic'");
         assert_eq!(check("SET 'parallelism.default' = '|"), "");
         assert_eq!(check("SELECT 'fl|"), "");

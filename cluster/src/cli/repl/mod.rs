@@ -4,6 +4,7 @@ mod complete;
 mod edit;
 mod editor;
 mod history;
+mod table_options;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
