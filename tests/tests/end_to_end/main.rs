@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         let prefix = [program::AS_PROGRAM.into()];
         return rainstorm_cluster::cli::main_in(arguments.into_iter().skip(1), &prefix);
     }
+    rainstorm_cluster::register_connectors();
     let mut trials: Vec<Trial> = Vec::new();
     trials.extend(command_line::trials());
     trials.extend(examples::trials());

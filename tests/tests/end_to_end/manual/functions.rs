@@ -12,7 +12,7 @@ use rainstorm_planner::error::{SqlError, SqlErrorCode};
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
 
-use super::{report, root, with_planner};
+use super::{check_generated, report, root, with_planner};
 
 const SOURCE: &str = "docs/sql/functions.txt";
 const PAGE: &str = "docs/sql/functions.md";
@@ -25,14 +25,7 @@ pub(super) fn match_the_registry() -> Result<(), Failed> {
     let source = std::fs::read_to_string(root().join(SOURCE))?;
     let (page, problems) = with_planner(|planner| generate(planner, &source));
     report(&problems)?;
-    let path = root().join(PAGE);
-    if std::env::var_os("RAINSTORM_UPDATE_DOCS").is_some_and(|value| value == "1") {
-        return Ok(std::fs::write(path, page)?);
-    }
-    if std::fs::read_to_string(path)? != page {
-        return Err(format!("{PAGE} is out of date; rerun with RAINSTORM_UPDATE_DOCS=1").into());
-    }
-    Ok(())
+    check_generated(PAGE, &page)
 }
 
 /// Returns the page and the mismatches between the entries and the registry.

@@ -1,4 +1,4 @@
-//! Checks the manual against the product: its SQL examples, its links and its function reference.
+//! Checks the manual against the product: its SQL examples, its links and its generated references.
 //!
 //! Run with `cargo test --test end_to_end manual`.
 
@@ -6,6 +6,7 @@ mod examples;
 mod functions;
 mod links;
 mod markdown;
+mod options;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         Trial::test("manual::links_resolve", links::resolve),
         Trial::test("manual::every_page_is_linked", links::reach_every_page),
         Trial::test("manual::functions_match_the_registry", functions::match_the_registry),
+        Trial::test("manual::options_match_the_declarations", options::match_the_declarations),
         Trial::test("manual::fences_are_checked", markdown::fences_are_checked),
     ];
     let is_manual = |path: &PathBuf| path.starts_with("docs") || path == Path::new("README.md");
@@ -78,6 +80,18 @@ fn with_planner<T: Send>(work: impl FnOnce(&Planner) -> T + Send) -> T {
         });
         running.expect("a new thread").join().expect("planning does not panic")
     })
+}
+
+/// Checks that a generated page has this text, or writes it if `RAINSTORM_UPDATE_DOCS` is 1.
+fn check_generated(page: &str, text: &str) -> Result<(), Failed> {
+    let path = root().join(page);
+    if std::env::var_os("RAINSTORM_UPDATE_DOCS").is_some_and(|value| value == "1") {
+        return Ok(std::fs::write(path, text)?);
+    }
+    if std::fs::read_to_string(path)? != text {
+        return Err(format!("{page} is out of date; rerun with RAINSTORM_UPDATE_DOCS=1").into());
+    }
+    Ok(())
 }
 
 /// Fails a test with all of its problems, if it found any.
