@@ -79,6 +79,9 @@ fn check(table: &TableDefinition) -> Result<(), String> {
     if table.lines().is_some() {
         return Err("it is a changelog".to_owned());
     }
+    if table.for_insert() != *table {
+        return Err("it has a metadata column that is not VIRTUAL".to_owned());
+    }
     if awaits_watermark(table) {
         return Err("its partitions are committed by a watermark".to_owned());
     }
