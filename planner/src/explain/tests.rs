@@ -564,3 +564,34 @@ fn windows_are_warned_of_only_where_the_watermark_is_lost() {
     assert!(!warns("SELECT ts FROM a"));
     assert!(warns("SELECT a.ts FROM a JOIN a AS b ON a.k = b.k"));
 }
+
+#[test]
+fn a_changelog_source_has_state_only_where_a_retraction_needs_it() {
+    let graph = |statements: &str| {
+        let table = |name: &str, key: &str| {
+            format!(
+                "CREATE TABLE {name} (k INT, v INT, PRIMARY KEY ({key}) NOT ENFORCED, p AS PROCTIME(),
+                   origin STRING METADATA FROM 'source.table' VIRTUAL,
+                   seen TIMESTAMP_LTZ(3) METADATA FROM 'source.timestamp' VIRTUAL)
+                 WITH ('connector' = 'filesystem', 'path' = 'file:///{name}',
+                   'format' = 'debezium-json', 'source.monitor-interval' = '1 s');"
+            )
+        };
+        let tables = table("a", "k") + &table("b", "k") + &table("c", "v");
+        graphs(&plan(&format!("{tables} {statements};"), 2).unwrap())
+    };
+    for stateless in
+        ["SELECT k, v + 1 FROM a WHERE origin = 't'", "INSERT INTO b SELECT k, v FROM a WHERE v > 1"]
+    {
+        assert!(!graph(stateless).contains("state:"), "{}", graph(stateless));
+    }
+    assert!(graph("SELECT k, p FROM a").contains("Materialize"));
+    assert!(graph("SELECT k, seen FROM a").contains("ChangelogNormalize: key [k, v"));
+    assert!(graph("INSERT INTO c SELECT k, v FROM a").contains("UpsertMaterialize"));
+    let repeated = graph(
+        "SET 'table.exec.source.cdc-events-duplicate' = 'true'; SELECT v FROM a WHERE k > 1 AND v > 2",
+    );
+    let place = |text| repeated.find(text).unwrap_or_else(|| panic!("{text} in {repeated}"));
+    assert!(place("k > 1") < place("ChangelogNormalize: key [k]"));
+    assert!(place("ChangelogNormalize: key [k]") < place("v > 2"));
+}
