@@ -167,6 +167,11 @@ pub trait Connector: Debug + Send + Sync {
     /// `VARCHAR(10)`. The Arrow type does not have it.
     fn add_declared_length(&self, _options: &mut Values, _column: &str, _length: u64) {}
 
+    /// Returns whether one subtask writes the table, unless it sets `sink.parallelism`.
+    fn has_one_writer(&self, _options: &Values) -> bool {
+        false
+    }
+
     /// Returns whether the sink supports INSERT OVERWRITE.
     fn can_overwrite(&self) -> bool {
         false

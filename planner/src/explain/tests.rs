@@ -580,9 +580,10 @@ fn a_changelog_source_has_state_only_where_a_retraction_needs_it() {
         let tables = table("a", "k") + &table("b", "k") + &table("c", "v");
         graphs(&plan(&format!("{tables} {statements};"), 2).unwrap())
     };
-    for stateless in
-        ["SELECT k, v + 1 FROM a WHERE origin = 't'", "INSERT INTO b SELECT k, v FROM a WHERE v > 1"]
-    {
+    for stateless in [
+        "SELECT k, v + 1 FROM a WHERE origin = 't'",
+        "INSERT INTO b SELECT k, v FROM a WHERE v > 1",
+    ] {
         assert!(!graph(stateless).contains("state:"), "{}", graph(stateless));
     }
     assert!(graph("SELECT k, p FROM a").contains("Materialize"));

@@ -16,6 +16,7 @@ use crate::connector::{
     SourceMode, SourceRef, TableOptions,
 };
 use crate::format::message::MessageFormat;
+use crate::format::message_format;
 use crate::graph::{SinkSpec, SourceSpec};
 use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec};
@@ -200,6 +201,12 @@ impl Connector for Filesystem {
 
     fn own_formats(&self) -> &'static [&'static str] {
         &["parquet"]
+    }
+
+    /// The files of one writer have an order, which changes need, also after a rescaling.
+    fn has_one_writer(&self, options: &Values) -> bool {
+        let name = options.get("format").map_or("", String::as_str);
+        message_format("format", name).is_ok_and(MessageFormat::has_changes)
     }
 
     fn can_overwrite(&self) -> bool {
