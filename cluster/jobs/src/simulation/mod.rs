@@ -9,6 +9,7 @@
 pub(crate) mod graph;
 pub(crate) mod satisfied;
 pub(crate) mod sink;
+mod start;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -327,7 +328,8 @@ impl Simulation {
         self.resumed.clone_from(&claimed);
         let parallelism = self.random.random_range(1..5);
         let graph = claimed.map_or_else(|| graph(parallelism), |(.., graph)| graph.0);
-        let mut job = JobManager::start(config, graph, self.instant(), &mut effects);
+        let mut job = JobManager::start(config, graph, self.instant(), &mut effects)
+            .with_initial_checkpoint(parallelism == 1);
         self.after("", What::Answer(self.run, workers(3)));
         self.interfere();
         loop {

@@ -5,9 +5,13 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::connector::{Committable, Split, SplitState};
+use rainstorm_engine::connector::{
+    self, Capabilities, Committable, Connector, SourceReader, SourceRef, Split, SplitEnumerator,
+    SplitState, TableOptions,
+};
 use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SourceSpec};
-use rainstorm_engine::{Epoch, JobId, OperatorId};
+use rainstorm_engine::option::{OptionResult, OptionSpec};
+use rainstorm_engine::{Epoch, Error, JobId, OperatorId};
 use rainstorm_jobs::{RestorePoint, WorkerMessage, WorkerSnapshot};
 
 use super::*;
@@ -260,4 +264,74 @@ async fn a_job_that_is_cancelled_does_not_wait_for_a_worker_that_dies() {
     test.members.die("one");
     let ended = tokio::time::timeout(Duration::from_secs(5), test.job.ended()).await;
     assert_eq!(ended.expect("at once").0, JobState::Cancelled);
+}
+
+/// A connector whose source has an enumerator. The one named `down` cannot list its splits.
+#[derive(Debug)]
+struct Enumerated(&'static str);
+
+impl Connector for Enumerated {
+    fn name(&self) -> &'static str {
+        self.0
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        &[]
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, _: &SourceSpec, _: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(connector::enumerated(Arc::new(Self(self.0))))
+    }
+}
+
+#[async_trait::async_trait]
+impl SplitEnumerator for Enumerated {
+    fn bounded(&self) -> bool {
+        false
+    }
+
+    async fn initial_splits(&self) -> Result<Vec<Split>> {
+        if self.0 == "down" {
+            return Err(Error::External { message: "no broker".into(), is_transient: true });
+        }
+        Ok(vec![Split { id: "s".into(), position: "0".into() }])
+    }
+
+    async fn reader(&self) -> Result<Box<dyn SourceReader>> {
+        Err(Error::Internal("a master reads nothing".into()))
+    }
+}
+
+#[tokio::test]
+async fn readers_learn_of_each_commit_before_their_tasks_are_released() {
+    connector::register(&Enumerated("up"));
+    let test = Test::start("up").await;
+    let one = test.join("one").await;
+    one.asked("start").await;
+    test.job.send(Message::Savepoint);
+    one.asked("trigger 1").await;
+    test.saves("one", 1, 1);
+    one.answer("committed", Answer::Refuse(tonic::Status::unavailable("a lost notice")));
+    test.says("one", 1, WorkerMessage::Finished(TASK));
+    assert_eq!(one.asked("trigger 2").await, ["committed 1", "trigger 2"]);
+    test.saves("one", 1, 2);
+    assert_eq!(one.asked("cancel").await, ["committed 2", "cancel"]);
+    assert_eq!(test.job.ended().await, (JobState::Finished, None));
+}
+
+#[tokio::test]
+async fn a_job_that_waits_for_its_splits_says_why_and_can_be_cancelled() {
+    connector::register(&Enumerated("down"));
+    let test = Test::start("down").await;
+    while test.job.describe().error != "waiting for the splits of table 'numbers': no broker" {
+        assert!(!test.job.state().is_end());
+        tokio::task::yield_now().await;
+    }
+    test.job.send(Message::Cancel);
+    assert_eq!(test.job.ended().await, (JobState::Cancelled, None));
+    assert!(test.store.head().await.unwrap().is_none());
 }

@@ -375,6 +375,24 @@ mod tests {
     }
 
     #[test]
+    fn idle_subtasks_of_one_stage_count_with_their_highest_watermark() {
+        let (mut senders, mut inputs) = inputs(&[0, 0, 0]);
+        for input in &mut inputs {
+            input.receiver.edge = Some(0);
+        }
+        let mut gate = Gate::new(inputs, Arc::new(SimulatedClock::new(0)));
+        let mut send = |index: usize, message| {
+            senders[index].send(parse(message)).now_or_never().expect("room").expect("open");
+            events(&mut gate, ALL)
+        };
+        send(2, "watermark 99");
+        send(2, "end");
+        send(0, "watermark 10");
+        assert!(send(0, "idle").is_empty());
+        assert_eq!(send(1, "idle"), ["watermark 10", "idle"]);
+    }
+
+    #[test]
     fn a_port_that_is_read_to_its_end_first_does_not_wait_at_barriers() {
         let build_only = Ports(0b10);
         let events = check(&[0, 1], build_only, "1 barrier 1\n 0 row 1\n 1 row 2\n 1 end");

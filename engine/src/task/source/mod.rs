@@ -207,6 +207,8 @@ impl SourceDriver {
             self.ask(now)?;
             if self.splits.index().by_watermark.is_empty() && self.has_ended() {
                 self.metrics.lock_watermark_splits().held_by = None;
+                // Other subtasks of its pool may still advance, and it would not report that.
+                self.member = None;
                 return Ok(SourceEvent::Ended);
             }
             let mut waited = self.wait_until(None).await;

@@ -9,13 +9,14 @@ use datafusion::physical_expr::expressions::col;
 use futures::FutureExt;
 
 use super::*;
-use crate::OperatorId;
 use crate::connector::Source;
-use crate::graph::SourceSpec;
+use crate::graph::{JobGraph, JobSettings, SourceSpec, Stage};
 use crate::memory::MemoryBudget;
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
+use crate::task::{KnownSplits, LocalSources, TaskId};
 use crate::time::{Clock, Instant, SimulatedClock};
+use crate::{OperatorId, StageId};
 
 /// A reader's script: the event times of rows, and the processing time at which they arrive.
 type Script = &'static [(TimestampMs, &'static [TimestampMs])];
@@ -91,12 +92,12 @@ const NEVER: TimestampMs = TimestampMs::MAX;
 const IDLE_MS: u64 = 1000;
 const READER_BYTES: usize = 1 << 20;
 
-fn schema() -> Arc<Schema> {
+pub(super) fn schema() -> Arc<Schema> {
     let time = DataType::Timestamp(TimeUnit::Millisecond, None);
     Arc::new(Schema::new(vec![Field::new("ts", time, true)]))
 }
 
-fn spec() -> SourceSpec {
+pub(super) fn spec() -> SourceSpec {
     SourceSpec {
         id: OperatorId(1),
         table: "t".to_owned(),
@@ -110,6 +111,42 @@ fn spec() -> SourceSpec {
         watermark: Some(WatermarkSpec { time: 0, expr: col("ts", &schema()).expect("a column") }),
         query: None,
     }
+}
+
+/// Returns a table that is in an alignment group.
+pub(super) fn aligned(max_drift: &str) -> SourceSpec {
+    let options = [("group", "g"), ("max-drift", max_drift)];
+    let own =
+        |(key, value): (&str, &str)| (format!("scan.watermark.alignment.{key}"), value.into());
+    SourceSpec { options: options.map(own).into(), ..spec() }
+}
+
+pub(super) fn graph_of(spec: &SourceSpec, parallelism: usize) -> JobGraph {
+    let source = Some(spec.clone());
+    let stage = Stage { id: StageId(0), parallelism, source, chain: Vec::new(), sink: None };
+    JobGraph { stages: vec![stage], edges: Vec::new(), settings: JobSettings::default() }
+}
+
+pub(super) fn preparer() -> Preparer {
+    let memory = Arc::new(MemoryBudget::new(usize::MAX));
+    let chain = Chain::build(&[], &context(0, 1), &mut BTreeMap::new(), &memory);
+    Preparer::new(&spec(), chain.expect("no operator")).expect("no option")
+}
+
+/// Aligns drivers as the first of `parallelism` subtasks. The others run in another process.
+pub(super) fn align(
+    drivers: &mut [&mut SourceDriver],
+    parallelism: usize,
+    max_drift: &str,
+) -> LocalSources {
+    let task = |subtask| TaskId { stage: StageId(0), subtask };
+    let graph = graph_of(&aligned(max_drift), parallelism);
+    let local = (0..drivers.len()).map(task).collect();
+    let sources = LocalSources::new(&graph, &local, KnownSplits::new()).expect("valid options");
+    for (subtask, driver) in drivers.iter_mut().enumerate() {
+        driver.member = sources.alignment().member(task(subtask));
+    }
+    sources
 }
 
 struct Case {
@@ -128,13 +165,10 @@ impl Case {
         let clock = Arc::new(SimulatedClock::new(0));
         let (splits, own) = (splits.to_vec(), Arc::clone(&clock));
         let source = Arc::new(Scripted { splits, waits, stalls, clock: own });
-        let memory = Arc::new(MemoryBudget::new(usize::MAX));
-        let prepare = Chain::build(&[], &context(0, 1), &mut BTreeMap::new(), &memory);
-        let prepare = Preparer::new(&spec(), prepare.expect("no operator")).expect("no option");
         let timeout = Some(Duration::from_millis(IDLE_MS));
         let shown = Arc::clone(&clock) as _;
         let states = TaskSplits::Own(states);
-        let driver = SourceDriver::new(source, shown, states, prepare, &spec(), timeout);
+        let driver = SourceDriver::new(source, shown, states, preparer(), &spec(), timeout);
         Self { driver, clock }
     }
 
@@ -260,4 +294,38 @@ fn the_watermark_rises_past_a_split_that_has_become_idle_or_ended() {
     assert_eq!(case.at_time(1900), "1 rows, watermark Some(79)");
     assert_eq!(case.at_time(1900), "no rows, watermark None, idle true");
     assert_eq!(case.at_time(9000), "nothing", "it is said once");
+}
+
+#[test]
+fn an_aligned_split_waits_until_the_others_are_near_idle_or_finished() {
+    let mut fast = Case::new(&[&[(0, &[50]), (0, &[90]), (0, &[99])]], false);
+    let mut quiet = Case::new(&[&[(0, &[45]), (NEVER, &[])]], false);
+    let mut short = Case::new(&[&[(0, &[10])]], false);
+    align(&mut [&mut fast.driver, &mut quiet.driver, &mut short.driver], 3, "10 ms");
+    assert_eq!(fast.at_time(0), "1 rows, watermark Some(49)");
+    assert_eq!(quiet.at_time(0), "1 rows, watermark Some(44)");
+    assert_eq!(short.at_time(0), "1 rows, watermark Some(9)");
+    assert_eq!([fast.at_time(0), quiet.at_time(0)], ["nothing", "nothing"]);
+    assert_eq!(short.at_time(0), "ended");
+    assert_eq!(fast.at_time(0), "1 rows, watermark Some(89)");
+    assert_eq!([fast.at_time(0), quiet.at_time(0)], ["nothing", "nothing"]);
+    assert_eq!(fast.at_time(5000), "nothing", "a paused split is not idle");
+    assert_eq!(quiet.at_time(5000), "no rows, watermark None, idle true");
+    assert_eq!(fast.at_time(5000), "1 rows, watermark Some(98)");
+}
+
+#[test]
+fn an_aligned_split_waits_for_other_processes() {
+    let mut case = Case::new(&[&[(0, &[50]), (0, &[60])]], false);
+    let sources = align(&mut [&mut case.driver], 2, "10 ms");
+    let alignment = sources.alignment();
+    assert_eq!(alignment.update_interval(), Some(Duration::from_secs(1)));
+    assert_eq!([case.at_time(0), case.at_time(0)], ["1 rows, watermark Some(49)", "nothing"]);
+    assert_eq!(alignment.local_watermarks()["g"], 49);
+    assert!(alignment.set_remote_watermark("g", 38));
+    assert!(alignment.blocked().now_or_never().is_some());
+    assert_eq!(case.at_time(0), "nothing");
+    assert!(alignment.set_remote_watermark("g", 39));
+    assert!(alignment.blocked().now_or_never().is_none());
+    assert_eq!(case.at_time(0), "1 rows, watermark Some(59)");
 }

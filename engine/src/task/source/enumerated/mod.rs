@@ -277,3 +277,8 @@ impl EnumeratedDriver {
 fn named(state: &SplitState) -> SplitWatermark {
     SplitWatermark { split: state.split.id.clone(), watermark: state.watermark }
 }
+
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;

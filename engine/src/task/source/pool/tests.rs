@@ -21,6 +21,7 @@ use crate::operator::testing::context;
 use crate::task::chain::Chain;
 use crate::task::source::indexed::VISITS;
 use crate::task::source::prepare::Preparer;
+use crate::task::source::tests::align;
 use crate::task::source::{SourceDriver, SourceEvent};
 use crate::task::{SplitWatermark, TaskMetrics};
 use crate::time::SimulatedClock;
@@ -368,6 +369,29 @@ proptest! {
         for (name, time, watermark) in &all.rows {
             prop_assert!(time > watermark, "row {name} at {time} is late at {watermark}");
         }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+
+    #[test]
+    fn aligned_subtasks_read_all_pieces_in_any_order_of_turns(
+        files in prop::collection::vec(prop::collection::vec(0_i64..1000, 0..20), 1..8),
+        (piece, batch) in (1_usize..6, 1_usize..3),
+        readers in 1_usize..4,
+        turns in prop::collection::vec(any::<prop::sample::Index>(), 0..200),
+    ) {
+        let files = Files { times: Arc::new(files), piece, batch };
+        let splits = files.splits(1).now_or_never().expect("at once").expect("splits");
+        let splits = splits.into_iter().map(SplitState::unread).collect();
+        let mut all = Readers::new(&files, splits, readers);
+        align(&mut all.drivers.iter_mut().collect::<Vec<_>>(), readers, "0 ms");
+        for reader in turns {
+            all.step(reader.index(readers));
+        }
+        all.run();
+        prop_assert_eq!(all.rows.len(), files.times.iter().map(Vec::len).sum::<usize>());
     }
 }
 
