@@ -44,7 +44,12 @@ pub(crate) fn counts_of_job(graph: &JobGraph, stage: &Stage, counts: Counts) -> 
 /// Returns the rows that a task has accepted and rejected, if it reads a table.
 pub(crate) fn source_counts(stage: &Stage, counts: Counts) -> Option<SourceCounts> {
     let table = stage.source.as_ref().filter(|source| source.query.is_none())?.table.clone();
-    Some(SourceCounts { table, accepted_rows: counts.rows_in, rejected_rows: counts.skipped_rows })
+    Some(SourceCounts {
+        table,
+        accepted_rows: counts.rows_in,
+        rejected_rows: counts.skipped_rows,
+        lag_records: None,
+    })
 }
 
 /// Converts counts to their wire form.
@@ -82,6 +87,7 @@ pub(crate) fn measures(
         rows_in,
         rows_out,
         watermark: table_watermark(stage, metrics),
+        lag_records: metrics.lag(),
     }
 }
 

@@ -56,7 +56,7 @@ async fn once_if_a_worker_dies() -> Result<(), Failed> {
     expect_contains(&ended.stderr, "failed and is restarting")?;
     ended.success()?;
     let counts =
-        r#"[{"source":"numbers","rows_read":6000,"rows_accepted":5400,"rows_rejected":600}]"#;
+        r#"[{"source":"numbers","rows_read":6000,"rows_accepted":5400,"rows_rejected":600,"#;
     expect_contains(&place.run(jobs).await.success()?, counts)?;
     let arguments = ["--format", "csv", "--master", &master];
     let counted = Place::new().script(&format!("{LETTERS}{COUNTED}"), &arguments).await?;

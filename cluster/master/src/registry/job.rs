@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use super::source_counts::SourceLedger;
-use super::sources::SourceStatus;
+use super::sources::{SourceStatus, set_lags};
 use crate::convert::{self, SharedGraph};
 
 /// How many recent checkpoints are listed.
@@ -476,8 +476,12 @@ impl Job {
             }
         }
         let current = status.progress.values().flat_map(|progress| &progress.sources);
+        let mut sources = status.source_counts.totals(current);
+        if let Some(graph) = status.graph.as_ref().filter(|_| state == JobState::Running) {
+            set_lags(&mut sources, graph, &status.tasks);
+        }
         client::Job {
-            sources: status.source_counts.totals(current),
+            sources,
             late_rows: progress.late_rows,
             watermarks,
             id: self.id.as_str().to_owned(),

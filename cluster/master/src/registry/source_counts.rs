@@ -61,6 +61,7 @@ impl SourceLedger {
             table: table.to_owned(),
             accepted_rows,
             rejected_rows,
+            lag_records: None,
         };
         tables.into_iter().map(counts).collect()
     }
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     fn counts(accepted_rows: u64, rejected_rows: u64) -> [SourceCounts; 1] {
-        [SourceCounts { table: "t".to_owned(), accepted_rows, rejected_rows }]
+        [SourceCounts { table: "t".to_owned(), accepted_rows, rejected_rows, lag_records: None }]
     }
 
     #[test]

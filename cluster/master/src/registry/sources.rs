@@ -1,11 +1,13 @@
-//! The status of a job's sources: what the job waits for, and the watermarks of alignment groups.
+//! The status of a job's sources: their lag, what they wait for, and their aligned watermarks.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_jobs::WorkerId;
 use rainstorm_proto::master::GroupWatermark;
+use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 
 /// What the master knows about the sources of one job.
 #[derive(Debug, Default)]
@@ -62,6 +64,25 @@ impl SourceStatus {
             GroupWatermark { group: own.group.clone(), watermark_ms }
         };
         reports.by_worker[worker].iter().map(lowest).collect()
+    }
+}
+
+/// Sets the lag of each table for which all tasks know theirs. `tasks` is by stage and subtask.
+pub(crate) fn set_lags(
+    sources: &mut [SourceCounts],
+    graph: &JobGraph,
+    tasks: &BTreeMap<(u32, u32), TaskMeasures>,
+) {
+    for SourceCounts { table, lag_records, .. } in sources {
+        let reads = |stage: &&Stage| stage.source.as_ref().is_some_and(|it| it.table == *table);
+        let subtasks = |stage: &Stage| {
+            let id = stage.id.0;
+            (0..stage.parallelism as u32).map(move |subtask| (id, subtask))
+        };
+        let readers = graph.stages.iter().filter(reads).flat_map(subtasks);
+        // A table that a batch query reads has no tasks of its own.
+        let mut lags = readers.map(|task| tasks.get(&task)?.lag_records).peekable();
+        *lag_records = if lags.peek().is_some() { lags.sum() } else { None };
     }
 }
 

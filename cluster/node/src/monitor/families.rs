@@ -137,6 +137,8 @@ families! {
         SOURCE_ROWS_ACCEPTED = "source_rows_accepted_total": "Rows of the table that were accepted",
         SOURCE_ROWS_REJECTED = "source_rows_rejected_total":
             "Rows of the table that were skipped or sent to a dead-letter table",
+        SOURCE_LAG_RECORDS = "source_lag_records":
+            "Records of the table that the job has yet to read, if that is known",
     }
     Worker ["job_id", "stage", "subtask"] {
         TASK_BUSY_SECONDS = "task_busy_seconds_total": "Time that the task spent computing",

@@ -116,6 +116,9 @@ fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
             own.count(&families::SOURCE_ROWS_READ, source.read_rows());
             own.count(&families::SOURCE_ROWS_ACCEPTED, source.accepted_rows);
             own.count(&families::SOURCE_ROWS_REJECTED, source.rejected_rows);
+            if let Some(records) = source.lag_records {
+                own.count(&families::SOURCE_LAG_RECORDS, records);
+            }
         }
         let later = job.checkpoints.iter().filter(|it| it.epoch > job.epoch);
         let failed = later.filter(|it| !it.error.is_empty()).count() as u64;

@@ -202,6 +202,7 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("rows_accepted", DataType::UInt64, number(|job| sources::sum(job, |it| it.accepted_rows))),
         ("rows_rejected", DataType::UInt64, number(|job| sources::sum(job, |it| it.rejected_rows))),
         ("sources", sources.data_type().clone(), sources),
+        ("lag_records", DataType::UInt64, sources::lags(jobs)),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));

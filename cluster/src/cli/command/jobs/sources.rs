@@ -1,4 +1,4 @@
-//! The rows that jobs have read, accepted and rejected, for each source table.
+//! The rows that jobs have read, accepted and rejected, and their lag, for each source table.
 
 use std::sync::Arc;
 
@@ -17,11 +17,13 @@ pub(super) fn table(sources: &[SourceCounts]) -> Result<RecordBatch, ArrowError>
         Arc::new(UInt64Array::from_iter_values(sources.iter().map(of)))
     };
     let names = StringArray::from_iter_values(sources.iter().map(|source| &source.table));
+    let lags: UInt64Array = sources.iter().map(|source| source.lag_records).collect();
     RecordBatch::try_from_iter([
         ("source", Arc::new(names) as ArrayRef),
         ("rows_read", number(SourceCounts::read_rows)),
         ("rows_accepted", number(|source| source.accepted_rows)),
         ("rows_rejected", number(|source| source.rejected_rows)),
+        ("lag_records", Arc::new(lags) as ArrayRef),
     ])
 }
 
@@ -32,6 +34,12 @@ pub(super) fn lists(jobs: &[Job]) -> Result<ArrayRef, ArrowError> {
     let element = Arc::new(Field::new_list_field(rows.data_type().clone(), true));
     let offsets = OffsetBuffer::from_lengths(jobs.iter().map(|job| job.sources.len()));
     Ok(Arc::new(ListArray::try_new(element, offsets, Arc::new(rows), None)?))
+}
+
+/// Returns the total lag of each job, over the sources that know theirs.
+pub(super) fn lags(jobs: &[Job]) -> ArrayRef {
+    let lag = |job: &Job| job.sources.iter().filter_map(|it| it.lag_records).reduce(|a, b| a + b);
+    Arc::new(jobs.iter().map(lag).collect::<UInt64Array>())
 }
 
 /// Adds up one count over the sources of a job.
