@@ -1,5 +1,7 @@
 //! The status of one job: its state, progress, checkpoints and restarts.
 
+mod description;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -16,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use super::source_counts::SourceLedger;
-use super::sources::{SourceStatus, set_lags};
+use super::sources::SourceStatus;
 use crate::convert::{self, SharedGraph};
 
 /// How many recent checkpoints are listed.
@@ -457,50 +459,6 @@ impl Job {
     /// Returns the parallelism of the widest operator, as it is deployed.
     pub fn parallelism(&self) -> usize {
         self.status().slots.values().sum()
-    }
-
-    pub(crate) fn describe(&self) -> client::Job {
-        let (progress, parallelism) = (self.progress(), self.parallelism() as u32);
-        let (state, failure) = self.state.borrow().clone();
-        let status = self.status();
-        let failed = status.checkpoints.back().filter(|last| !last.error.is_empty());
-        let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
-        let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
-        let waits = status.waits(state).then(|| "waiting for a worker".to_owned());
-        let waits = waits.or_else(|| self.waits_for_sink());
-        let waits = self.sources.wait().or(waits);
-        let mut watermarks = late_rows::by_table(status.tasks.values());
-        if state.is_end() {
-            for watermark in &mut watermarks {
-                watermark.held_by = None;
-            }
-        }
-        let current = status.progress.values().flat_map(|progress| &progress.sources);
-        let mut sources = status.source_counts.totals(current);
-        if let Some(graph) = status.graph.as_ref().filter(|_| state == JobState::Running) {
-            set_lags(&mut sources, graph, &status.tasks);
-        }
-        client::Job {
-            sources,
-            late_rows: progress.late_rows,
-            watermarks,
-            id: self.id.as_str().to_owned(),
-            name: self.script.clone(),
-            state: state.into(),
-            started_ms: status.started_ms,
-            ended_ms: status.ended_ms,
-            rows_in: progress.rows_in,
-            rows_out: progress.rows_out,
-            epoch: progress.epoch,
-            error: waits.or(failure.map(Failure::text)).or(failed).unwrap_or_default(),
-            restarts: status.restarts as u32,
-            restart_causes: status.restart_causes.iter().cloned().collect(),
-            checkpoints: status.checkpoints.iter().cloned().collect(),
-            parallelism,
-            tasks: Vec::new(),
-            generation: status.attempt.map_or(0, |(generation, _)| generation.0),
-            attempt: status.attempt.map_or(0, |(_, attempt)| attempt.0),
-        }
     }
 
     fn status(&self) -> MutexGuard<'_, JobStatus> {
