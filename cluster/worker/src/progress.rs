@@ -21,6 +21,12 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
         let own = counters.counts();
         counts += counts_of_job(graph, stage, own);
         sources.extend(source_counts(stage, own));
+        sources.extend(counters.batch_tables().into_iter().map(|(table, rows)| SourceCounts {
+            table,
+            accepted_rows: rows.accepted,
+            rejected_rows: rows.rejected,
+            lag_records: None,
+        }));
         if stage.source.as_ref().is_some_and(|source| source.watermark.is_some()) {
             let mark = counters.inlet.watermark_ms.load(Relaxed);
             watermark = Some(watermark.map_or(mark, |lowest: i64| lowest.min(mark)));

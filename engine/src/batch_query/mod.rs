@@ -13,6 +13,7 @@ mod over;
 mod queue;
 mod source;
 mod table;
+mod table_counts;
 mod threads;
 mod window_memory;
 
@@ -46,8 +47,11 @@ use tokio_util::sync::CancellationToken;
 
 use self::memory::BudgetPool;
 use self::order::shows_order;
+pub(crate) use self::source::counting_source_of;
 pub use self::source::source_of;
 pub use self::table::BatchTable;
+pub(crate) use self::table_counts::TableCounts;
+pub use self::table_counts::TableRows;
 use self::threads::QueryThreads;
 use crate::Error;
 use crate::connector::ConnectorContext;
@@ -131,10 +135,18 @@ pub async fn run(
     skipped_rows: &Arc<AtomicU64>,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SendableRecordBatchStream> {
+    run_counting(query, connectors, TableCounts::adding_to(Arc::clone(skipped_rows)), memory).await
+}
+
+async fn run_counting(
+    query: &BatchQuery,
+    connectors: &ConnectorContext,
+    counts: TableCounts,
+    memory: &Arc<MemoryBudget>,
+) -> Result<SendableRecordBatchStream> {
     let threads = QueryThreads::start(query)?;
-    let (query, connectors) = (query.clone(), connectors.clone());
-    let (skipped_rows, memory) = (Arc::clone(skipped_rows), Arc::clone(memory));
-    let started = start(query, connectors, skipped_rows, memory, threads.cancelled());
+    let (query, connectors, memory) = (query.clone(), connectors.clone(), Arc::clone(memory));
+    let started = start(query, connectors, counts, memory, threads.cancelled());
     let rows = threads.run(async { Ok(started.await?.1) }).await?;
     Ok(threads.drive(rows))
 }
@@ -150,7 +162,7 @@ pub async fn analyze(
 ) -> Result<String> {
     let threads = QueryThreads::start(query)?;
     let (query, connectors, memory) = (query.clone(), connectors.clone(), Arc::clone(memory));
-    let started = start(query, connectors, Arc::default(), memory, threads.cancelled());
+    let started = start(query, connectors, TableCounts::default(), memory, threads.cancelled());
     let analyzed = async {
         let (plan, rows) = started.await?;
         let rows = rows.try_fold(0, |sum, rows| std::future::ready(Ok(sum + rows.num_rows())));
@@ -175,13 +187,13 @@ fn describe(node: &Arc<dyn ExecutionPlan>, depth: usize, lines: &mut Vec<String>
 async fn start(
     query: BatchQuery,
     connectors: ConnectorContext,
-    skipped_rows: Arc<AtomicU64>,
+    counts: TableCounts,
     memory: Arc<MemoryBudget>,
     cancelled: CancellationToken,
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
     let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
-    let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &skipped_rows)?;
+    let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &counts)?;
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     let pool = Arc::new(BudgetPool::new(memory));
     let runtime = RuntimeEnvBuilder::new()
@@ -282,14 +294,14 @@ fn with_tables(
     plan: LogicalPlan,
     in_order: bool,
     connectors: &ConnectorContext,
-    skipped_rows: &Arc<AtomicU64>,
+    counts: &TableCounts,
 ) -> Result<LogicalPlan> {
     let replaced = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(spec) = QueryTable::spec_of(&scan.source) else {
             return internal_err!("table '{}' is not a QueryTable", scan.table_name);
         };
-        let table = BatchTable::new(spec.clone(), connectors.clone(), Arc::clone(skipped_rows))
+        let table = BatchTable::counting(spec.clone(), connectors.clone(), counts.clone())
             .map_err(|error| DataFusionError::External(Box::new(error)))?;
         let table = if in_order { table.in_order() } else { table };
         scan.source = provider_as_source(Arc::new(table));

@@ -1,7 +1,6 @@
 //! A query as the source of a job.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -9,7 +8,7 @@ use async_trait::async_trait;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::TryStreamExt;
 
-use super::run;
+use super::{TableCounts, run_counting};
 use crate::connector::{self, ConnectorContext, Read, Source, SourceRef, Split, SplitReader};
 use crate::graph::{BatchQuery, SourceSpec};
 use crate::memory::MemoryBudget;
@@ -28,12 +27,23 @@ pub fn source_of(
     connectors: &ConnectorContext,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SourceRef> {
+    counting_source_of(spec, connectors, memory, TableCounts::default())
+}
+
+/// Like [`source_of`]. A batch query adds the rows of its tables to `counts`.
+pub(crate) fn counting_source_of(
+    spec: &SourceSpec,
+    connectors: &ConnectorContext,
+    memory: &Arc<MemoryBudget>,
+    counts: TableCounts,
+) -> Result<SourceRef> {
     let Some(query) = &spec.query else { return connector::source(spec, connectors) };
     Ok(Arc::new(QuerySource {
         query: Arc::clone(query),
         schema: Arc::clone(&spec.schema),
         connectors: connectors.clone(),
         memory: Arc::clone(memory),
+        counts,
     }))
 }
 
@@ -44,6 +54,7 @@ struct QuerySource {
     schema: SchemaRef,
     connectors: ConnectorContext,
     memory: Arc<MemoryBudget>,
+    counts: TableCounts,
 }
 
 #[async_trait]
@@ -63,18 +74,18 @@ impl Source for QuerySource {
                 reason: "it cannot resume and must be restarted from the beginning".to_owned(),
             });
         }
-        let skipped_rows = Arc::default();
-        let rows = run(&self.query, &self.connectors, &skipped_rows, &self.memory).await;
+        let counts = self.counts.clone();
+        let rows = run_counting(&self.query, &self.connectors, counts.clone(), &self.memory).await;
         let rows = rows.map_err(Error::of_query)?;
         let schema = Arc::clone(&self.schema);
-        Ok(Box::new(QueryReader { rows, schema, skipped_rows, is_begun: false }))
+        Ok(Box::new(QueryReader { rows, schema, counts, is_begun: false }))
     }
 }
 
 struct QueryReader {
     rows: SendableRecordBatchStream,
     schema: SchemaRef,
-    skipped_rows: Arc<AtomicU64>,
+    counts: TableCounts,
     is_begun: bool,
 }
 
@@ -101,7 +112,7 @@ impl SplitReader for QueryReader {
     }
 
     fn skipped_rows(&self) -> u64 {
-        self.skipped_rows.load(Ordering::Relaxed)
+        self.counts.skipped_rows()
     }
 
     fn memory_bytes(&self) -> usize {

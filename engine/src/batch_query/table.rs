@@ -21,6 +21,7 @@ use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::TryStreamExt;
 use tracing::{Instrument as _, Span};
 
+use super::TableCounts;
 use super::queue::Queue;
 use crate::batch::Batch;
 use crate::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
@@ -40,7 +41,7 @@ pub(super) const CONSUMER: &str = "Table";
 pub struct BatchTable {
     spec: SourceSpec,
     context: ConnectorContext,
-    skipped_rows: Arc<AtomicU64>,
+    counts: TableCounts,
     /// Whether the order of a split's rows is observable.
     in_order: bool,
 }
@@ -55,10 +56,19 @@ impl BatchTable {
         context: ConnectorContext,
         skipped_rows: Arc<AtomicU64>,
     ) -> Result<Self> {
+        Self::counting(spec, context, TableCounts::adding_to(skipped_rows))
+    }
+
+    /// Like [`new`](Self::new), and adds the table's rows to `counts`.
+    pub(super) fn counting(
+        spec: SourceSpec,
+        context: ConnectorContext,
+        counts: TableCounts,
+    ) -> Result<Self> {
         if !connector::source(&spec, &context)?.bounded() {
             return Err(Error::Invalid(format!("table '{}' is unbounded", spec.table)));
         }
-        Ok(Self { spec, context, skipped_rows, in_order: false })
+        Ok(Self { spec, context, counts, in_order: false })
     }
 
     /// Reads each split with a single reader, to preserve the order of its rows.
@@ -131,7 +141,7 @@ impl TableProvider for BatchTable {
                 schema: Arc::clone(&schema),
                 spec: Arc::clone(&spec),
                 kept: kept.clone(),
-                skipped_rows: Arc::clone(&self.skipped_rows),
+                counts: self.counts.clone(),
             })
         };
         let partitions = (0..readers).map(partition).collect();
@@ -155,7 +165,7 @@ struct Partition {
     schema: SchemaRef,
     spec: Arc<SourceSpec>,
     kept: Option<Vec<usize>>,
-    skipped_rows: Arc<AtomicU64>,
+    counts: TableCounts,
 }
 
 impl fmt::Debug for Partition {
@@ -182,7 +192,7 @@ impl PartitionStream for Partition {
             reader_skipped_rows: 0,
             spec: Arc::clone(&self.spec),
             kept: self.kept.clone(),
-            skipped_rows: Arc::clone(&self.skipped_rows),
+            counts: self.counts.clone(),
         };
         let span = self.span.clone();
         let rows = futures::stream::try_unfold(reading, move |mut reading| {
@@ -203,14 +213,14 @@ struct Reading {
     /// The reader's memory.
     memory: MemoryReservation,
     screen: Option<Screen>,
-    /// The rejected rows that have been added to `skipped_rows`.
+    /// The rejected rows that have been added to `counts`.
     counted_rows: u64,
     /// The malformed rows that the readers that have ended counted themselves.
     reader_skipped_rows: u64,
     chain: Option<Vec<Box<dyn Operator>>>,
     spec: Arc<SourceSpec>,
     kept: Option<Vec<usize>>,
-    skipped_rows: Arc<AtomicU64>,
+    counts: TableCounts,
 }
 
 impl Reading {
@@ -271,7 +281,8 @@ impl Reading {
         };
         let rejected = screen.rejected_rows(self.reader_skipped_rows + skipped);
         let before = std::mem::replace(&mut self.counted_rows, rejected);
-        self.skipped_rows.fetch_add(rejected.saturating_sub(before), Relaxed);
+        let accepted = if let Read::Rows(rows) = &read { rows.num_rows() as u64 } else { 0 };
+        self.counts.add(&self.spec.table, accepted, rejected.saturating_sub(before));
         Ok(read)
     }
 

@@ -3,11 +3,13 @@
 pub(super) mod meter;
 pub(super) mod stopwatch;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::{Meter, Stopwatch, WatermarkSplits};
+use crate::batch_query::{TableCounts, TableRows};
 use crate::graph::Stage;
 use crate::state::Counts;
 
@@ -33,6 +35,8 @@ pub struct TaskMetrics {
     /// The meter of its sink or output channels.
     pub outlet: Meter,
     watermark_splits: Mutex<WatermarkSplits>,
+    /// The counts of the tables, if its source is a batch query.
+    pub(super) batch_tables: TableCounts,
     /// The lag plus one, or 0 if it is unknown.
     lag: AtomicU64,
 }
@@ -46,6 +50,12 @@ impl TaskMetrics {
         let source = stage.source.iter().map(|_| &self.inlet);
         let sink = stage.sink.iter().map(|_| &self.outlet);
         source.chain(chain.iter().map(AsRef::as_ref)).chain(sink).collect()
+    }
+
+    /// Returns the rows that the task has read from each table, if its source is a batch query.
+    #[must_use]
+    pub fn batch_tables(&self) -> BTreeMap<String, TableRows> {
+        self.batch_tables.by_table()
     }
 
     /// Returns the splits that determine the watermark of the task's source.

@@ -6,7 +6,7 @@ use super::enumerated::{EnumeratedDriver, Subtask};
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
 use super::{SourceDriver, SourceEvent};
-use crate::batch_query::source_of;
+use crate::batch_query::counting_source_of;
 use crate::connector::{SplitState, WatermarkOptions};
 use crate::graph::{SideOutput, SourceSpec};
 use crate::operator::OperatorContext;
@@ -32,7 +32,8 @@ impl TaskSource {
         context: &OperatorContext,
         sources: &LocalSources,
     ) -> Result<Self> {
-        let source = source_of(spec, &task.connectors, &task.memory)?;
+        let counts = task.metrics.batch_tables.clone();
+        let source = counting_source_of(spec, &task.connectors, &task.memory, counts)?;
         let prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
         let mut preparer = Preparer::new(spec, prepare)?;
         if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {

@@ -1,0 +1,50 @@
+//! Counts the rows that a batch query reads from each table.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The rows that a query has read from one table.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TableRows {
+    /// The rows that were passed to the query.
+    pub accepted: u64,
+    /// The rows that were skipped.
+    pub rejected: u64,
+}
+
+/// The counters of one query. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TableCounts {
+    /// The rejected rows of all tables.
+    skipped_rows: Arc<AtomicU64>,
+    tables: Arc<Mutex<BTreeMap<String, TableRows>>>,
+}
+
+impl TableCounts {
+    /// Creates counters that add all rejected rows to `skipped_rows`.
+    pub(super) fn adding_to(skipped_rows: Arc<AtomicU64>) -> Self {
+        Self { skipped_rows, tables: Arc::default() }
+    }
+
+    /// Counts the rows of one read.
+    pub(super) fn add(&self, table: &str, accepted: u64, rejected: u64) {
+        self.skipped_rows.fetch_add(rejected, Relaxed);
+        let mut tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
+        let rows = tables.entry(table.to_owned()).or_default();
+        rows.accepted += accepted;
+        rows.rejected += rejected;
+    }
+
+    /// Returns the number of rejected rows of all tables.
+    pub(super) fn skipped_rows(&self) -> u64 {
+        self.skipped_rows.load(Relaxed)
+    }
+
+    /// Returns the counts of each table that has been read.
+    pub(crate) fn by_table(&self) -> BTreeMap<String, TableRows> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
