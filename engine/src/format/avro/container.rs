@@ -15,7 +15,7 @@ use super::datum::types::Schema;
 use super::options::{CODEC, mapping};
 use super::rows::{RowWriter, table_schema, unwritable};
 use super::schema::derive::derive;
-use super::schema::parse::parse;
+use super::schema::parse::parse_written;
 use crate::Result;
 use crate::format::limits::shortened;
 use crate::format::message::{CodecSpec, MessageDecoder};
@@ -75,7 +75,7 @@ impl Container {
             }
         }
         let marker = input.array()?;
-        let schema = Arc::new(parse(schema.ok_or("it has no schema")?, &[])?);
+        let schema = Arc::new(parse_written(schema.ok_or("it has no schema")?, &[])?);
         Ok(Self { schema, codec, marker })
     }
 

@@ -21,7 +21,7 @@ pub(super) use self::datum::types::Schema;
 pub(super) use self::rows::{RowReader, RowWriter, table_schema, unwritable};
 pub(super) use self::schema::declared::adopt;
 pub(super) use self::schema::derive::{Mapping, derive};
-pub(super) use self::schema::parse::parse;
+pub(super) use self::schema::parse::{parse, parse_written};
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
 use crate::option::{OptionResult, OptionSpec};
 

@@ -38,7 +38,7 @@ const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// Returns the schema of the datums that [`RowReader`] takes and [`RowWriter`] makes.
 pub(crate) fn table_schema(columns: &Fields) -> OptionResult<Schema> {
-    Ok(parse(&derive(columns, Mapping::Internal)?, &[]).map_err(internal)?)
+    Ok(parse(&derive(columns, Mapping::Internal)?).map_err(internal)?)
 }
 
 fn internal(error: impl Display) -> Error {

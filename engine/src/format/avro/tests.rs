@@ -31,7 +31,7 @@ fn bytes(text: &str) -> Vec<u8> {
 /// Reads a datum of a record with these fields into a table's columns.
 fn resolved(fields: &str, datum: &str, columns: &str) -> String {
     let text = format!(r#"{{"type": "record", "name": "w", "fields": [{fields}]}}"#);
-    let written = Arc::new(parse(&text, &[]).unwrap());
+    let written = Arc::new(parse_written(&text, &[]).unwrap());
     let mut decoder = DatumDecoder::new(written, &spec(columns, &[])).unwrap();
     let decoded = block_on(decoder.decode(&vec![&bytes(datum)[..]].into())).unwrap();
     let reasons = decoded.malformed.into_iter().map(|(_, reason)| reason);
@@ -138,6 +138,22 @@ fn a_record_that_contains_itself_is_skipped_within_a_bound() {
     let fields = r#"{"name": "next", "type": ["null", "w"]}, {"name": "a", "type": "int"}"#;
     assert_eq!(resolved(fields, "02000204", "a INT"), "2");
     assert!(resolved(fields, &"02".repeat(100_000), "a INT").ends_with("limit of 256 levels"));
+}
+
+#[test]
+fn the_defaults_of_a_writer_are_not_expanded() {
+    let doubling = (1..64).map(|level| {
+        let inner = format!(r#""type": "r{}", "default": {{}}"#, level - 1);
+        format!(
+            r#"{{"type": "record", "name": "r{level}",
+                "fields": [{{"name": "a", {inner}}}, {{"name": "b", {inner}}}]}}"#
+        )
+    });
+    let first = r#"{"type": "record", "name": "r0",
+        "fields": [{"name": "a", "type": "int", "default": 1}]}"#;
+    let types = doubling.collect::<Vec<_>>().join(",");
+    let fields = format!(r#"{{"name": "a", "type": ["int", {first}, {types}]}}"#);
+    assert_eq!(resolved(&fields, "0002", "a INT"), "1");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::connection::Connection;
 use super::options::{PAUSE, PAUSE_MAX, Properties, RETRIES};
-use crate::format::avro::{Checked, Schema, parse};
+use crate::format::avro::{Checked, Schema, parse_written};
 use crate::format::limits::shortened;
 use crate::format::message::CodecSpec;
 use crate::option::OptionResult;
@@ -59,7 +59,8 @@ impl Registry {
         }
         let mut texts = self.with_references(&action, answer).await?;
         let text = texts.pop().unwrap_or_default();
-        Ok(parse(&text, &texts).map_err(|it| format!("the schema with id {id} is invalid: {it}")))
+        Ok(parse_written(&text, &texts)
+            .map_err(|it| format!("the schema with id {id} is invalid: {it}")))
     }
 
     /// Returns the text of a schema and of all that it refers to, each after its own references.

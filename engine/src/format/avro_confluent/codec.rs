@@ -154,7 +154,7 @@ impl Declared {
     fn new(spec: &CodecSpec) -> OptionResult<Option<Self>> {
         let option = if spec.options.is_set(&SCHEMA) { &SCHEMA } else { &OLD_SCHEMA };
         let Some(text) = spec.options.string(option) else { return Ok(None) };
-        let schema = parse(text, &[]).map_err(|reason| {
+        let schema = parse(text).map_err(|reason| {
             spec.options.error(option, format_args!("is not a valid Avro schema: {reason}"))
         })?;
         let key = spec.options.whole_key(option.key);

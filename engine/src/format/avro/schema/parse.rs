@@ -11,15 +11,17 @@ use crate::format::avro::datum::types::{Field, MILLIS, Schema, Type, TypeId, in_
 /// The largest `fixed`.
 const FIXED_BYTES_MAX: u64 = 16 << 20;
 
-/// Parses a schema. It may use the names that `references` define, each of which may use the names
-/// of those before it.
-pub(crate) fn parse(text: &str, references: &[String]) -> Checked<Schema> {
-    let mut parser = Parser::default();
-    for text in references.iter().map(String::as_str).chain([text]) {
-        let json = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
-        parser.schema.root = parser.any(&json, "")?;
-    }
-    Ok(parser.schema)
+/// Parses the schema of a table.
+pub(crate) fn parse(text: &str) -> Checked<Schema> {
+    Parser { keeps_defaults: true, ..Parser::default() }.parse([text].into_iter())
+}
+
+/// Parses the schema with which data was written. It may use the names that `references` define,
+/// each of which may use the names of those before it.
+///
+/// The defaults are left out: a reader does not use them, and nested ones can grow exponentially.
+pub(crate) fn parse_written(text: &str, references: &[String]) -> Checked<Schema> {
+    Parser::default().parse(references.iter().map(String::as_str).chain([text]))
 }
 
 #[derive(Default)]
@@ -27,9 +29,18 @@ struct Parser {
     schema: Schema,
     /// The records, enums and fixed types by their full names.
     named: HashMap<String, TypeId>,
+    keeps_defaults: bool,
 }
 
 impl Parser {
+    fn parse<'a>(mut self, texts: impl Iterator<Item = &'a str>) -> Checked<Schema> {
+        for text in texts {
+            let json = serde_json::from_str(text).map_err(|it| format!("invalid JSON: {it}"))?;
+            self.schema.root = self.any(&json, "")?;
+        }
+        Ok(self.schema)
+    }
+
     fn add(&mut self, new: Type) -> TypeId {
         self.schema.types.push(new);
         self.schema.types.len() - 1
@@ -73,6 +84,9 @@ impl Parser {
         if branches.iter().any(|branch| matches!(self.schema[*branch], Type::Union(_))) {
             return Err("a union contains a union".to_owned());
         }
+        if branches.iter().collect::<HashSet<_>>().len() < branches.len() {
+            return Err("a union contains a type twice".to_owned());
+        }
         Ok(self.add(Type::Union(branches)))
     }
 
@@ -109,8 +123,7 @@ impl Parser {
                 return Err(in_field(&name, "it is defined twice"));
             }
             let id = self.any(&json["type"], namespace).map_err(|it| in_field(&name, &it))?;
-            // Registries hold schemas with invalid defaults, which only a reader would need.
-            let default = json.get("default").map(Value::to_string);
+            let default = json.get("default").filter(|_| self.keeps_defaults).map(Value::to_string);
             let default = default.and_then(|it| JsonReader::default_value(&self.schema, id, &it));
             Ok(Field { name, aliases: strings(&json["aliases"]), id, default })
         };
