@@ -143,20 +143,17 @@ impl RowBuilder {
             let field = &mapped.field;
             // As in Flink, proto3 has defaults for all but messages, arrays and maps.
             let is_scalar = !field.is_list() && !matches!(mapped.kind, Kind::Message(_));
-            let default = (self.reads_defaults || (self.is_proto3 && is_scalar))
-                .then(|| Value::default_value_for_field(field));
+            let has_default = self.reads_defaults
+                || (self.is_proto3 && is_scalar)
+                || !mapped.column.is_nullable();
+            let default = has_default.then(|| Value::default_value_for_field(field));
             let mut values = Vec::with_capacity(messages.len());
             for message in messages {
-                let message = message.and_then(Value::as_message);
-                let value = match message {
+                values.push(match message.and_then(Value::as_message) {
                     Some(message) if message.has_field(field) => Some(message.get_field(field)),
-                    Some(_) if default.is_none() && !mapped.column.is_nullable() => {
-                        return Err(format!("field '{}' is absent, but NOT NULL", mapped.path));
-                    }
                     Some(_) => default.as_ref().map(Cow::Borrowed),
                     None => None,
-                };
-                values.push(value);
+                });
             }
             self.column(mapped, &values.iter().map(Option::as_deref).collect::<Vec<_>>())
         };
