@@ -98,15 +98,18 @@ const LATE: [(&str, &str); 6] = [
     ),
 ];
 
-/// A watermark follows each batch, so the late row comes after more rows than a batch holds.
+/// The source is slow, so both inputs of a join have a watermark when the late row arrives.
 async fn late_rows_of_each_operator() -> Result<(), Failed> {
     let place = Place::new();
-    let on_time = "1,1,2024-01-01 01:00:00\n".repeat(20_000);
-    place.write("t.csv", &format!("k,n,ts\n{on_time}1,7,2024-01-01 00:00:00\n"));
     let mut script = format!(
         "{LETTERS}
-CREATE TEMPORARY TABLE t (k INT, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH (
-  'connector' = 'filesystem', 'path' = 't.csv', 'format' = 'csv');
+CREATE TEMPORARY TABLE t (
+  n INT, k AS n / 10,
+  ts AS CASE n WHEN 7 THEN TIMESTAMP '2024-01-01 00:00:00' ELSE TIMESTAMP '2024-01-01 01:00:00' END,
+  WATERMARK FOR ts AS ts
+) WITH (
+  'connector' = 'datagen', 'rows-per-second' = '3', 'fields.n.kind' = 'sequence',
+  'fields.n.start' = '1', 'fields.n.end' = '7');
 CREATE TEMPORARY VIEW u AS SELECT * FROM t WHERE n = 2;
 CREATE TEMPORARY VIEW windows AS
   SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND));
