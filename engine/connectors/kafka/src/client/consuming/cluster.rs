@@ -6,7 +6,7 @@ use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::context::{Client, Context};
+use super::context::{Client, Context, next_event};
 use super::partition::PartitionId;
 use crate::client::background::{DroppedInBackground, in_background};
 use crate::client::{ClientError, ClientErrorKind, ClientResult, Settings};
@@ -105,6 +105,18 @@ impl Cluster {
         })
     }
 
+    /// Pauses, and looks for the cause of an error among librdkafka's reports. A refusal by one
+    /// broker counts for more than a later failure to reach another.
+    fn explain(&self, error: &KafkaError) -> ClientError {
+        self.client.poll(PAUSE);
+        loop {
+            let cause = self.client.context().diagnostics.explain(error);
+            if cause.kind() == ClientErrorKind::Denied || next_event(&self.client).is_none() {
+                return cause;
+            }
+        }
+    }
+
     fn repeat<T>(&self, attempt: impl Fn(Duration) -> KafkaResult<T>) -> ClientResult<T> {
         let start = Instant::now();
         let mut timeout = FIRST_ATTEMPT;
@@ -114,9 +126,7 @@ impl Cluster {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            // Polling delivers the cause.
-            while self.client.poll(PAUSE).is_some() && start.elapsed() < self.timeout {}
-            let error = self.client.context().diagnostics.explain(&error);
+            let error = self.explain(&error);
             let limit = match error.kind() {
                 ClientErrorKind::Transient => self.timeout,
                 ClientErrorKind::Missing => PROPAGATION,

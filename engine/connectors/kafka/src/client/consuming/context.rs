@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
-use rdkafka::consumer::{BaseConsumer, ConsumerContext};
-use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
+use rdkafka::message::BorrowedMessage;
 use tokio::sync::Notify;
 
 use crate::client::diagnostics::Diagnostics;
@@ -20,6 +22,16 @@ pub(super) type Client = BaseConsumer<Context>;
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Serves the lines of the log, which come first, and returns the client's next report.
+pub(super) fn next_event(client: &Client) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+    loop {
+        let event = client.poll(Duration::ZERO);
+        if event.is_some() || !client.context().has_logged.swap(false, Ordering::Relaxed) {
+            return event;
+        }
+    }
 }
 
 /// What the threads have found out, beside messages.
@@ -42,7 +54,7 @@ pub(super) struct Context {
     /// it, and only the task polls partitions.
     pub(super) reached_offset: AtomicI64,
     /// Whether a poll has served a line of the log. It then returns nothing, though more may wait.
-    pub(super) has_logged: AtomicBool,
+    has_logged: AtomicBool,
     pub(super) has_news: AtomicBool,
     pub(super) news: Mutex<News>,
 }

@@ -1,6 +1,5 @@
 //! The thread that changes a consumer's assignment and serves librdkafka's reports.
 
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +9,7 @@ use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, KafkaResult};
 
 use super::cluster::partition_list;
-use super::context::{Client, lock};
+use super::context::{Client, lock, next_event};
 use super::partition::Watched;
 use crate::client::{ClientError, ClientErrorKind};
 
@@ -44,23 +43,21 @@ pub(super) fn serve(
             Ok(false) => {}
             Err(error) => context.fail(context.settings.error(&error).during("assign partitions")),
         }
-        loop {
-            match client.poll(Duration::ZERO) {
-                None if context.has_logged.swap(false, Ordering::Relaxed) => {}
-                None => break,
-                Some(Ok(_)) => {
+        while let Some(event) = next_event(client) {
+            match event {
+                Ok(_) => {
                     let message = "a Kafka message arrived outside its partition's queue";
                     context.fail(ClientError::new(ClientErrorKind::Transient, message));
                 }
-                Some(Err(error @ KafkaError::MessageConsumptionFatal(_))) => {
+                Err(error @ KafkaError::MessageConsumptionFatal(_)) => {
                     context.fail(context.settings.error(&error).during("read from Kafka"));
                 }
                 // Without a connection, a quiet partition must not count as idle.
-                Some(Err(_)) if context.diagnostics.connection_failure().is_some() => {
+                Err(_) if context.diagnostics.connection_failure().is_some() => {
                     lock(assignment).active.iter().for_each(|it| it.forget_log_end());
                     probe.try_send(()).ok();
                 }
-                Some(Err(_)) => {}
+                Err(_) => {}
             }
         }
     }

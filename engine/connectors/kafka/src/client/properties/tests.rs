@@ -35,11 +35,13 @@ fn java_names_and_units_are_translated() {
 
 #[test]
 fn librdkafka_knows_every_name_that_is_passed() {
-    let config = rdkafka::ClientConfig::new().set("acks", "all").create_native_config().unwrap();
+    let is_unknown = |name: &str| {
+        let error = rdkafka::ClientConfig::new().set(name, "1").create_native_config().err();
+        error.is_some_and(|error| error.to_string().contains("No such configuration property"))
+    };
+    assert!(is_unknown("max.request.size"));
     for (name, role) in names::all().filter_map(names::passed) {
-        let error = config.get(name).err().filter(|_| role != Role::Connector);
-        let is_unknown = error.is_some_and(|error| error.to_string().contains("Unknown"));
-        assert!(!is_unknown, "{name}");
+        assert!(role == Role::Connector || !is_unknown(name), "{name}");
     }
 }
 
