@@ -8,7 +8,6 @@ use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
 use rainstorm_engine::connector::{Connector, is_read_once};
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
-use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::Zone;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
@@ -63,14 +62,19 @@ struct StreamRows {
     first_rows: Option<LimitSpec>,
 }
 
-/// Returns a target table as a session with these semantics writes it.
-fn in_session(mut table: TableDefinition, semantics: Semantics) -> Arc<TableDefinition> {
+/// Returns the target table with its hints, as the session writes it.
+fn target_of(context: QueryContext<'_>, insert: &Insert) -> Result<Arc<TableDefinition>, SqlError> {
+    let table = context.session.table(&insert.table.value).ok_or_else(|| {
+        let message = format!("there is no table '{}'", insert.table.value);
+        SqlError::at(SqlErrorCode::UnknownTable, insert.table.span, message)
+    })?;
+    let (mut table, semantics) = (table.with_options(&insert.options), context.semantics());
     let option = table.implementation().and_then(Connector::time_zone_option);
     if let Some(key) = option.filter(|_| semantics.zone != Zone::UTC) {
         let zone = table.options.entry(key.to_owned());
         zone.or_insert_with(|| semantics.zone.to_string());
     }
-    Arc::new(table).seen_with(semantics)
+    Ok(Arc::new(table).seen_with(semantics))
 }
 
 impl BoundInsert {
@@ -81,11 +85,7 @@ impl BoundInsert {
     pub(crate) fn bind(context: QueryContext<'_>, insert: &Insert) -> Result<Self, SqlErrors> {
         let insert = resolve_insert(context, insert)?;
         let span = insert.table.span;
-        let table = context.session.table(&insert.table.value).ok_or_else(|| {
-            let message = format!("there is no table '{}'", insert.table.value);
-            SqlError::at(SqlErrorCode::UnknownTable, span, message)
-        })?;
-        let declared = in_session(table.with_options(&insert.options), context.semantics());
+        let declared = target_of(context, &insert)?;
         let table = &Arc::new(declared.for_sink().map_err(|error| error.or_at(span))?);
         let place =
             |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);

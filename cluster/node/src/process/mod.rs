@@ -76,7 +76,6 @@ impl Node {
         register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
-        let clock = Arc::clone(&config.clock);
         let stored = config.master.then(|| open_raft_log(&mut data, &config)).transpose()?;
         // A master resumes the cluster of its data directory without waiting for other nodes.
         let belongs = config.master && data.identity().cluster_id.is_some();
@@ -84,7 +83,7 @@ impl Node {
         let address = listeners.address(&config)?;
         let name = config.name.clone().unwrap_or_else(|| context::default_name(&address));
         let mut log = Logging::start(&data, (&name, &address), &config.logs)?;
-        let identity = data.identity();
+        let (identity, clock) = (data.identity(), Arc::clone(&config.clock));
         let caller = Caller::new(&name, identity.cluster_id, config.key.clone());
         let known = identity.cluster_id.filter(|_| belongs);
         let search = Box::pin(contact(known, &address, &config, (identity, &caller, &clock)));
