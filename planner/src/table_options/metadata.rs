@@ -47,7 +47,9 @@ fn check_column(
         offered => offered?.data_type,
     };
     let to = &column.data_type;
-    if !same_shape(&from, to) || !can_cast_types(&from, to) || is_ambiguous_cast(&from, to) {
+    // Arrow would wrap a scalar in an array.
+    let fits = same_shape(&from, to) && (from.is_nested() || !to.is_nested());
+    if !fits || !can_cast_types(&from, to) || is_ambiguous_cast(&from, to) {
         let (from, to) = (type_sql(&from), &column.declared);
         let why = format!("metadata '{key}' is {from}, which cannot be cast to {to}");
         return refused(SqlErrorCode::Type, &why);
