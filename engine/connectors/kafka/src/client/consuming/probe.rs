@@ -71,9 +71,19 @@ impl<'a> Probe<'a> {
     }
 
     fn probe(&mut self, partitions: &[Arc<Watched>]) -> KafkaResult<()> {
-        if self.warned_at.is_some() || !self.missing_since.is_empty() {
-            self.find_missing(partitions)?;
+        if self.warned_at.is_none() && self.missing_since.is_empty() {
+            let settings = &self.client.context().settings;
+            match self.find_ends(partitions) {
+                // The partition may only be newer than the client's metadata.
+                Err(error) if settings.error(&error).kind() == ClientErrorKind::Missing => {}
+                result => return result,
+            }
         }
+        self.find_missing(partitions)?;
+        self.find_ends(partitions)
+    }
+
+    fn find_ends(&self, partitions: &[Arc<Watched>]) -> KafkaResult<()> {
         let present = || partitions.iter().filter(|it| !self.missing_since.contains_key(&it.id));
         let ids: Vec<_> = present().map(|partition| partition.id.clone()).collect();
         let ends = list_offsets(self.client, &ids, OffsetQuery::Latest, self.timeout)?;
