@@ -47,6 +47,7 @@ pub(crate) use json::values::JsonValues;
 pub(crate) use limits::{
     ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
 };
+pub(crate) use protobuf::{decode_varint, encode_varint};
 pub(crate) use record_ends::RecordEnds;
 pub use registry::{message_format, message_formats};
 pub(crate) use time_text::{TimestampFormatter, column_as_text};

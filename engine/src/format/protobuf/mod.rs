@@ -13,6 +13,7 @@ use self::decoder::ProtobufDecoder;
 use self::encoder::ProtobufEncoder;
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
 use crate::option::{OptionResult, OptionSpec};
+pub(crate) use prost::encoding::{decode_varint, encode_varint};
 
 /// Protocol Buffers.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use crate::connector::filesystem::file_format::FileFormat;
 use crate::connector::filesystem::options::Options;
 use crate::format::avro::ContainerWriter;
 use crate::format::message::{Framing, MessageEncoder};
-use crate::format::{Compression, Compressor, Encoder, MESSAGE_BYTES_MAX};
+use crate::format::{Compression, Compressor, Encoder, MESSAGE_BYTES_MAX, encode_varint};
 use crate::{Error, Result};
 
 /// Turns batches into the bytes of one file.
@@ -125,7 +125,7 @@ fn framed(messages: &BinaryArray, has_lines: bool) -> Result<Vec<u8>, &'static s
             return Err("a row is longer than the limit of a message in a file");
         }
         if !has_lines {
-            prost::encoding::encode_varint(message.len() as u64, &mut bytes);
+            encode_varint(message.len() as u64, &mut bytes);
             bytes.extend_from_slice(message);
         } else if memchr::memchr(b'\n', message).is_some() || message.ends_with(b"\r") {
             return Err("a value contains a line break, which would end its row in this format");

@@ -7,7 +7,9 @@ use arrow::array::{BinaryArray, BinaryBuilder};
 
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::avro::Container;
-use crate::format::{ExceededLimit, MESSAGE_BYTES_MAX, Malformed, without_line_break};
+use crate::format::{
+    ExceededLimit, MESSAGE_BYTES_MAX, Malformed, decode_varint, without_line_break,
+};
 
 /// The longest varint.
 const LENGTH_BYTES_MAX: usize = 10;
@@ -186,7 +188,7 @@ impl Framer {
 
     fn cut_prefixed(&mut self) -> Result<Option<()>, String> {
         let mut rest = &self.pending[self.start..];
-        let length = match prost::encoding::decode_varint(&mut rest) {
+        let length = match decode_varint(&mut rest) {
             Ok(length) if length <= MESSAGE_BYTES_MAX as u64 => length as usize,
             Err(_) if self.pending_bytes() < LENGTH_BYTES_MAX => return Ok(None),
             _ => {
