@@ -90,7 +90,9 @@ def test_a_bounded_job_commits_its_last_offsets_before_the_program_exits(broker,
     send(broker, events, 0, range(5))
     send(broker, events, 1, range(7))
     script = table("events", broker, events, ", 'scan.bounded.mode' = 'latest-offset'")
-    rainstorm.sql(script + table("copies", broker, copies) + "INSERT INTO copies SELECT n FROM events")
+    rainstorm.sql(
+        script + table("copies", broker, copies) + "INSERT INTO copies SELECT n FROM events"
+    )
     assert committed(broker, events, 2) == [5, 7]
 
 
