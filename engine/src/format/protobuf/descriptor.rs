@@ -49,7 +49,8 @@ impl DescriptorSource {
 
     pub(super) async fn load(&self) -> Result<MessageDescriptor> {
         let content = self.read(&self.url).await?.ok_or_else(|| self.invalid("does not exist"))?;
-        let pool = if self.url.rsplit('.').next() == Some("proto") {
+        let ending = self.url.rsplit('.').next().unwrap_or_default();
+        let pool = if ending.eq_ignore_ascii_case("proto") {
             self.compile(&content).await?
         } else {
             // The global pool has the well-known types, which a set may leave out.
