@@ -38,7 +38,7 @@ def table(name, columns, broker, topic, value_format, options=None):
     for key, value in (options or {}).items():
         all_options[value_format + key if key.startswith(".") else key] = value
     pairs = ", ".join(f"'{key}' = '{value}'" for key, value in all_options.items())
-    return f"CREATE TABLE {name} ({columns}) WITH ({pairs});"
+    return f"CREATE TEMPORARY TABLE {name} ({columns}) WITH ({pairs});"
 
 
 def copy(rainstorm, broker, columns, value_format, options, messages):
@@ -62,7 +62,7 @@ def nullable(name, /, **fields):
     return record(name, **{key: ["null", value] for key, value in fields.items()})
 
 
-def logical(plain, name, **properties):
+def logical(plain, name, /, **properties):
     return {"type": plain, "logicalType": name, **properties}
 
 
@@ -169,7 +169,9 @@ def test_schemas_evolve_within_a_topic(broker, rainstorm, registry):
     )
     older = framed(registry, old, {"id": 1, "gone": {"a": "b"}, "u": "x"})
     topic = broker.topic()
-    broker.send(topic, [older, newer, b"\0\0\0\0\x63", b"{}", newer[:-1], older, None, newer])
+    broker.send(
+        topic, [older, newer, b"\0\0\0\0\x63", b"{}", newer[:-1], older, None, newer], key=b"k"
+    )
     options = {".url": registry.url, "on-error": "skip"}
     source = table(
         "a", "id BIGINT, state STRING, u STRING", broker, topic, "avro-confluent", options
@@ -237,7 +239,10 @@ def test_mutual_tls(broker, rainstorm):
         options = {".ssl.keystore.location": broker.directory / "both.pem"}
         assert "certificate" in rainstorm.error(one_row_query(broker, registry, options))
         options[".ssl.truststore.location"] = broker.certificate
-        assert rainstorm.sql(one_row_query(broker, registry, options)) == [{"id": 7}]
+        query = one_row_query(broker, registry, options)
+        assert rainstorm.sql(query) == [{"id": 7}]
+        other_name = registry.url.replace("127.0.0.1", "localhost")
+        assert "not valid for name" in rainstorm.error(query.replace(registry.url, other_name))
 
 
 ORDER_FILE = """

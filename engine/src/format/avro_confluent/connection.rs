@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use object_store::ObjectStoreExt;
 use percent_encoding::percent_decode_str;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Certificate, Client, ClientBuilder, Identity, StatusCode, Url};
+use reqwest::{Client, StatusCode, Url};
 use serde_json::Value;
 
 use super::options::{
-    CHAIN, CONNECT_TIMEOUT, KEY, KEYSTORE, Properties, Property, READ_TIMEOUT, TOKEN, TRUSTED,
-    TRUSTSTORE, URLS, USE_PEM, USER_INFO, check, header_of, urls,
+    CONNECT_TIMEOUT, Properties, Property, READ_TIMEOUT, TOKEN, URLS, USER_INFO, check, header_of,
+    urls,
 };
+use super::tls::with_tls;
 use crate::option::OptionError;
 use crate::secret::{has_reference, resolve};
 use crate::storage::Storage;
@@ -174,47 +174,4 @@ fn headers(
         headers.insert(name, value);
     }
     Ok(headers)
-}
-
-async fn with_tls(
-    mut builder: ClientBuilder,
-    properties: &BTreeMap<String, Property>,
-    storage: &Storage,
-) -> Result<ClientBuilder> {
-    if let Some((key, pem)) = read_pem(properties, TRUSTSTORE, &[TRUSTED], storage).await? {
-        let trusted = Certificate::from_pem_bundle(&pem).ok().filter(|it| !it.is_empty());
-        let problem = format!("has no PEM certificate: {USE_PEM}");
-        builder = builder.tls_built_in_root_certs(false);
-        for certificate in trusted.ok_or_else(|| OptionError::about(key, problem))? {
-            builder = builder.add_root_certificate(certificate);
-        }
-    }
-    if let Some((key, pem)) = read_pem(properties, KEYSTORE, &[KEY, CHAIN], storage).await? {
-        let problem = format!("needs an unencrypted key and a certificate in PEM: {USE_PEM}");
-        let identity = Identity::from_pem(&pem).map_err(|_| OptionError::about(key, problem))?;
-        builder = builder.identity(identity);
-    }
-    // Loading the system's certificates takes time, and fails on a system that has none.
-    let has_tls = properties[URLS].value.to_lowercase().contains("https:");
-    Ok(if has_tls { builder } else { builder.tls_built_in_root_certs(false) })
-}
-
-/// Returns the content of the file that the property `location` names, or else the properties
-/// `inline` joined, with the key of the option.
-async fn read_pem<'a>(
-    properties: &'a BTreeMap<String, Property>,
-    location: &str,
-    inline: &[&str],
-    storage: &Storage,
-) -> Result<Option<(&'a str, Vec<u8>)>> {
-    let Some(Property { key, value }) = properties.get(location) else {
-        let parts: Vec<_> = inline.iter().filter_map(|name| properties.get(*name)).collect();
-        let texts: Vec<_> = parts.iter().flat_map(|it| it.value.lines().map(str::trim)).collect();
-        return Ok(parts.first().map(|&first| (first.key.as_str(), texts.join("\n").into_bytes())));
-    };
-    let url = if value.contains("://") { value.clone() } else { format!("file://{value}") };
-    let (store, path) = storage.resolve(&url)?;
-    let content = async { store.get(&path).await?.bytes().await }.await;
-    let content = content.map_err(|it| Error::storage(format!("read the file of '{key}'"), it))?;
-    Ok(Some((key, content.to_vec())))
 }

@@ -8,6 +8,7 @@ mod connection;
 mod options;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 use self::codec::{RegistryDecoder, RegistryEncoder};
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
