@@ -94,7 +94,11 @@ impl Display for Topics {
         match self {
             Self::List(names) if names.len() == 1 => write!(f, "topic {}", names[0]),
             Self::List(names) => write!(f, "topics {}", names.join(", ")),
-            Self::Pattern(pattern) => write!(f, "the topics that match {pattern}"),
+            Self::Pattern(pattern) => {
+                let inner =
+                    pattern.as_str().strip_prefix("^(?:").and_then(|it| it.strip_suffix(")$"));
+                write!(f, "the topics that match '{}'", inner.unwrap_or(pattern.as_str()))
+            }
         }
     }
 }
