@@ -95,10 +95,12 @@ def test_a_row_is_retracted_with_its_own_offset(broker, rainstorm):
 
 def test_upserts_are_retracted_after_a_restore_at_another_parallelism(broker, rainstorm):
     source, sink, rows = broker.topic(partitions=3), broker.topic(partitions=2), {}
+    # What the sink shows is then in a checkpoint.
+    once = ", 'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = 'totals'"
     script = f"""
         SET 'pipeline.name' = 'totals'; SET 'execution.checkpointing.interval' = '500 ms';
         {upserts(broker, "sales", source, COLUMNS, "id")}
-        {upserts(broker, "totals", sink, "shop INT, v INT", "shop")}
+        {upserts(broker, "totals", sink, "shop INT, v INT", "shop", once)}
         INSERT INTO totals SELECT shop, SUM(v) FROM sales WHERE v % 5 > 0 GROUP BY shop"""
 
     def is_current() -> bool:
@@ -106,8 +108,8 @@ def test_upserts_are_retracted_after_a_restore_at_another_parallelism(broker, ra
         return compacted(broker, sink, "shop") == totals(kept)
 
     rainstorm.start_cluster(workers=2)
-    for parallelism in (1, 3, 2):
+    for parallelism, flags in [(1, []), (3, ["--restore"]), (2, ["--restore"])]:
         send(broker, source, history(parallelism, 100, rows), as_upserts=True)
-        rainstorm.submit("totals", f"SET 'parallelism.default' = '{parallelism}'; {script}")
+        rainstorm.submit("totals", f"SET 'parallelism.default' = '{parallelism}'; {script}", *flags)
         wait_until("the totals are current", is_current)
-        rainstorm.run("stop", "totals")
+        rainstorm.run("cancel", "totals")
