@@ -6,7 +6,7 @@ import uuid
 from typing import Any
 
 import pytest
-from broker import Broker, wait_until
+from broker import USER, Broker, wait_until
 from kafka.admin import ConfigResource, ConfigResourceType
 from kafka.partitioner.default import murmur2
 from program import Rainstorm
@@ -17,7 +17,7 @@ GUARANTEES = ["at-least-once", "exactly-once"]
 def numbers(count: int, per_second: int = 1_000_000) -> str:
     return f"""
         SET 'execution.checkpointing.interval' = '500 ms';
-        CREATE TABLE numbers (n BIGINT) WITH (
+        CREATE TEMPORARY TABLE numbers (n BIGINT) WITH (
           'connector' = 'datagen', 'rows-per-second' = '{per_second}',
           'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '{count}');"""
 
@@ -33,7 +33,7 @@ def sink(broker: Broker, topic: str, columns: str, options: dict[str, str] | Non
         "sink.transactional-id-prefix": topic,
     }
     pairs = ", ".join(f"'{key}' = '{value}'" for key, value in (defaults | (options or {})).items())
-    return f"CREATE TABLE sink ({columns}) WITH ({pairs});"
+    return f"CREATE TEMPORARY TABLE sink ({columns}) WITH ({pairs});"
 
 
 def copy(broker: Broker, topic: str, source: str, options: dict[str, str] | None = None) -> str:
@@ -110,7 +110,7 @@ def test_only_a_deletion_is_a_tombstone(broker, rainstorm, guarantee, is_buffere
     columns = "k STRING, v INT, PRIMARY KEY (k) NOT ENFORCED"
     rainstorm.sql(f"""
         SET 'execution.runtime-mode' = 'streaming';
-        CREATE TABLE changes ({columns}) WITH (
+        CREATE TEMPORARY TABLE changes ({columns}) WITH (
           'connector' = 'kafka', 'topic' = '{changes}', 'format' = 'debezium-json',
           'properties.bootstrap.servers' = '{broker.address}',
           'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset');
@@ -136,8 +136,8 @@ def test_a_message_that_is_too_large_fails_the_job_or_is_a_dead_letter(
 
     topic = broker.topic(settings={"max.message.bytes": "2000"})
     options["sink.dead-letter.table"] = "dead"
-    dead = f"""CREATE TABLE dead (reason STRING) WITH (
-        'connector' = 'filesystem', 'path' = 'dead-{uuid.uuid4()}', 'format' = 'json');"""
+    dead = """CREATE TEMPORARY TABLE dead (reason STRING) WITH (
+        'connector' = 'filesystem', 'path' = 'dead', 'format' = 'json');"""
     table = sink(broker, topic, "n BIGINT, s STRING", options)
     [row] = rainstorm.sql(f"{numbers(500)} {dead} {table} {insert} SELECT reason FROM dead")
     assert "is too large" in row["reason"]
@@ -150,6 +150,22 @@ def test_a_missing_topic_is_named(broker, rainstorm, guarantee):
     assert "topic absent does not exist" in rainstorm.error(
         copy(broker, "absent", numbers(1), options)
     )
+
+
+@pytest.mark.parametrize("guarantee", GUARANTEES)
+def test_a_wrong_password_is_named(broker, rainstorm, guarantee):
+    options = {
+        "sink.delivery-guarantee": guarantee,
+        "properties.bootstrap.servers": broker.sasl_address,
+        "properties.security.protocol": "SASL_SSL",
+        "properties.ssl.ca.location": str(broker.certificate),
+        "properties.sasl.mechanism": "PLAIN",
+        "properties.sasl.username": USER,
+        "properties.sasl.password": "incorrect",
+    }
+    error = rainstorm.error(copy(broker, broker.topic(), numbers(1), options))
+    assert "Authentication failed" in error
+    assert "incorrect" not in error
 
 
 def test_a_progress_topic_that_is_not_compacted_is_refused(broker, rainstorm):
@@ -189,7 +205,7 @@ def test_a_rejected_message_suspends_the_job_until_the_limit_is_raised(broker, r
     topic = broker.topic(settings={"max.message.bytes": "200"})
     rainstorm.start_cluster()
     # With compression only the broker can tell that a message is too large.
-    table = sink(broker, topic, "n BIGINT, s STRING", {"properties.compression.type": "lz4"})
+    table = sink(broker, topic, "n BIGINT, s STRING", {"properties.compression.type": "gzip"})
     text = "".join(uuid.uuid4().hex for _ in range(20))
     script = (
         f"{numbers(100)} {table} INSERT INTO sink SELECT n, IF(n = 50, '{text}', '') FROM numbers"
@@ -203,11 +219,14 @@ def test_a_rejected_message_suspends_the_job_until_the_limit_is_raised(broker, r
     assert written(broker, topic) == list(range(1, 101))
 
 
-def test_exactly_once_survives_an_outage_a_cancellation_and_a_paused_worker(broker, rainstorm):
+def test_rows_survive_an_outage_a_cancellation_and_a_paused_worker(broker, rainstorm):
     topic = broker.topic(partitions=2)
     rainstorm.start_cluster(workers=2)
     script = copy(broker, topic, numbers(4000, per_second=200))
     rainstorm.submit("copy", script)
+    direct, options = broker.topic(), {"sink.delivery-guarantee": "at-least-once"}
+    rainstorm.submit("direct", copy(broker, direct, numbers(2000, per_second=200), options))
+    broker.records(direct, at_least=1)
     broker.records(topic, at_least=1)
     broker.kill()
     wait_until("the job waits", lambda: "waiting for table 'sink'" in error_of(rainstorm, "copy"))
@@ -222,4 +241,6 @@ def test_exactly_once_survives_an_outage_a_cancellation_and_a_paused_worker(brok
     rainstorm.nodes["w1"].send_signal(signal.SIGCONT)
     rainstorm.wait_for_state("copy", "finished")
     assert written(broker, topic) == list(range(1, 4001))
-    assert ".chunk" not in rainstorm.run("fs", "ls", "-R", "/jobs/copy")
+    rainstorm.wait_for_state("direct", "finished")
+    assert set(written(broker, direct)) == set(range(1, 2001))
+    assert ".chunk" not in rainstorm.run("fs", "ls", "--recursive", "/jobs/copy")
