@@ -165,7 +165,7 @@ async fn drive_to_end(
         .with_initial_checkpoint(has_enumerators);
     let stopping = CancellationToken::new();
     let mut driver = Driver {
-        tables: Arc::new(Committer::new(runner.connectors.clone())),
+        tables: Arc::new(Committer::new(runner.connectors_of(&store))),
         outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
         interruption: None,
         runner,

@@ -38,6 +38,15 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How often the master checks that the worker that it waits for is alive.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(200);
 
+impl JobRunner {
+    /// Returns the context for the sinks of the job with this checkpoint store.
+    pub(super) fn connectors_of(&self, store: &CheckpointStore) -> ConnectorContext {
+        let storage = self.connectors.storage.clone();
+        let storage = storage.with_state_directory(&self.node.files, store.state_directory());
+        ConnectorContext { storage, ..self.connectors.clone() }
+    }
+}
+
 /// The sinks of a job that have an outbox.
 pub(super) struct Outboxes {
     job: Arc<Job>,
@@ -65,9 +74,7 @@ impl Outboxes {
         store: &CheckpointStore,
         stopping: &CancellationToken,
     ) -> Self {
-        let storage = runner.connectors.storage.clone();
-        let storage = storage.with_state_directory(&runner.node.files, store.state_directory());
-        let context = ConnectorContext { storage, ..runner.connectors.clone() };
+        let context = runner.connectors_of(store);
         // The committer and the tasks report a sink that cannot be created.
         let outbox = |spec: &SinkSpec| {
             Some((spec.clone(), connector::sink(spec, &context).ok()?.outbox()?.clone()))

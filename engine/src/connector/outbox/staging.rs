@@ -16,7 +16,8 @@ use super::definition::Outbox;
 use super::ledger::Checkpoint;
 use super::staged::{Staged, stamp_of};
 use crate::connector::Committable;
-use crate::{Attempt, Error, Result};
+use crate::storage::Storage;
+use crate::{Attempt, Error, OperatorId, Result};
 
 const DELAYED: &str = "delayed";
 
@@ -33,11 +34,27 @@ impl Staging {
     /// # Errors
     /// `Invalid` if the job has no checkpoint store.
     pub fn of(outbox: &Outbox) -> Result<Self> {
-        let (store, state) = outbox.context.storage.state_directory().ok_or_else(|| {
+        Self::find(&outbox.context.storage, outbox.sink).ok_or_else(|| {
             outbox.refusal("exactly-once delivery needs a job that takes checkpoints")
-        })?;
+        })
+    }
+
+    /// Returns the directory of a sink, which may have had an outbox only in an earlier generation.
+    /// Returns `None` if the job has no checkpoint store.
+    #[must_use]
+    pub fn find(storage: &Storage, sink: OperatorId) -> Option<Self> {
+        let (store, state) = storage.state_directory()?;
         let directory = state.parent().unwrap_or_default().join("outbox");
-        Ok(Self { store: Arc::clone(store), directory: directory.join(outbox.sink.to_string()) })
+        Some(Self { store: Arc::clone(store), directory: directory.join(sink.to_string()) })
+    }
+
+    /// Returns whether the committables of a checkpoint have been published and swept.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` if a committable is malformed.
+    pub async fn is_published(&self, committables: &[Committable]) -> Result<bool> {
+        let Some(first) = committables.first() else { return Ok(true) };
+        Ok(!self.exists(&Staged::decode(first)?.file_name(0)).await?)
     }
 
     /// Tells the writers that the publication of these committables is taking long, so that they

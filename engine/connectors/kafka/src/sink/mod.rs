@@ -17,13 +17,13 @@ mod writer;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::outbox::{Outbox, Stager};
+use rainstorm_engine::connector::outbox::{Outbox, Stager, Staging};
 use rainstorm_engine::connector::{
     CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter,
 };
 use rainstorm_engine::graph::SinkSpec;
 use rainstorm_engine::option::OptionResult;
+use rainstorm_engine::{Error, OperatorId, Result};
 
 use self::definition::{Guarantee, SinkTable};
 use self::encoder::RecordEncoder;
@@ -45,11 +45,12 @@ pub(crate) fn create(
     let outbox = (table.guarantee == Guarantee::ExactlyOnce).then(|| {
         Outbox::new(spec, &table.kafka.options, Arc::new(KafkaTarget::new(&table)?), context)
     });
-    Ok(Arc::new(KafkaSink { outbox: outbox.transpose()?, table }))
+    Ok(Arc::new(KafkaSink { id: spec.id, outbox: outbox.transpose()?, table }))
 }
 
 #[derive(Debug)]
 struct KafkaSink {
+    id: OperatorId,
     table: Arc<SinkTable>,
     outbox: Option<Outbox>,
 }
@@ -73,8 +74,20 @@ impl Sink for KafkaSink {
         Ok(Box::new(KafkaWriter::new(table, RecordEncoder::new(table)?, limits, delivery)))
     }
 
-    /// The messages have been sent, or the outbox publishes them.
-    async fn commit(&self, _id: &CommitId, _committables: &[Committable]) -> Result<()> {
+    /// The messages have been sent, or the outbox publishes them. A sink without an outbox has
+    /// committables only if its guarantee was changed while the job was stopped.
+    async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
+        if self.outbox.is_none()
+            && let Some(staging) = Staging::find(&self.table.context.storage, self.id)
+            && !staging.is_published(committables).await?
+        {
+            let reason = format!(
+                "its rows for table '{}' are not completely published. Restore the job with \
+                 exactly-once delivery first, and change the guarantee afterwards",
+                self.table.name
+            );
+            return Err(Error::Restore { what: format!("checkpoint {}", id.epoch), reason });
+        }
         Ok(())
     }
 
