@@ -17,7 +17,8 @@ SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 PARTITIONS = 3
 ORDERS_PER_ROUND = 150
 CUSTOMERS = 7
-TRANSACTION_TIMEOUT_SECONDS = 4
+# The shortest timeout that the sink uses.
+TRANSACTION_TIMEOUT_SECONDS = 10
 START_MS = 1_700_000_000_000
 
 JOB = """
@@ -130,14 +131,14 @@ class Shop:
     def long_outage(self):
         self.broker.kill()
         self.kill_worker()
-        time.sleep(2 * TRANSACTION_TIMEOUT_SECONDS)
+        time.sleep(TRANSACTION_TIMEOUT_SECONDS + 2)
         self.broker.start()
 
     def freeze_worker(self):
         """The worker is replaced, and then goes on with whatever it was publishing."""
         worker = self.rainstorm.nodes[self.random.choice(["w1", "w2"])]
         worker.send_signal(signal.SIGSTOP)
-        time.sleep(2 * TRANSACTION_TIMEOUT_SECONDS)
+        time.sleep(TRANSACTION_TIMEOUT_SECONDS + 2)
         worker.send_signal(signal.SIGCONT)
 
     def faults(self):

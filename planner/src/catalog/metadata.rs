@@ -51,7 +51,7 @@ impl TableDefinition {
         };
         let message = format!("connector '{}' has {detail}", self.connector);
         let error = self.column_error(SqlErrorCode::InvalidOption, column, &message);
-        Err(error.with_suggestion(suggest(key, keys.into_iter())))
+        Err(error.with_suggestion(suggest(key, keys)))
     }
 
     /// Returns an error about a column, without a position.

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use rainstorm_engine::connector::connectors;
+use rainstorm_engine::connector::{Connector, connectors};
 use rainstorm_engine::format::message_formats;
 use rainstorm_engine::secret::{MASK, without_references};
 use regex::Regex;
@@ -54,7 +54,7 @@ static JAAS_WITHOUT_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
 pub fn is_secret_key(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     let of_connector = || {
-        let mut options = connectors().into_iter().flat_map(|connector| connector.options());
+        let mut options = connectors().into_iter().flat_map(Connector::options);
         options.any(|option| option.is_secret && option.matches(&key))
     };
     let of_format = || {
@@ -156,11 +156,12 @@ impl<'a> Passwords<'a> {
 
     /// Returns the values that are written out, and not given by references or variables.
     fn written(&self) -> impl Iterator<Item = Range<usize>> {
-        self.values.iter().cloned().filter(|value| {
-            let rest = without_references(&self.text[value.clone()]);
+        let written = self.values.iter().filter(|value| {
+            let rest = without_references(&self.text[value.start..value.end]);
             let rest = VARIABLE.replace_all(rest.trim(), "");
             !(rest.trim_matches(':').is_empty() || JAAS_WITHOUT_PASSWORD.is_match(&rest))
-        })
+        });
+        written.cloned()
     }
 
     fn replaced(&self, mask: impl Fn(&str) -> String) -> String {

@@ -27,6 +27,7 @@ pub(super) enum Planned<S, B> {
 
 /// The facts about a query that decide its engine, apart from the runtime mode.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(super) struct Inputs {
     /// The name of an unbounded table, if the query reads one.
     pub(super) unbounded: Option<String>,

@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::prelude::{col, lit};
 
 use super::*;
+use crate::format::message::MessageFormat;
 
 fn table(options: &[(&str, &str)]) -> TableOptions {
     TableOptions {
@@ -131,7 +132,7 @@ fn generic_options_are_checked_for_every_connector() {
 #[test]
 fn declared_defaults_have_the_declared_types() {
     let options = crate::option::Options::default();
-    let of_formats = crate::format::message_formats().flat_map(|format| format.options());
+    let of_formats = crate::format::message_formats().flat_map(MessageFormat::options);
     for option in connectors().into_iter().flat_map(Connector::options).chain(of_formats) {
         assert!(options.check(option).is_ok(), "{}", option.key);
     }

@@ -101,8 +101,9 @@ impl KafkaTarget {
         }
         let allowed = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
         let default = prefix.chars().take(NAMED_CHARACTERS_MAX).map(allowed);
-        let topic = (options.string(&PROGRESS_TOPIC).map(str::to_owned))
-            .unwrap_or_else(|| TOPIC_PREFIX.chars().chain(default).collect());
+        let topic = options
+            .string(&PROGRESS_TOPIC)
+            .map_or_else(|| TOPIC_PREFIX.chars().chain(default).collect(), str::to_owned);
         if !is_topic_name(&topic) || table.listed_topics().contains(&topic) {
             return Err(
                 options.invalid(&PROGRESS_TOPIC, "the name of a topic other than the table's")

@@ -15,6 +15,7 @@ use crate::client::{
     ClientError, ClientErrorKind, Cluster, Consumer, Contents, LogEnd, Messages, Settings, Stop,
 };
 
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Partition {
     position: Position,
     /// What followed the latest messages. It takes effect after their rows have been returned.
