@@ -288,7 +288,7 @@ mod tests {
         assert_eq!(check("SELECT * from |"), "Fleet flights");
         assert_eq!(check("SELECT * from flights JOIN fle|"), "Fleet");
         assert_eq!(check("SELECT | FROM flights"), "airport dep_delay flight");
-        assert_eq!(check("SELECT m| FROM flights"), "map minute");
+        assert_eq!(check("SELECT m| FROM flights"), "map metadata minute");
         assert_eq!(check("SELECT Fleet.|, 1 FROM flights"), "tail model");
         assert_eq!(check("SELECT f.d| FROM flights f"), "dep_delay");
         assert_eq!(check("\\d F|"), "Fleet flights");

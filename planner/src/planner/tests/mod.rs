@@ -263,7 +263,8 @@ fn a_statement_set_does_not_read_what_it_writes() {
     let mut session = Session::default();
     plan(
         &mut session,
-        "CREATE TABLE a (x INT) WITH ('connector' = 'print');
+        "CREATE TABLE a (x INT) WITH (
+           'connector' = 'filesystem', 'path' = 'sdfs:///a', 'format' = 'csv');
          CREATE TABLE b (x INT) WITH ('connector' = 'print');",
     )
     .expect("plans");
