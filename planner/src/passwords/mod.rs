@@ -20,6 +20,9 @@ const COLUMN_OPTIONS: &str = "fields.";
 /// A shorter password is too likely to be an ordinary part of a message.
 const RECOGNIZABLE_LENGTH: usize = 4;
 
+/// Matches a space or a comment.
+const GAP: &str = r"(?:\s|--.*\n|/\*(?s:.*?)\*/)";
+
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
@@ -27,22 +30,20 @@ fn pattern(text: &str) -> Regex {
 /// The key of an option, up to its value. A key without single quotes must contain a dot, which
 /// tells it from most columns.
 static KEY: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(concat!(
-        r"'\s*([\w.-]+)\s*'(?:\s*=\s*|\s+')",
-        r#"|["`']?((?:properties|avro-confluent|key|value)\.[\w.-]+)["`']?\s*[=:]\s*"#,
-    ))
+    let quoted = format!(r"'\s*([\w.-]+)\s*'(?:{GAP}*={GAP}*|\s+')");
+    let dotted = r#"["`']?((?:properties|avro-confluent|key|value)\.[\w.-]+)["`']?\s*[=:]\s*"#;
+    pattern(&format!("{quoted}|{dotted}"))
 });
 /// CREATE SECRET, up to its value.
 static SECRET: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(concat!(
-        r"(?i)\b(?:create|replace|temp|temporary|persistent)\s+secret\s+",
-        r#"(?:if\s+not\s+exists\s+)?(?:[\w`".-]+\s*)?(?:as\b\s*)?"#,
-    ))
+    let start = format!(r"(?i)\b(?:create|replace|temp|temporary|persistent){GAP}+secret{GAP}+");
+    let name = format!(r#"(?:if{GAP}+not{GAP}+exists{GAP}+)?(?:[\w`".-]+{GAP}*)?"#);
+    pattern(&format!(r"{start}{name}(?:as\b{GAP}*)?"))
 });
 /// What follows the closing quote of a value.
 static AFTER_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:[,)]|--|/\*|$)"));
 static AFTER_STATEMENT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:;|--|/\*|$)"));
-static URL_PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(r"://[^/:@\s]*:([^\s,]+)@"));
+static URL_PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(r"://[^/:@\s]*:(\S+)@"));
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{[\w.-]+\}"));
 /// A JAAS configuration, without references, that has a user name and an empty password.
 static JAAS_WITHOUT_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {

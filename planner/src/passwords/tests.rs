@@ -38,6 +38,9 @@ fn invalid_statements_are_masked_too() {
         "CREATE SECRET 'hunter2'",
         "CREATE OR REPLACE SECRET s (TYPE kafka, PASSWORD 'hunter2');",
         "CREATE SECRET s AS hunter2;",
+        "CREATE SECRET s /* prod */ AS -- new\n'hunter2';",
+        "('password' = -- prod\n'hunter2')",
+        "('x.url' = 'http://me:hunter2,1@host')",
     ] {
         assert!(!masked(text).contains("hunter2"), "{text}");
         assert_eq!(Passwords::find(text).starred().len(), text.len());
