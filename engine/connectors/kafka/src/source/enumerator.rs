@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
-use rainstorm_engine::Result;
 use rainstorm_engine::connector::{
     ConnectorContext, SourceReader, SourceRef, Split, SplitEnumerator, TableLayout, enumerated,
 };
 use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::option::OptionResult;
+use rainstorm_engine::{Error, Result};
 
 use super::decoder::RowDecoder;
 use super::offsets::initial_positions;
@@ -105,7 +105,13 @@ impl SplitEnumerator for KafkaEnumerator {
     }
 
     async fn discover(&self) -> Result<Vec<Split>> {
-        self.splits(Scan { start: Bound::Earliest, end: None, discovery_interval: None }).await
+        let scan = Scan { start: Bound::Earliest, end: None, discovery_interval: None };
+        // A broker that has just started may not know every topic and user. The reader reports the
+        // problems that last.
+        self.splits(scan).await.map_err(|error| match error {
+            Error::External { message, .. } => Error::External { message, is_transient: true },
+            other => other,
+        })
     }
 
     async fn reader(&self) -> Result<Box<dyn SourceReader>> {

@@ -145,6 +145,8 @@ pub(super) fn reset(
         let message = format!("{problem}; to continue without these messages, {RESET_ADVICE}");
         ClientError::new(ClientErrorKind::Permanent, message)
     })?;
+    // The messages that remain are unread, so even `latest` must not skip them.
+    let offset = if loss == Loss::Recreated || position.offset < *start { *start } else { offset };
     tracing::warn!("{problem}; continuing at offset {offset}, as 'auto.offset.reset' allows");
     position.offset = offset;
     position.topic_id = None;
