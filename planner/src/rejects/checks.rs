@@ -10,11 +10,11 @@ use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident, lit, when};
 use rainstorm_engine::connector::ErrorPolicy;
 use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
 use rainstorm_engine::function::CHANGE_WEIGHT;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::semantics::Semantics;
 use sqlparser::tokenizer::Span;
 
 use super::{Check, has_watermark};
@@ -60,10 +60,11 @@ fn skips_failing_rows(table: &TableDefinition) -> Result<bool> {
     Ok(policy.skips_failing_rows())
 }
 
-/// Returns whether the columns that the query does not use are checked too, so that every query
-/// sees the same rows. Jobs of the first version have accepted the rows that fail only in those.
-fn checks_all(table: &TableDefinition, semantics: Semantics) -> bool {
-    semantics.version >= SemanticsVersion::V2 || table.has_dead_letters()
+/// Returns whether the columns that the query does not use are checked too, so that the dead
+/// letters do not depend on the query. With `on-error` alone, 0.1.0 kept the rows that fail only in
+/// those columns.
+fn checks_all(table: &TableDefinition) -> bool {
+    table.has_dead_letters()
 }
 
 /// A scan whose computed columns or watermark are further up in the plan.
@@ -155,7 +156,7 @@ impl Finder<'_> {
             let (expr, name) = (open.over_scan(expr)?, field.name());
             if let Some(place) = open.undefined.iter().position(|known| known == name) {
                 open.undefined.swap_remove(place);
-                if used[index] || checks_all(&open.table, semantics) {
+                if used[index] || checks_all(&open.table) {
                     let (subject, expr) = (format!("column '{name}'"), expr.clone());
                     let check = Check { subject, expr, is_for_watermark: false };
                     self.add(&open.table, check, semantics)?;
@@ -172,7 +173,7 @@ impl Finder<'_> {
         watermark: &Watermark,
         semantics: Semantics,
     ) -> Result<OpenScan> {
-        let is_for_watermark = !checks_all(&open.table, semantics);
+        let is_for_watermark = !checks_all(&open.table);
         for (subject, expr) in
             [("the event time", &watermark.time), ("the watermark", &watermark.expr)]
         {
@@ -196,7 +197,8 @@ impl Finder<'_> {
         }
         let session = &self.context.session.with_semantics(semantics);
         let context = QueryContext { session, ..self.context };
-        let (expr, _) = analyze_expression(check.expr, schema.clone(), context)?;
+        let expr = self.except_deletions(table, check.expr)?;
+        let (expr, _) = analyze_expression(expr, schema.clone(), context)?;
         let expr = simplified(expr, &schema)?;
         let known = self.checks.iter().filter(|(other, _)| Arc::ptr_eq(other, table));
         let is_known = known.flat_map(|(_, checks)| checks).any(|known| known.expr == expr);
@@ -204,6 +206,16 @@ impl Finder<'_> {
             self.checks.push((Arc::clone(table), vec![Check { expr, ..check }]));
         }
         Ok(())
+    }
+
+    /// Exempts the deletions of an upsert table from a check. Only their key is used, and rejecting
+    /// one would keep the deleted row.
+    fn except_deletions(&self, table: &TableDefinition, expr: Expr) -> Result<Expr> {
+        let declared = self.context.session.table(&table.name);
+        let code = declared.and_then(|it| it.options.get(CHANGELOG_COLUMN));
+        let Some(code) = code.filter(|_| table.has_upserts()) else { return Ok(expr) };
+        let weight = self.context.functions.udf(CHANGE_WEIGHT)?.call(vec![ident(code)]);
+        when(weight.gt(lit(0_i64)), expr).end()
     }
 }
 
