@@ -79,6 +79,10 @@ impl Lowering<'_> {
         let first = parallelisms.next();
         let is_redistributed = table.options.contains_key(SINK_PARALLELISM.key)
             || (is_replayed && parallelisms.any(|other| Some(other) != first));
+        let message_key = message_key(table);
+        if key.is_empty() && !message_key.is_empty() && (retracts || is_redistributed) {
+            return Ok((nodes, Distribution::Keys(message_key)));
+        }
         if key.is_empty() && retracts && is_redistributed {
             // With round robin, a retraction could overtake its row.
             let row = || (0..query.plan.schema().fields().len()).collect();
@@ -98,7 +102,9 @@ impl Lowering<'_> {
         if is_replayed {
             spec.upsert_key = Some(key.clone());
         }
-        Ok((nodes, Distribution::Keys(key)))
+        // Several primary keys may share a message key.
+        let is_coarser = !message_key.is_empty() && message_key.iter().all(|it| key.contains(it));
+        Ok((nodes, Distribution::Keys(if is_coarser { message_key } else { key })))
     }
 
     /// Lowers an INSERT whose query runs in batch mode. The query's columns are the table's
@@ -254,6 +260,17 @@ impl Lowering<'_> {
             partitioned: None,
         });
     }
+}
+
+/// Returns the indices of the physical columns in `key.fields`, with which a connector of messages
+/// names their key. The messages of one key keep their order only within one writer.
+fn message_key(table: &TableDefinition) -> Vec<usize> {
+    let names = table.options.get("key.fields").into_iter().flat_map(|list| list.split(';'));
+    let index = |name: &str| {
+        let exact = table.physical_columns().position(|it| it.name == name);
+        exact.or_else(|| table.physical_columns().position(|it| it.name.eq_ignore_ascii_case(name)))
+    };
+    names.map(str::trim).filter_map(index).collect()
 }
 
 /// Returns the changes that a table accepts, or `None` if it is not writable.
