@@ -8,6 +8,9 @@ use crate::OperatorId;
 /// The option with which the planner marks a source whose rows have weights.
 pub const EMITS_CHANGES: &str = "emits changes";
 
+/// The value of [`EMITS_CHANGES`] if the changes are applied by the table's primary key.
+pub const CHANGES_BY_KEY: &str = "by key";
+
 impl SourceSpec {
     /// Returns whether the source emits retractions or deletions. The rows of each split must then
     /// stay in order, in one subtask.
@@ -15,17 +18,32 @@ impl SourceSpec {
     pub fn emits_changes(&self) -> bool {
         self.options.contains_key(EMITS_CHANGES)
     }
+
+    /// Returns whether only the key of a retraction is used. Its other values may be NULL or stale.
+    pub(crate) fn deletes_by_key(&self) -> bool {
+        self.options.get(EMITS_CHANGES).is_some_and(|value| value == CHANGES_BY_KEY)
+    }
 }
 
 impl JobGraph {
     /// Returns the operators that may receive the retraction of a row that they never received,
     /// because a changelog is read from its middle.
     pub(crate) fn receivers_of_unmatched(&self) -> BTreeSet<OperatorId> {
+        self.receivers_of(SourceSpec::emits_changes)
+    }
+
+    /// Returns the operators that receive deletions of which only the key is used.
+    pub(crate) fn receivers_of_deletions(&self) -> BTreeSet<OperatorId> {
+        self.receivers_of(SourceSpec::deletes_by_key)
+    }
+
+    /// Returns the operators that the retractions of these sources reach before they are matched.
+    fn receivers_of(&self, is_sender: fn(&SourceSpec) -> bool) -> BTreeSet<OperatorId> {
         let (mut receivers, mut senders) = (BTreeSet::new(), BTreeSet::new());
         for stage in &self.stages {
             let mut retracting =
                 self.inputs(stage.id).filter(|edge| edge.changelog == ChangelogMode::Retract);
-            let mut is_reached = stage.source.as_ref().is_some_and(SourceSpec::emits_changes)
+            let mut is_reached = stage.source.as_ref().is_some_and(is_sender)
                 || retracting.any(|edge| senders.contains(&edge.from));
             for node in &stage.chain {
                 receivers.extend(is_reached.then_some(node.id));

@@ -157,6 +157,10 @@ pub trait Operator: Send {
     /// instead of waiting for their rows. Called before [`restore`](Self::restore).
     fn expect_unmatched(&mut self) {}
 
+    /// Announces that only the key of a retraction is used, so its other values must not cause an
+    /// error.
+    fn expect_deletions(&mut self) {}
+
     /// Returns whether the operator is ready for rows from `port`. While it is not, the task
     /// leaves them in their channels. The default is always ready.
     fn accepts(&self, _port: usize) -> bool {
@@ -246,6 +250,9 @@ pub trait Transform: Send {
     /// # Errors
     /// `Compute` if an expression fails on these rows.
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
+
+    /// See [`Operator::expect_deletions`].
+    fn expect_deletions(&mut self) {}
 }
 
 /// Emitted bytes are charged to the budget in steps of this size.

@@ -19,6 +19,8 @@ pub(crate) struct Screen {
     table: String,
     policy: ErrorPolicy,
     checks: Vec<RowCheck>,
+    /// Whether only the key of a retraction is used. Rejecting one would keep the deleted row.
+    deletes_by_key: bool,
     log: RejectionLog,
     /// The letters that have not been sent, which are those of one read. `None` if none are kept.
     letters: Option<Vec<DeadLetter>>,
@@ -36,6 +38,7 @@ impl Screen {
             table: spec.table.clone(),
             policy: ErrorPolicy::of(&spec.options)?,
             checks: spec.checks(),
+            deletes_by_key: spec.deletes_by_key(),
             log: RejectionLog::default(),
             letters: None,
             malformed_rows: 0,
@@ -70,11 +73,14 @@ impl Screen {
         now: TimestampMs,
     ) -> Result<Batch> {
         self.reject(details.rejected, now)?;
-        let failures = with_current_time(now, || self.failures(&rows));
+        let mut failures = with_current_time(now, || self.failures(&rows));
         let batch = match details.weights {
             Some(weights) => Batch::changes(rows, weights)?,
             None => Batch::insert(rows),
         };
+        if let Some(weights) = batch.weights().filter(|_| self.deletes_by_key) {
+            failures.retain(|(row, _)| weights.value(*row) > 0);
+        }
         if failures.is_empty() {
             return Ok(batch);
         }

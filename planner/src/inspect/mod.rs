@@ -107,7 +107,7 @@ pub(crate) fn identified_options(table: &TableDefinition) -> BTreeMap<String, St
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
     let mut options = identified_options(table);
     if table.emits_changes() {
-        options.insert(EMITS_CHANGES.to_owned(), String::new());
+        options.entry(EMITS_CHANGES.to_owned()).or_default();
     }
     if table.source_mode() == Some(SourceMode::Upsert) {
         let key = table.connector_options().primary_key;

@@ -13,6 +13,9 @@ pub(crate) trait Expansion: Send {
 
     /// Emits more results of the same batch.
     fn resume(&mut self, out: &mut Output) -> Result<()>;
+
+    /// See [`Operator::expect_deletions`].
+    fn expect_deletions(&mut self) {}
 }
 
 impl<T: Transform> Expansion for T {
@@ -23,12 +26,20 @@ impl<T: Transform> Expansion for T {
     fn resume(&mut self, _out: &mut Output) -> Result<()> {
         Ok(())
     }
+
+    fn expect_deletions(&mut self) {
+        Transform::expect_deletions(self);
+    }
 }
 
 /// Runs a [`Transform`] or an [`Expansion`] as an [`Operator`].
 pub(crate) struct TransformOperator<T>(pub(crate) T);
 
 impl<T: Expansion> Operator for TransformOperator<T> {
+    fn expect_deletions(&mut self) {
+        self.0.expect_deletions();
+    }
+
     fn process(
         &mut self,
         _port: usize,

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::SchemaRef;
+use arrow::array::{ArrayRef, BooleanArray};
+use arrow::compute::kernels::zip::zip;
+use arrow::datatypes::{Field, SchemaRef};
+use datafusion::common::ScalarValue;
 use datafusion::physical_expr::PhysicalExpr;
 
 use crate::batch::{Batch, record_batch};
@@ -13,6 +16,8 @@ use crate::{Error, Result};
 pub(crate) struct Project {
     exprs: Vec<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
+    /// Whether only the key of a retraction is used.
+    has_deletions: bool,
 }
 
 impl Project {
@@ -25,18 +30,38 @@ impl Project {
             let columns = schema.fields().len();
             return Err(Error::Internal(format!("{} expressions, {columns} columns", exprs.len())));
         }
-        Ok(Self { exprs: exprs.to_vec(), schema: Arc::clone(schema) })
+        Ok(Self { exprs: exprs.to_vec(), schema: Arc::clone(schema), has_deletions: false })
     }
+}
+
+/// Evaluates an expression only for the chosen rows. The others get NULL, or a zero if the field is
+/// not nullable.
+fn evaluate_only(
+    expr: &dyn PhysicalExpr,
+    batch: &Batch,
+    chosen: &BooleanArray,
+    field: &Field,
+) -> datafusion::error::Result<ArrayRef> {
+    let values = expr.evaluate_selection(batch.rows(), chosen)?.into_array(batch.num_rows())?;
+    if field.is_nullable() {
+        return Ok(values);
+    }
+    Ok(zip(chosen, &values, &ScalarValue::new_default(field.data_type())?.to_scalar()?)?)
 }
 
 impl Transform for Project {
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let rows = batch.rows();
         let mut columns = Vec::with_capacity(self.exprs.len());
-        for expr in &self.exprs {
+        for (expr, field) in self.exprs.iter().zip(self.schema.fields()) {
             let column = expr
                 .evaluate(rows)
                 .and_then(|value| value.into_array(rows.num_rows()))
+                .or_else(|error| {
+                    let weights = batch.weights().filter(|_| self.has_deletions).ok_or(error)?;
+                    let insertions = BooleanArray::from_unary(weights, |weight| weight > 0);
+                    evaluate_only(expr.as_ref(), &batch, &insertions, field)
+                })
                 .map_err(|error| Error::expression(expr, rows.schema_ref(), error))?;
             columns.push(column);
         }
@@ -44,6 +69,10 @@ impl Transform for Project {
         let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| Error::compute("build the output of a projection", error))?;
         out.push(batch.with_rows(rows)?)
+    }
+
+    fn expect_deletions(&mut self) {
+        self.has_deletions = true;
     }
 }
 

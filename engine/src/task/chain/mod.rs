@@ -130,6 +130,13 @@ impl Chain {
         })
     }
 
+    /// Makes the chosen operators [expect deletions](Operator::expect_deletions).
+    pub(crate) fn expect_deletions(&mut self, is_chosen: impl Fn(OperatorId) -> bool) {
+        for link in self.links.iter_mut().filter(|link| is_chosen(link.id)) {
+            link.operator.expect_deletions();
+        }
+    }
+
     /// Makes the operators keep their late rows until they are [taken](Self::take_late_letters).
     pub(crate) fn keep_late_rows(&mut self) {
         self.links.iter_mut().for_each(|link| link.output.keep_late());

@@ -165,6 +165,8 @@ impl Running {
             &task.memory,
             &unmatched,
         )?;
+        let deleting = graph.receivers_of_deletions();
+        chain.expect_deletions(|id| deleting.contains(&id));
         if graph.has_side_output(stage.id, SideOutput::Late) {
             chain.keep_late_rows();
         }

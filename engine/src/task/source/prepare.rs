@@ -28,7 +28,8 @@ pub(crate) struct Preparer {
 
 impl Preparer {
     /// Creates the preparer of a source. `chain` has the operators of [`SourceSpec::steps`].
-    pub(crate) fn new(spec: &SourceSpec, chain: Chain) -> Result<Self> {
+    pub(crate) fn new(spec: &SourceSpec, mut chain: Chain) -> Result<Self> {
+        chain.expect_deletions(|_| spec.deletes_by_key());
         Ok(Self { screen: Screen::new(spec)?, chain })
     }
 

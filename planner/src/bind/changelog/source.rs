@@ -15,6 +15,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::connector::SourceMode;
 use rainstorm_engine::connector::filesystem::CHANGELOG_MODE;
+use rainstorm_engine::graph::{CHANGES_BY_KEY, EMITS_CHANGES};
 use sqlparser::tokenizer::Span;
 
 use super::columns;
@@ -57,6 +58,7 @@ impl Binder<'_> {
             partitions.retain(|column| !table.primary_key.contains(column));
             table.primary_key.extend(partitions);
         } else {
+            table.options.insert(EMITS_CHANGES.to_owned(), CHANGES_BY_KEY.to_owned());
             for column in &mut table.columns {
                 column.nullable |= !table.primary_key.contains(&column.name);
             }
