@@ -42,7 +42,8 @@ pub struct Origin {
 
 /// Finds the origins of the rows of one batch. It is asked only about rows that fail.
 pub trait Origins: Debug + Send + Sync {
-    /// Returns the origin of the row with this index.
+    /// Returns the origin of the row with this index. Changes have the same position only if they
+    /// come from the same message.
     fn origin(&self, row: usize) -> Origin;
 }
 

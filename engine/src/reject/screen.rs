@@ -62,7 +62,8 @@ impl Screen {
         self.malformed_rows.max(skipped) + self.failed_rows
     }
 
-    /// Returns the accepted rows of a read, with their weights.
+    /// Returns the accepted rows of a read, with their weights. A message of changes is rejected
+    /// whole, and counts as one row.
     ///
     /// # Errors
     /// `MalformedRow` for the first rejected row, if the policy is to fail.
@@ -74,6 +75,7 @@ impl Screen {
     ) -> Result<Batch> {
         self.reject(details.rejected, now)?;
         let mut failures = with_current_time(now, || self.failures(&rows));
+        let has_changes = details.weights.is_some();
         let batch = match details.weights {
             Some(weights) => Batch::changes(rows, weights)?,
             None => Batch::insert(rows),
@@ -86,8 +88,17 @@ impl Screen {
         }
         let mut is_accepted = vec![true; batch.num_rows()];
         for (row, reason) in failures {
-            is_accepted[row] = false;
+            if !std::mem::replace(&mut is_accepted[row], false) {
+                continue;
+            }
             let origin = self.origin(details.origins.as_deref(), &batch, row);
+            if let Some(origins) = details.origins.as_deref().filter(|_| has_changes) {
+                // The changes of a message are adjacent, and are applied together or not at all.
+                let is_sibling = |other: &usize| origins.origin(*other).position == origin.position;
+                let before = (0..row).rev().take_while(is_sibling);
+                let after = (row + 1..batch.num_rows()).take_while(is_sibling);
+                before.chain(after).for_each(|other| is_accepted[other] = false);
+            }
             self.handle(RejectedRow { origin, reason }, now)?;
             self.failed_rows += 1;
         }
