@@ -126,6 +126,12 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether an option of a table can change the rows that its source reads or rejects.
+    /// Scans that differ only in other options write their dead letters once.
+    fn affects_rows(&self, _key: &str, _options: &Values) -> bool {
+        true
+    }
+
     /// Returns warnings about a valid table, such as options that are ignored.
     fn warnings(&self, _options: &Values) -> Vec<String> {
         Vec::new()

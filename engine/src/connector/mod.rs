@@ -78,8 +78,8 @@ pub use options::{
 };
 pub use registry::{
     AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,
-    data_identity, describe, enforces, is_read_once, named, names, overlap, register, sink, source,
-    supplies_positions, validate,
+    data_identity, describe, enforces, is_read_once, named, names, overlap, reads_same_rows,
+    register, sink, source, supplies_positions, validate,
 };
 
 use crate::batch::Batch;

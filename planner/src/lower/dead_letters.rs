@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
-use rainstorm_engine::connector::{DEAD_LETTER_TABLE, POSITIONS, SINK_DEAD_LETTER_TABLE};
+use rainstorm_engine::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use rainstorm_engine::graph::{JobGraph, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage};
 use rainstorm_engine::{OperatorId, StageId};
 
@@ -67,7 +67,7 @@ fn side_outputs<'a>(
     rejects: &'a Rejects,
 ) -> Result<Vec<(SideOutput, &'a TableDefinition)>> {
     let earlier = || graph.stages[..stage.id.index()].iter().filter_map(|it| it.source.as_ref());
-    // A table that is both streamed and looked up has two sources, which reject the same rows.
+    // A table has two sources if it is both streamed and looked up, or if a scan has a hint.
     let source = stage.source.as_ref().filter(|own| !earlier().any(|it| reads_same_rows(it, own)));
     let rejected = source.and_then(|source| source.options.get(DEAD_LETTER_TABLE.key));
     let unwritable = stage.sink.as_ref().and_then(|sink| match &sink.target {
@@ -84,7 +84,6 @@ fn side_outputs<'a>(
 }
 
 fn reads_same_rows(one: &SourceSpec, other: &SourceSpec) -> bool {
-    let matters = |(key, _): &(&String, &String)| *key != POSITIONS;
     one.table == other.table
-        && one.options.iter().filter(matters).eq(other.options.iter().filter(matters))
+        && connector::reads_same_rows(&one.connector, &one.options, &other.options)
 }

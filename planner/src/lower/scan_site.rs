@@ -11,6 +11,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use rainstorm_engine::connector::reads_same_rows;
 
 use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
@@ -190,6 +191,11 @@ impl ScanSite {
     }
 }
 
+/// Returns whether two scans are of one table, and differ at most in options that change no row.
+fn rejects_same_rows(one: &TableDefinition, other: &TableDefinition) -> bool {
+    one.name == other.name && reads_same_rows(&one.connector, &one.options, &other.options)
+}
+
 fn holds_subquery(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(is_subquery(expr))).unwrap_or(true)
 }
@@ -234,7 +240,7 @@ impl ScanSites {
         let sites = collected(Vec::new());
         // Sources with different predicates would reject some of the same rows.
         let is_repeated = |site: &&ScanSite| {
-            let has_same_table = |other: &&ScanSite| other.table.has_same_rows(&site.table);
+            let has_same_table = |other: &&ScanSite| rejects_same_rows(&other.table, &site.table);
             site.table.has_dead_letters() && sites.merged.iter().filter(has_same_table).count() > 1
         };
         let repeated = sites.merged.iter().filter(is_repeated);
@@ -244,7 +250,7 @@ impl ScanSites {
 
     /// Returns a site as it is read, if `lookups` lookup tables enclose it.
     pub(super) fn placed(&self, mut site: ScanSite, lookups: usize) -> ScanSite {
-        if self.unfiltered.iter().any(|table| table.has_same_rows(&site.table)) {
+        if self.unfiltered.iter().any(|table| rejects_same_rows(table, &site.table)) {
             site.later_filters.splice(..0, std::mem::take(&mut site.filters));
         }
         ScanSite { lookups, ..site }

@@ -139,6 +139,10 @@ impl Connector for Filesystem {
         &[FormatSlot { option: "format", prefix: "" }]
     }
 
+    fn affects_rows(&self, key: &str, _options: &Values) -> bool {
+        key != "csv.write-header"
+    }
+
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {
         let is_about_commits = PREFIXES.iter().any(|prefix| key.starts_with(prefix));
         PartitionCommit::parse(options).err().filter(|_| is_about_commits)

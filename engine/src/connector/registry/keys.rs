@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::connector::options::{SINK_OPTIONS, SOURCE_OPTIONS, is_generic, is_set_by_planner};
-use crate::connector::{Capabilities, Connector, FormatSlot, TableOptions};
+use crate::connector::{Capabilities, Connector, FormatSlot, POSITIONS, TableOptions, dialect_of};
 use crate::format::message::MessageFormat;
 use crate::format::message_formats;
 use crate::option::{OptionError, OptionResult, OptionSpec, suggest};
+use crate::semantics::Dialect;
 
 type Values = BTreeMap<String, String>;
 
@@ -50,6 +51,26 @@ pub(super) fn accepted(connector: &dyn Connector, options: &Values) -> Vec<Accep
     let mut all = declared(connector, options);
     all.extend(under("", SOURCE_OPTIONS).chain(under("", SINK_OPTIONS)));
     all
+}
+
+/// Returns the options that can change what a source reads, apart from those of its
+/// [`ErrorPolicy`](crate::connector::ErrorPolicy).
+pub(super) fn affecting_rows<'a>(
+    connector: &'a dyn Connector,
+    options: &'a Values,
+) -> impl Iterator<Item = (&'a String, &'a String)> {
+    // Flink's dialect has other defaults than the declared ones.
+    let is_flink = dialect_of(options) == Dialect::Flink;
+    let defaults = if is_flink { Vec::new() } else { declared(connector, options) };
+    options.iter().filter(move |(key, value)| {
+        let is_default =
+            defaults.iter().any(|it| it.matches(key) && it.spec.default == Some(value.as_str()));
+        let is_for_others = *key == POSITIONS
+            || is_generic(key)
+            || key.starts_with("sink.")
+            || key.ends_with(".ignore-parse-errors");
+        !is_default && !is_for_others && connector.affects_rows(key, options)
+    })
 }
 
 fn under(

@@ -19,8 +19,8 @@ use super::print::Print;
 use super::system::System;
 use super::values::Values;
 use super::{
-    Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
-    TableOptions,
+    Capabilities, Connector, ConnectorContext, ErrorPolicy, SinkMode, SinkRef, SourceMode,
+    SourceRef, TableOptions,
 };
 use crate::graph::{SinkSpec, SinkTarget, SourceSpec};
 use crate::{Error, Result};
@@ -107,6 +107,18 @@ pub fn data_identity(connector: &str, options: &BTreeMap<String, String>) -> Opt
     let chosen = options.iter().filter(|(key, _)| connector.identifies_data(key) && is_public(key));
     let pairs: Vec<_> = chosen.map(|(key, value)| format!("'{key}' = '{value}'")).collect();
     (!pairs.is_empty()).then(|| pairs.join(", "))
+}
+
+/// Returns whether two scans of one table, with these options, read and reject the same rows.
+#[must_use]
+pub fn reads_same_rows(
+    connector: &str,
+    one: &BTreeMap<String, String>,
+    other: &BTreeMap<String, String>,
+) -> bool {
+    let Some(connector) = named(connector) else { return one == other };
+    ErrorPolicy::of(one).ok() == ErrorPolicy::of(other).ok()
+        && keys::affecting_rows(connector, one).eq(keys::affecting_rows(connector, other))
 }
 
 /// A summary of a table's [`Capabilities`].
