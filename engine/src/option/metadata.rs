@@ -20,6 +20,9 @@ pub struct MetadataColumn {
     pub is_writable: bool,
     /// Whether a retraction has the same value as its row, as with the name of a topic.
     pub is_constant: bool,
+    /// Whether the value tells equal rows of different origins apart, as the name of a database
+    /// table does. A retraction usually has the value of its row.
+    pub is_origin: bool,
     /// A sentence for the reference pages.
     pub description: &'static str,
 }
@@ -28,7 +31,14 @@ impl MetadataColumn {
     /// Declares a column that can only be read.
     #[must_use]
     pub fn new(key: &str, data_type: DataType, description: &'static str) -> Self {
-        Self { key: key.to_owned(), data_type, is_writable: false, is_constant: false, description }
+        Self {
+            key: key.to_owned(),
+            data_type,
+            is_writable: false,
+            is_constant: false,
+            is_origin: false,
+            description,
+        }
     }
 
     /// Lets sinks write the column too.
@@ -41,6 +51,12 @@ impl MetadataColumn {
     #[must_use]
     pub fn constant(self) -> Self {
         Self { is_constant: true, ..self }
+    }
+
+    /// Declares that a retraction prefers a row with the same value.
+    #[must_use]
+    pub fn origin(self) -> Self {
+        Self { is_origin: true, ..self }
     }
 
     /// Returns the field that carries the column in a connector's schema.

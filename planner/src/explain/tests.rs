@@ -580,14 +580,14 @@ fn a_changelog_source_has_state_only_where_a_retraction_needs_it() {
         let tables = table("a", "k") + &table("b", "k") + &table("c", "v");
         graphs(&plan(&format!("{tables} {statements};"), 2).unwrap())
     };
-    for stateless in [
-        "SELECT k, v + 1 FROM a WHERE origin = 't'",
-        "INSERT INTO b SELECT k, v FROM a WHERE v > 1",
-    ] {
+    for stateless in
+        ["SELECT k, v + 1 FROM a WHERE v > 1", "INSERT INTO b SELECT k, v FROM a WHERE v > 1"]
+    {
         assert!(!graph(stateless).contains("state:"), "{}", graph(stateless));
     }
     assert!(graph("SELECT k, p FROM a").contains("Materialize"));
     assert!(graph("SELECT k, seen FROM a").contains("ChangelogNormalize: key [k, v"));
+    assert!(graph("SELECT k FROM a WHERE origin = 't'").contains("ChangelogNormalize: key [k, v]"));
     assert!(graph("INSERT INTO c SELECT k, v FROM a").contains("UpsertMaterialize"));
     let repeated = graph(
         "SET 'table.exec.source.cdc-events-duplicate' = 'true'; SELECT v FROM a WHERE k > 1 AND v > 2",

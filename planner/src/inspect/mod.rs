@@ -13,7 +13,7 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
 use rainstorm_engine::connector::{self, ConnectorContext, ConnectorInfo, PRIMARY_KEY, SourceMode};
 use rainstorm_engine::graph::{DATA_IDENTITY, EMITS_CHANGES, SinkSpec, SourceSpec};
-use rainstorm_engine::option::metadata_key;
+use rainstorm_engine::option::{MetadataColumn, metadata_key};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
@@ -38,12 +38,24 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
 /// Returns the names of a table's metadata columns in which a retraction differs from its row. For
 /// the table of a scan, these are the names of fields.
 pub(crate) fn varying_metadata(table: &TableDefinition) -> Vec<String> {
-    let varying = table.columns.iter().filter(|column| {
+    metadata_columns(table, |offered| !offered.is_constant)
+}
+
+/// Returns the names of a table's metadata columns that tell equal rows of different origins apart.
+pub(crate) fn origin_metadata(table: &TableDefinition) -> Vec<String> {
+    metadata_columns(table, |offered| offered.is_origin)
+}
+
+fn metadata_columns(
+    table: &TableDefinition,
+    is_chosen: fn(&MetadataColumn) -> bool,
+) -> Vec<String> {
+    let chosen = table.columns.iter().filter(|column| {
         let field = column.field();
         let key = column.metadata_key().or_else(|| metadata_key(&field));
-        key.and_then(|key| table.offered(column, key).ok()).is_some_and(|it| !it.is_constant)
+        key.and_then(|key| table.offered(column, key).ok()).is_some_and(|it| is_chosen(&it))
     });
-    varying.map(|column| column.name.clone()).collect()
+    chosen.map(|column| column.name.clone()).collect()
 }
 
 /// Checks what only a source requires, such as a consumer group.

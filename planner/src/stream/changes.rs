@@ -24,6 +24,11 @@ pub(crate) struct ChangelogNormalize {
     /// How many of the first keys partition the rows.
     pub(crate) partition_keys: usize,
     pub(crate) purpose: Normalization,
+    /// The names of the metadata columns that a retraction takes from its row, and of the columns
+    /// that are computed from them.
+    pub(crate) restored: Vec<String>,
+    /// The metadata columns that choose among equal rows, such as the name of a database table.
+    pub(crate) origins: Vec<String>,
 }
 
 /// The reason why a source is normalized.
@@ -81,11 +86,16 @@ impl UserDefinedLogicalNodeCore for ChangelogNormalize {
     }
 
     fn with_exprs_and_inputs(&self, keys: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
-        Ok(Self { input: one(inputs)?, keys, ..*self })
+        Ok(Self { input: one(inputs)?, keys, ..self.clone() })
     }
 
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
-        Some(vec![output_columns.to_vec()])
+        let fields = self.input.schema().fields();
+        let is_among = |names: &[String], column: usize| names.contains(fields[column].name());
+        let restores = output_columns.iter().any(|column| is_among(&self.restored, *column));
+        let origins = (0..fields.len()).filter(|it| restores && is_among(&self.origins, *it));
+        let others = origins.filter(|column| !output_columns.contains(column));
+        Some(vec![output_columns.iter().copied().chain(others).collect()])
     }
 }
 

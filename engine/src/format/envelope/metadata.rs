@@ -27,7 +27,7 @@ pub(crate) struct MetadataField {
 /// The type of a metadata value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MetadataType {
-    /// The name of a database, schema or table, which all changes of a row share.
+    /// The name of a database, schema or table, which the changes of a row share until a rename.
     Name,
     /// Any value, as a string.
     Text,
@@ -73,7 +73,7 @@ impl MetadataField {
     /// Returns the declaration of the column.
     pub(crate) fn column(&self) -> MetadataColumn {
         let column = MetadataColumn::new(self.key, self.kind.data_type(), self.description);
-        if self.kind == MetadataType::Name { column.constant() } else { column }
+        if self.kind == MetadataType::Name { column.origin() } else { column }
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
-use arrow::row::{Row, RowConverter, SortField};
+use arrow::row::{Row, RowConverter, Rows, SortField};
 
 use crate::batch::columns::cast_to_field;
 use crate::batch::size::allocated_bytes;
@@ -25,7 +25,8 @@ use crate::{Error, Result};
 const VERSION: u16 = 1;
 
 /// Stores the rows of each key. A retraction removes the latest row of its key, and is emitted with
-/// the values of that row. If the key has no row, nothing is emitted.
+/// the values of that row. If the key has no row, nothing is emitted. Rows that equal the retraction
+/// in the [`preferred`](ChangelogNormalizeSpec::preferred) columns are removed first.
 ///
 /// With [`replaces`](ChangelogNormalizeSpec::replaces), an insertion first retracts the row of its
 /// key. An insertion that equals that row is dropped, unless there is a TTL: it must then renew the
@@ -36,10 +37,14 @@ const VERSION: u16 = 1;
 pub(crate) struct ChangelogNormalize {
     keys: Vec<usize>,
     partition_by: Vec<usize>,
+    preferred: Vec<usize>,
     replaces: bool,
     schema: SchemaRef,
     table: KeyedTable,
+    /// Encodes the preferred columns, followed by all columns.
     converter: RowConverter,
+    /// Encodes the preferred columns alone, which gives a prefix of the stored row.
+    prefixes: RowConverter,
     stacks: Pages<RowStack>,
     stacks_bytes: usize,
     counts: Counts,
@@ -75,6 +80,19 @@ impl RowStack {
         self.0.extend((row.len() as u32).to_le_bytes());
     }
 
+    /// Moves the latest row that begins with `prefix` to the end, if there is one.
+    fn raise(&mut self, prefix: &[u8]) {
+        let mut start = self.0.len();
+        let found = self.rows().find_map(|row| {
+            let length = row.len() + size_of::<u32>();
+            start -= length;
+            row.starts_with(prefix).then_some(length)
+        });
+        if let Some(length) = found {
+            self.0[start..].rotate_left(length);
+        }
+    }
+
     fn pop(&mut self) {
         let length = self.last().map_or(0, |row| row.len() + size_of::<u32>());
         self.0.truncate(self.0.len() - length);
@@ -97,15 +115,19 @@ impl ChangelogNormalize {
     ) -> Result<Self> {
         let fields = node.inputs[0].fields();
         let keys: Vec<_> = spec.keys.iter().map(|key| Arc::clone(&fields[*key])).collect();
-        let sort_fields = fields.iter().map(|field| SortField::new(field.data_type().clone()));
+        let sort_field = |column: usize| SortField::new(fields[column].data_type().clone());
+        let preferred = spec.preferred.iter().copied().map(sort_field);
+        let sort_fields = preferred.clone().chain((0..fields.len()).map(sort_field));
         let ttl = context.ttl_of(spec.ttl).filter(|_| !keys.is_empty());
         Ok(Self {
             keys: spec.keys.clone(),
             partition_by: spec.partition_by.clone(),
+            preferred: spec.preferred.clone(),
             replaces: spec.replaces,
             schema: Arc::clone(&node.output),
             table: KeyedTable::new("rows", VERSION, GroupTable::new(&keys)?, ttl),
             converter: RowConverter::new(sort_fields.collect()).map_err(failed)?,
+            prefixes: RowConverter::new(preferred.collect()).map_err(failed)?,
             stacks: Pages::default(),
             stacks_bytes: 0,
             counts: Counts::default(),
@@ -136,9 +158,20 @@ impl ChangelogNormalize {
         self.table.free(id);
     }
 
+    fn preferred_of(&self, rows: &RecordBatch) -> Option<Vec<ArrayRef>> {
+        let column = |index: &usize| rows.columns().get(*index).cloned();
+        self.preferred.iter().map(column).collect()
+    }
+
+    fn encode(&self, rows: &RecordBatch) -> Result<Rows, ArrowError> {
+        let mut columns = self.preferred_of(rows).unwrap_or_default();
+        columns.extend_from_slice(rows.columns());
+        self.converter.convert_columns(&columns)
+    }
+
     fn decode<'a>(&self, rows: impl IntoIterator<Item = Row<'a>>) -> Result<Vec<ArrayRef>> {
         let columns = self.converter.convert_rows(rows).map_err(failed)?.into_iter();
-        let columns = columns.zip(self.schema.fields());
+        let columns = columns.skip(self.preferred.len()).zip(self.schema.fields());
         columns.map(|(column, field)| cast_to_field(column, field)).collect()
     }
 
@@ -173,13 +206,19 @@ impl Operator for ChangelogNormalize {
     ) -> Result<()> {
         let ids = self.find(batch.rows())?;
         self.table.renew(&ids, now);
-        let incoming = self.converter.convert_columns(batch.rows().columns()).map_err(failed)?;
+        let incoming = self.encode(batch.rows()).map_err(failed)?;
+        let preferred = self.preferred_of(batch.rows()).filter(|columns| !columns.is_empty());
+        let prefixes = preferred.map(|columns| self.prefixes.convert_columns(&columns));
+        let prefixes = prefixes.transpose().map_err(failed)?;
         let parser = self.converter.parser();
         let mut emitted = self.converter.empty_rows(ids.len(), 0);
         let mut weights: Vec<i8> = Vec::with_capacity(ids.len());
         for (index, (id, row)) in ids.iter().zip(&incoming).enumerate() {
             let inserts = batch.weights().is_none_or(|weights| weights.value(index) > 0);
             let stack = &mut self.stacks[*id as usize];
+            if let Some(prefixes) = prefixes.as_ref().filter(|_| !inserts) {
+                stack.raise(prefixes.row(index).data());
+            }
             match stack.last().filter(|_| self.replaces || !inserts) {
                 Some(last) if inserts && last == row.data() && !self.table.expires() => continue,
                 Some(last) => {
@@ -234,7 +273,7 @@ impl Operator for ChangelogNormalize {
             reason: "the query uses other columns of the table".to_owned(),
         };
         for (times, rows) in self.table.saved(state)? {
-            let stored = self.converter.convert_columns(rows.columns()).map_err(|_| mismatch())?;
+            let stored = self.encode(&rows).map_err(|_| mismatch())?;
             let ids = self.find(&rows)?;
             self.table.restore_times(&ids, times.as_ref());
             ids.iter().zip(&stored).for_each(|(id, row)| self.store(*id, row.data()));
@@ -262,7 +301,13 @@ mod tests {
     const COLUMNS: &str = "k:int v:text";
 
     fn harness(replaces: bool, ttl: Option<Duration>) -> Harness {
-        let spec = ChangelogNormalizeSpec { keys: vec![0], partition_by: vec![0], replaces, ttl };
+        let spec = ChangelogNormalizeSpec {
+            keys: vec![0],
+            partition_by: vec![0],
+            preferred: Vec::new(),
+            replaces,
+            ttl,
+        };
         Harness::new(OperatorSpec::ChangelogNormalize(spec), &[COLUMNS], COLUMNS)
     }
 

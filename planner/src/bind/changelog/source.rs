@@ -22,7 +22,7 @@ use super::columns;
 use crate::bind::Binder;
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::inspect::{describe, varying_metadata};
+use crate::inspect::{describe, origin_metadata, varying_metadata};
 use crate::settings::RuntimeMode;
 use crate::stream::{ChangelogNormalize, Normalization, Pinned, Watermark, node_of, plan_of};
 
@@ -81,7 +81,7 @@ impl Binder<'_> {
         if let Some(watermark) = self.watermark_of_changes(table, scan, &outputs)? {
             plan = plan_of(Watermark { input: plan, ..watermark });
         }
-        let plan = self.normalized(table, scan, plan);
+        let plan = self.normalized(table, scan, plan, &outputs);
         let output =
             |expr: Expr| if is_early(&expr) { ident(expr.qualified_name().1) } else { expr };
         LogicalPlanBuilder::from(plan).project(outputs.into_iter().map(output))?.build()
@@ -122,6 +122,7 @@ impl Binder<'_> {
         table: &TableDefinition,
         scan: &LogicalPlan,
         input: LogicalPlan,
+        outputs: &[Expr],
     ) -> LogicalPlan {
         let varying = varying_metadata(table);
         let purpose = if table.source_mode() == Some(SourceMode::Upsert) {
@@ -138,11 +139,15 @@ impl Binder<'_> {
                 .filter(|column| !varying.contains(&column.name))
                 .partition(|column| table.primary_key.contains(&column.name));
         let partition_keys = if keys.is_empty() { others.len() } else { keys.len() };
+        let mut origins = Vec::new();
         if purpose == Normalization::Metadata {
+            origins = origin_metadata(table);
             keys.append(&mut others);
         }
+        let varies = |expr: &&Expr| expr.column_refs().iter().any(|it| varying.contains(&it.name));
+        let restored = outputs.iter().filter(varies).map(|expr| expr.qualified_name().1).collect();
         let keys = keys.into_iter().map(Expr::Column).collect();
-        plan_of(ChangelogNormalize { input, keys, partition_keys, purpose })
+        plan_of(ChangelogNormalize { input, keys, partition_keys, purpose, restored, origins })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::error::Result;
+use datafusion::logical_expr::Expr;
 use rainstorm_engine::graph::{ChangelogMode, ChangelogNormalizeSpec, OperatorSpec};
 
 use crate::lower::Lowering;
@@ -17,13 +18,19 @@ impl Lowering<'_> {
         normalize: &ChangelogNormalize,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let Ordered { mut input, keys, .. } = self.ordered(below, &normalize.keys, &[])?;
+        let columns = below.plan.schema().columns().into_iter();
+        let origins = columns.filter(|column| normalize.origins.contains(&column.name));
+        let compared: Vec<_> =
+            normalize.keys.iter().cloned().chain(origins.map(Expr::Column)).collect();
+        let Ordered { mut input, mut keys, .. } = self.ordered(below, &compared, &[])?;
+        let preferred = keys.split_off(normalize.keys.len());
         if normalize.purpose == Normalization::Duplicates {
             input.nodes = self.upserts(&input.nodes, &keys);
         }
         let spec = ChangelogNormalizeSpec {
             partition_by: keys[..normalize.partition_keys].to_vec(),
             keys,
+            preferred,
             replaces: normalize.purpose != Normalization::Metadata,
             ttl: self.longer_ttl,
         };

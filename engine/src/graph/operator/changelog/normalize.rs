@@ -19,13 +19,15 @@ pub struct ChangelogNormalizeSpec {
     pub keys: Vec<usize>,
     /// The key columns by which the input is partitioned.
     pub partition_by: Vec<usize>,
+    /// If a key has several rows, a retraction prefers one that equals it in these columns.
+    pub preferred: Vec<usize>,
     /// Whether an insertion replaces the row of its key. Otherwise a key can have several rows.
     pub replaces: bool,
     /// Overrides the job's state TTL; zero means no expiry.
     pub ttl: Option<Duration>,
 }
 
-fields!(ChangelogNormalizeSpec { keys, partition_by, replaces, ttl });
+fields!(ChangelogNormalizeSpec { keys, partition_by, preferred, replaces, ttl });
 
 impl Spec for ChangelogNormalizeSpec {
     fn facts(&self) -> Facts {
@@ -35,6 +37,7 @@ impl Spec for ChangelogNormalizeSpec {
 
     fn check(&self, node: &OperatorNode) -> Result<()> {
         check_columns(&self.keys, &node.inputs[0], "a key")?;
+        check_columns(&self.preferred, &node.inputs[0], "a preferred column")?;
         let is_subset = self.partition_by.iter().all(|column| self.keys.contains(column));
         ensure(is_subset, || "rows are partitioned by a column that is no key".to_owned())?;
         check_appended(node, 0)
