@@ -85,6 +85,36 @@ def test_a_sink_with_another_key_gets_a_current_row_of_each_key(broker, rainstor
     assert all(rows[row["id"]] == row for row in latest.values())
 
 
+def test_the_changes_of_a_message_key_keep_their_order_without_a_primary_key(broker, rainstorm):
+    source, sink, rows = broker.topic(partitions=3), broker.topic(partitions=2), {}
+    send(broker, source, history(4, 3000, rows), as_upserts=False)
+    rainstorm.sql(f"""
+        {debezium(broker, source)}
+        CREATE TABLE copied ({COLUMNS}) WITH (
+          'connector' = 'kafka', 'topic' = '{sink}', 'value.format' = 'debezium-json',
+          'key.format' = 'json', 'key.fields' = 'id', 'sink.parallelism' = '3',
+          'properties.bootstrap.servers' = '{broker.address}');
+        INSERT INTO copied SELECT id + 1, shop, v FROM sales""")
+    current: dict[int, Row | None] = {}
+    for record in broker.records(sink):
+        key, event = json.loads(record.key)["id"], json.loads(record.value)
+        assert current.get(key) == event["before"]
+        current[key] = event["after"]
+    assert {key - 1 for key, row in current.items() if row} == set(rows)
+
+
+def test_a_tombstone_does_not_fail_in_a_computed_column(broker, rainstorm):
+    source, rows = broker.topic(partitions=2), {}
+    send(broker, source, history(5, 300, rows), as_upserts=True)
+    columns = f"{COLUMNS}, part AS 8 / COALESCE(shop + 1, 0)"
+    for policy in ["fail", "skip"]:
+        table = upserts(
+            broker, "sales", source, columns, "id", f"{BOUNDED}, 'on-error' = '{policy}'"
+        )
+        found = rainstorm.sql(f"{table} SELECT id, part FROM sales")
+        assert sorted(row["id"] for row in found) == sorted(rows)
+
+
 def test_a_row_is_retracted_with_its_own_offset(broker, rainstorm):
     source, rows = broker.topic(partitions=3), {}
     send(broker, source, history(3, 1000, rows), as_upserts=False)
