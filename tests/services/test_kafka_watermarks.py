@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from broker import Broker, wait_until
 from kafka import KafkaConsumer, TopicPartition
-from kafka.admin import NewPartitions
+from kafka.admin import NewPartitions, NewTopic
 from program import Rainstorm
 
 ALIGNED = """, 'scan.watermark.alignment.group' = 'g', 'scan.watermark.alignment.max-drift' = '1s',
@@ -83,6 +83,26 @@ def test_a_partition_that_appears_while_a_job_is_stopped_is_not_late(broker, rai
         send(broker, events, partition, range(90, 200))
     rainstorm.submit("count", "SET 'parallelism.default' = '3';" + script, "--restore")
     assert numbers(broker, counts, 3) == [120, 60 + 90, 180]
+
+
+def test_a_deleted_topic_of_a_pattern_is_idle_until_it_returns(broker, rainstorm):
+    kept, gone, counts = broker.topic(), broker.topic(2), broker.topic()
+    send(broker, kept, 0, range(130))
+    send(broker, gone, 0, range(70))
+    send(broker, gone, 1, range(70))
+    rainstorm.start_cluster()
+    script = table("events", broker, f"{kept}|{gone}").replace("'topic'", "'topic-pattern'")
+    rainstorm.submit("count", script + table("counts", broker, counts) + count_minutes("events"))
+    assert numbers(broker, counts, 1) == [180]
+    with broker.admin() as admin:
+        admin.delete_topics([gone])
+        assert numbers(broker, counts, 2) == [180, 80]
+        admin.create_topics([NewTopic(gone, 1, 1)])
+    # The new topic has fewer partitions, and more messages than the old one.
+    send(broker, gone, 0, range(130, 250))
+    wait_until("it is read", lambda: source(rainstorm, "events").get("rows_read", 0) >= 390)
+    send(broker, kept, 0, range(130, 250))
+    assert numbers(broker, counts, 4) == [180, 80, 110, 120]
 
 
 def test_a_bounded_job_commits_its_last_offsets_before_the_program_exits(broker, rainstorm):

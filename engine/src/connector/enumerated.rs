@@ -88,6 +88,12 @@ pub trait SourceReader: Send {
     /// unknown, as during an outage. A split can be idle only while this is zero.
     fn lag(&self, split: usize) -> Option<u64>;
 
+    /// Returns whether a split has been deleted. It is then idle without a timeout. It is still
+    /// read, because it may be created again.
+    fn is_deleted(&self, _split: usize) -> bool {
+        false
+    }
+
     /// Reports that a checkpoint with these positions has been committed. It must not wait.
     fn checkpoint_committed(&mut self, _splits: &[Split]) {}
 

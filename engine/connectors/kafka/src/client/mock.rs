@@ -6,6 +6,7 @@ use rdkafka::ClientConfig;
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer as _};
+use rdkafka::types::RDKafkaRespErr;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -36,6 +37,12 @@ impl MockBroker {
         let record = BaseRecord { key, payload: value, ..record.headers(headers) };
         self.producer.send(record).map_err(|(error, _)| error).unwrap();
         self.producer.flush(TIMEOUT).unwrap();
+    }
+
+    /// Makes the metadata of a topic an error, as during the election of its leaders.
+    pub(crate) fn withhold_metadata(&self, topic: &str) {
+        let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
+        self.cluster.topic_error(topic, error).unwrap();
     }
 
     pub(crate) fn stop(&self) {

@@ -54,6 +54,7 @@ pub(super) fn initial_positions(
                 offset,
                 end: end.transpose()?,
                 topic_id: None,
+                is_deleted: false,
             };
             let is_stored = matches!(scan.start, Bound::Group | Bound::Specific(_));
             if is_stored && (offset < *range.start() || is_end_exact && offset > *range.end()) {

@@ -1,7 +1,7 @@
 //! A split as checkpoints store it.
 //!
 //! Its id is `TOPIC-PARTITION`. Its position is `{"version":1,"offset":42}`, with `end` if the scan
-//! is bounded, and with `topic_id` once that is known.
+//! is bounded, with `topic_id` once that is known, and with `deleted` after the topic's deletion.
 
 use rainstorm_engine::connector::Split;
 use rainstorm_engine::{Error, Result};
@@ -21,6 +21,8 @@ pub(super) struct Position {
     pub(super) end: Option<i64>,
     /// Tells the topic from a later one of the same name, in which the offset means nothing.
     pub(super) topic_id: Option<String>,
+    /// Whether the job has seen the topic disappear, and has read nothing of it since.
+    pub(super) is_deleted: bool,
 }
 
 impl Position {
@@ -43,6 +45,7 @@ impl Position {
                 offset: stored["offset"].as_i64().filter(|offset| *offset >= 0)?,
                 end: stored["end"].as_i64(),
                 topic_id: stored["topic_id"].as_str().map(str::to_owned),
+                is_deleted: stored["deleted"] == true,
             })
         };
         parse().ok_or_else(|| refuse(format!("'{}' is malformed", split.position)))
@@ -55,6 +58,9 @@ impl Position {
         }
         if let Some(id) = &self.topic_id {
             stored["topic_id"] = id.as_str().into();
+        }
+        if self.is_deleted {
+            stored["deleted"] = true.into();
         }
         stored.to_string()
     }

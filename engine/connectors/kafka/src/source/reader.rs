@@ -28,6 +28,36 @@ struct Partition {
     has_warned: bool,
     /// Whether no message may be taken yet, because the topic may be another than the position's.
     awaits_id: bool,
+    /// Whether the brokers have had the position's topic. If so, a topic with another id is a new
+    /// one, and not a copy in another cluster.
+    has_seen_id: bool,
+    /// Whether the consumer has found the partition deleted. If it returns, a new consumer reads it.
+    has_vanished: bool,
+}
+
+impl Partition {
+    /// Stops reading a deleted partition.
+    fn vanish(&mut self) {
+        let Position { partition, offset, .. } = &self.position;
+        tracing::warn!("{partition}, offset {offset}: the topic has been deleted, and is now idle");
+        (self.has_vanished, self.position.is_deleted) = (true, true);
+        // Without an id, only the deletion shows that a later topic is another one.
+        if self.position.topic_id.is_none() {
+            self.position.offset = 0;
+        }
+    }
+
+    /// Moves to the beginning of the topic that has replaced the position's.
+    fn restart(&mut self, id: &str) {
+        let position = &mut self.position;
+        tracing::warn!(
+            "{}, offset {}: the topic was deleted and created again; continuing at offset 0",
+            position.partition,
+            position.offset
+        );
+        (position.offset, position.is_deleted) = (0, false);
+        position.topic_id = Some(id.to_owned());
+    }
 }
 
 /// The result of work that outlives a call of `read`.
@@ -90,6 +120,7 @@ impl KafkaReader {
                         consumer.assign(split, id, *offset)?;
                     }
                     (partition.stop, partition.may_have_more) = (None, false);
+                    partition.has_vanished = false;
                     partition.awaits_id = partition.position.topic_id.is_some();
                 }
                 self.consumer = Some(consumer);
@@ -100,6 +131,13 @@ impl KafkaReader {
                 return Ok(Some(self.fetch(split, rows, details)));
             }
             Done::Ranges { split, loss, ranges } => {
+                // An offset may be out of range before the new id of its topic is known.
+                if loss == Loss::OutOfRange {
+                    self.check_news()?;
+                    if self.work.is_some() {
+                        return Ok(None);
+                    }
+                }
                 for (index, range) in ranges {
                     let position = &mut self.partitions[index].position;
                     if index == split || loss == Loss::Recreated || position.offset < *range.start()
@@ -133,20 +171,25 @@ impl KafkaReader {
         if let Some(failure) = news.failure {
             return Err(failure.into());
         }
-        let mut recreated = None;
-        for (split, Partition { position, awaits_id, .. }) in self.partitions.iter_mut().enumerate()
-        {
+        let (mut recreated, mut has_restarted) = (None, false);
+        for (split, partition) in self.partitions.iter_mut().enumerate() {
+            let Partition { position, awaits_id, has_seen_id, .. } = partition;
             let id = news.topic_ids.get(&*position.partition.topic);
             *awaits_id &= id.is_none() && !news.has_settled;
-            if let Some(id) = id
-                && position.topic_id.get_or_insert_with(|| id.clone()) != id
-                && !position.has_ended()
-            {
+            let Some(id) = id else { continue };
+            if position.topic_id.get_or_insert_with(|| id.clone()) == id {
+                *has_seen_id = true;
+            } else if self.topics_may_vanish && (*has_seen_id || position.is_deleted) {
+                partition.restart(id);
+                has_restarted = true;
+            } else if !position.has_ended() {
                 recreated = recreated.or(Some(split));
             }
         }
         if let Some(split) = recreated {
             self.look_up_ranges(split, Loss::Recreated);
+        } else if has_restarted {
+            self.connect();
         }
         Ok(())
     }
@@ -169,7 +212,14 @@ impl KafkaReader {
             };
             let action =
                 format!("replace {}, offset {}, which {problem}", lost.partition, lost.offset);
-            let found = found.map_err(|error| error.during(action))?;
+            let found = match found.map_err(|error| error.during(action)) {
+                // The next consumer waits for the broker, and finds the loss again.
+                Err(error) if error.kind() == ClientErrorKind::Transient => {
+                    tracing::warn!("{error}; trying again");
+                    Vec::new()
+                }
+                found => found?,
+            };
             Ok(Done::Ranges { split, loss, ranges: indices.into_iter().zip(found).collect() })
         };
         self.work = Some(work.boxed());
@@ -187,7 +237,7 @@ impl KafkaReader {
                 return Ok(None);
             } else if position.has_ended() {
                 return Ok(Some(self.empty_fetch(split)));
-            } else if self.partitions[split].awaits_id {
+            } else if self.partitions[split].awaits_id || self.partitions[split].has_vanished {
                 break;
             }
             let (contents, limit) = (self.contents, position.end.unwrap_or(i64::MAX));
@@ -198,16 +248,22 @@ impl KafkaReader {
                 return self.decode(split, messages).map(|()| None);
             }
         }
-        if self.consumer.as_ref().is_some_and(|it| it.log_end(split) == LogEnd::Deleted) {
-            let kind = if self.topics_may_vanish {
-                ClientErrorKind::Transient
-            } else {
-                ClientErrorKind::Missing
-            };
-            self.apply(split, Stop::Failed(ClientError::new(kind, "the topic has been deleted")))?;
+        match (self.log_end(split), self.partitions[split].has_vanished) {
+            (LogEnd::Deleted, false) if self.topics_may_vanish => self.partitions[split].vanish(),
+            (LogEnd::Deleted, false) => {
+                let error =
+                    ClientError::new(ClientErrorKind::Missing, "the topic has been deleted");
+                self.apply(split, Stop::Failed(error))?;
+            }
+            (LogEnd::At(_), true) => self.connect(),
+            _ => {}
         }
         let is_news = !self.partitions[split].is_caught_up && self.lag(split) == Some(0);
         Ok(is_news.then(|| self.empty_fetch(split)))
+    }
+
+    fn log_end(&self, split: usize) -> LogEnd {
+        self.consumer.as_ref().map_or(LogEnd::Unknown, |consumer| consumer.log_end(split))
     }
 
     fn apply(&mut self, split: usize, stop: Stop) -> Result<()> {
@@ -237,6 +293,7 @@ impl KafkaReader {
         let mut decoder = self.decoder.take().ok_or_else(failed)?;
         let partition = &mut self.partitions[split];
         (partition.may_have_more, partition.has_warned) = (true, false);
+        partition.position.is_deleted = false;
         let id = partition.position.partition.clone();
         let next_offset = messages.offsets.last().map_or(0, |offset| offset + 1);
         let work = async move {
@@ -262,6 +319,8 @@ impl SourceReader for KafkaReader {
             may_have_more: false,
             is_caught_up: false,
             has_warned: false,
+            has_seen_id: false,
+            has_vanished: false,
         });
         Ok(())
     }
@@ -296,12 +355,13 @@ impl SourceReader for KafkaReader {
     }
 
     fn lag(&self, split: usize) -> Option<u64> {
-        let Partition { position, may_have_more, .. } = &self.partitions[split];
+        let Partition { position, may_have_more, has_vanished, .. } = &self.partitions[split];
         if position.has_ended() {
             return Some(0);
         }
         let consumer = self.consumer.as_ref()?;
         match consumer.log_end(split) {
+            end if *has_vanished => (end == LogEnd::Deleted).then_some(0),
             LogEnd::Unknown => None,
             LogEnd::Deleted => Some(u64::from(consumer.is_ready(split))),
             LogEnd::At(log_end) => {
@@ -313,6 +373,10 @@ impl SourceReader for KafkaReader {
         }
     }
 
+    fn is_deleted(&self, split: usize) -> bool {
+        self.partitions[split].has_vanished && self.log_end(split) == LogEnd::Deleted
+    }
+
     fn checkpoint_committed(&mut self, splits: &[Split]) {
         let option = self.settings.get("commit.offsets.on.checkpoint");
         let is_wanted = option.is_none_or(|value| value.eq_ignore_ascii_case("true"));
@@ -322,7 +386,8 @@ impl SourceReader for KafkaReader {
             return;
         };
         let positions = splits.iter().filter_map(|split| Position::parse(split).ok());
-        let offsets: Vec<_> = positions.map(|it| (it.partition, it.offset)).collect();
+        let offsets: Vec<_> =
+            positions.filter(|it| !it.is_deleted).map(|it| (it.partition, it.offset)).collect();
         if !offsets.is_empty() {
             consumer.commit(offsets);
         }

@@ -15,6 +15,7 @@ use crate::table::TableKind;
 
 const EARLIEST: (&str, &str) = ("scan.startup.mode", "earliest-offset");
 const BOUNDED: (&str, &str) = ("scan.bounded.mode", "latest-offset");
+const PATTERN: [(&str, &str); 3] = [("topic", ""), ("topic-pattern", "t.*"), EARLIEST];
 const JSON_KEY: (&str, &str) = ("key.format", "json");
 
 /// Creates the source of the topic `t`, with the columns `k` and `v` and these metadata columns.
@@ -26,8 +27,9 @@ fn source(
     let always =
         [("topic", "t"), ("value.format", "json"), ("properties.bootstrap.servers", address)];
     let options = always.iter().chain(options);
-    let options: BTreeMap<_, _> =
+    let mut options: BTreeMap<_, _> =
         options.map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    options.retain(|key, value| key != "topic" || !value.is_empty());
     let mut fields = ["k", "v"].map(|name| Field::new(name, DataType::Int64, true)).to_vec();
     let columns = metadata::columns(None);
     let used = columns.iter().filter(|column| metadata_keys.contains(&column.key.as_str()));
@@ -220,6 +222,27 @@ async fn a_lost_position_fails_unless_it_may_be_reset() {
         let mut reader = open(&*lenient, &splits).await;
         assert_eq!(read_until_caught_up(&mut *reader, 1).await, ["1 2"]);
     }
+}
+
+#[tokio::test]
+async fn a_matching_topic_without_metadata_is_not_left_out() {
+    let broker = broker_with(&[ROW]);
+    broker.withhold_metadata("t");
+    let more = [BOUNDED, ("properties.default.api.timeout.ms", "500")];
+    let source = source(&broker.address(), &[&PATTERN[..], &more].concat(), &[]).unwrap();
+    let error = source.initial_splits().await.unwrap_err();
+    assert_eq!(error.kind(), rainstorm_engine::ErrorKind::Retry, "{error}");
+}
+
+#[tokio::test]
+async fn a_matching_topic_that_returns_after_its_deletion_is_read_from_its_beginning() {
+    let broker = broker_with(&[ROW; 2]);
+    let position = r#"{"deleted":true,"offset":1,"topic_id":"old","version":1}"#;
+    let splits = [Split { id: "t-0".to_owned(), position: position.to_owned() }];
+    let source = source(&broker.address(), &PATTERN, &["offset"]).unwrap();
+    let mut reader = open(&*source, &splits).await;
+    assert_eq!(read_until_caught_up(&mut *reader, 2).await, ["1 2 0", "1 2 1"]);
+    assert!(!reader.position(0).contains("deleted"));
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl EnumeratedDriver {
     /// Reads the clock and the lag of the splits.
     fn observe(&mut self) -> Instant {
         let (now, reader) = (self.clock.instant(), &self.reader.reader);
-        self.schedule.observe(now, |split| reader.lag(split));
+        self.schedule.observe(now, reader.as_ref());
         self.metrics.set_lag(self.schedule.lag());
         now
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::connector::SplitState;
+use crate::connector::{SourceReader, SplitState};
 use crate::task::source::alignment::UNCONSTRAINED;
 use crate::time::{Instant, TimestampMs};
 
@@ -23,6 +23,7 @@ pub(super) struct ScheduledSplit {
     turn: u64,
     lag: Option<u64>,
     is_paused: bool,
+    is_deleted: bool,
     /// Since when it has been asked for rows in vain, with or without lag throughout.
     silent_since: Instant,
 }
@@ -71,6 +72,7 @@ impl Schedule {
             turn: 0,
             lag: None,
             is_paused: false,
+            is_deleted: false,
             silent_since: self.now,
         });
     }
@@ -79,13 +81,13 @@ impl Schedule {
         &self.splits
     }
 
-    /// Records the time and the lag of each unfinished split.
-    pub(super) fn observe(&mut self, now: Instant, lag_of: impl Fn(usize) -> Option<u64>) {
+    /// Records the time, and what the reader knows about each unfinished split.
+    pub(super) fn observe(&mut self, now: Instant, reader: &dyn SourceReader) {
         let gap = now.since(std::mem::replace(&mut self.now, now));
         for &index in &self.order {
             let split = &mut self.splits[index];
             let was_caught_up = split.is_caught_up();
-            split.lag = lag_of(index);
+            (split.lag, split.is_deleted) = (reader.lag(index), reader.is_deleted(index));
             if split.is_paused || split.is_caught_up() != was_caught_up {
                 split.silent_since = now;
             } else if gap > GAP_MAX {
@@ -168,7 +170,7 @@ impl Schedule {
     }
 
     fn active(&self) -> impl Iterator<Item = &ScheduledSplit> {
-        self.open().filter(|split| {
+        self.open().filter(|split| !split.is_deleted).filter(|split| {
             let silence = self.now.since(split.silent_since);
             !split.is_caught_up() || self.idle_timeout.is_none_or(|timeout| silence < timeout)
         })

@@ -22,6 +22,7 @@ pub(super) struct Log {
     pub(super) partitions: BTreeMap<String, Vec<TimestampMs>>,
     /// Partitions that deliver nothing and whose lag is unknown.
     pub(super) unreachable: BTreeSet<String>,
+    pub(super) deleted: BTreeSet<String>,
     pub(super) is_bounded: bool,
     pub(super) listing: Listing,
     /// The commits and closes that readers were told of.
@@ -114,6 +115,10 @@ impl SourceReader for FakeReader {
     fn lag(&self, split: usize) -> Option<u64> {
         let ((id, next), log) = (&self.splits[split], self.fake.log());
         (!log.unreachable.contains(id)).then(|| (log.partitions[id].len() - next) as u64)
+    }
+
+    fn is_deleted(&self, split: usize) -> bool {
+        self.fake.log().deleted.contains(&self.splits[split].0)
     }
 
     fn checkpoint_committed(&mut self, splits: &[Split]) {

@@ -52,6 +52,19 @@ fn an_empty_split_holds_the_watermark_until_it_is_idle() {
 }
 
 #[test]
+fn a_deleted_split_is_idle_without_a_timeout_until_it_returns() {
+    let mut case = Case::new(&[("a-0", &[10]), ("b-0", &[90])]);
+    case.start(&[&["a-0", "b-0"]]);
+    assert_eq!(case.drain(0), "10 90 w9");
+    case.fake.log().deleted.insert("a-0".to_owned());
+    assert_eq!(case.drain(0), "w89");
+    case.fake.log().deleted.clear();
+    case.fake.append("a-0", &[100]);
+    case.fake.append("b-0", &[200]);
+    assert_eq!(case.drain(0), "100 200 w99");
+}
+
+#[test]
 fn the_watermark_reaches_the_highest_split_when_all_are_idle() {
     let mut case = Case::new(&[("t-0", &[]), ("t-1", &[90])]);
     case.idle_timeout = SECOND;

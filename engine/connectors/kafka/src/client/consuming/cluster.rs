@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::Consumer as _;
-use rdkafka::error::{KafkaError, KafkaResult};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
+use rdkafka::metadata::MetadataTopic;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::context::{Client, Context, next_event};
@@ -76,13 +77,20 @@ impl Cluster {
         &self,
         matches: impl Fn(&str) -> bool,
     ) -> ClientResult<Vec<PartitionId>> {
-        let metadata = self.repeat(|timeout| self.client.fetch_metadata(None, timeout))?;
-        let topics = (metadata.topics().iter())
-            .filter(|topic| matches(topic.name()) && !INTERNAL_TOPICS.contains(&topic.name()));
-        let mut partitions: Vec<_> =
-            topics.flat_map(|it| PartitionId::all_of(it.name(), it.partitions().len())).collect();
-        partitions.sort();
-        Ok(partitions)
+        self.repeat(|timeout| {
+            let metadata = self.client.fetch_metadata(None, timeout)?;
+            let topics = (metadata.topics().iter())
+                .filter(|topic| matches(topic.name()) && !INTERNAL_TOPICS.contains(&topic.name()));
+            let mut partitions = Vec::new();
+            for topic in topics {
+                // The topic is being deleted. After any other error its partitions are unknown.
+                if topic.error().map(Code::from) != Some(Code::UnknownTopicOrPartition) {
+                    partitions.extend(PartitionId::all_of(topic.name(), count_in(topic)?));
+                }
+            }
+            partitions.sort();
+            Ok(partitions)
+        })
     }
 
     /// Returns an offset of each partition.
@@ -146,9 +154,15 @@ pub(super) fn partition_count(
     timeout: Duration,
 ) -> KafkaResult<usize> {
     let metadata = client.fetch_metadata(Some(topic), timeout)?;
-    let topic = metadata.topics().first().ok_or(KafkaError::NoMessageReceived)?;
+    count_in(metadata.topics().first().ok_or(KafkaError::NoMessageReceived)?)
+}
+
+fn count_in(topic: &MetadataTopic) -> KafkaResult<usize> {
     match topic.error() {
         Some(error) => Err(KafkaError::MetadataFetch(error.into())),
+        None if topic.partitions().is_empty() => {
+            Err(KafkaError::MetadataFetch(Code::LeaderNotAvailable))
+        }
         None => Ok(topic.partitions().len()),
     }
 }
@@ -175,7 +189,7 @@ pub(super) fn list_offsets(
     }
     let offsets = offsets_in(&client.offsets_for_times(list, timeout)?)?;
     if offsets.contains(&None) {
-        return Err(KafkaError::OffsetFetch(rdkafka::error::RDKafkaErrorCode::LeaderNotAvailable));
+        return Err(KafkaError::OffsetFetch(Code::LeaderNotAvailable));
     }
     Ok(offsets)
 }
