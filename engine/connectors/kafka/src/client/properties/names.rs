@@ -84,7 +84,7 @@ const RANGES: &[(&str, i64, i64)] = &[
 ];
 
 /// Properties that have no effect here, with the reason. A name that ends in a dot is a prefix.
-const IGNORED: [(&str, &str); 8] = [
+const IGNORED: [(&str, &str); 9] = [
     ("set 'sink.transactional-id-prefix' instead", "transactional.id"),
     ("set 'scan.topic-partition-discovery.interval' instead", "partition.discovery.interval.ms"),
     (
@@ -102,6 +102,11 @@ const IGNORED: [(&str, &str); 8] = [
          security.providers socket.connection.setup.timeout.max.ms ssl.enabled.protocols \
          ssl.keymanager.algorithm ssl.protocol ssl.provider ssl.secure.random.implementation \
          ssl.trustmanager.algorithm ssl.truststore.password zookeeper.connect",
+    ),
+    (
+        "only brokers have it",
+        "sasl.enabled.mechanisms sasl.mechanism.inter.broker.protocol sasl.server. \
+         security.inter.broker.protocol ssl.client.auth ssl.principal.mapping.rules",
     ),
     (
         "a source is assigned its partitions and does not join the group",
@@ -166,6 +171,12 @@ pub(super) fn ignored(name: &str) -> Option<&'static str> {
 /// Returns why a property is refused.
 pub(super) fn refused(name: &str) -> Option<&'static str> {
     reason_in(&REFUSED, name)
+}
+
+/// Returns whether a name begins like those of the properties that secure a connection.
+pub(super) fn is_about_security(name: &str) -> bool {
+    let first = name.split(['.', '_', '-']).find(|word| *word != "enable").unwrap_or_default();
+    ["sasl", "security", "ssl"].iter().any(|word| word.eq_ignore_ascii_case(first))
 }
 
 fn reason_in(table: &[(&'static str, &'static str)], name: &str) -> Option<&'static str> {

@@ -55,6 +55,18 @@ fn java_tuning_is_ignored_with_a_warning() {
 }
 
 #[test]
+fn an_unknown_property_is_ignored_with_a_warning() {
+    for (name, expected) in [
+        ("lingerms", "does not know it; did you mean 'properties.linger.ms'?"),
+        ("schema.registry.ssl.truststore.location", "does not know it"),
+        ("ssl.client.auth", "only brokers have it"),
+    ] {
+        let translation = run(Translation::new(written(&[(name, "1")]), false)).unwrap();
+        assert!(translation.warnings[0].contains(expected), "{:?}", translation.warnings);
+    }
+}
+
+#[test]
 fn what_is_not_supported_is_refused_by_name() {
     let oauth = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
     for (name, value, expected) in [
@@ -65,7 +77,9 @@ fn what_is_not_supported_is_refused_by_name() {
         ("sasl.jaas.config", oauth, "OAUTHBEARER"),
         ("security.protocol", "SASL_SSL", "GSSAPI"),
         ("plugin.library.paths", "x.so", "libraries cannot be loaded"),
-        ("bootstrap.server", "x", "did you mean 'properties.bootstrap.servers'?"),
+        ("security.protocl", "SSL", "did you mean 'properties.security.protocol'?"),
+        ("ssl.pinned.key", "x", "could weaken security"),
+        ("SASL_MECHANISM", "PLAIN", "could weaken security"),
         ("linger.ms", "soon", "'properties.linger.ms' = 'soon'"),
     ] {
         let refusal = refusal(&[(name, value)]);

@@ -83,9 +83,25 @@ impl Translation {
                     self.ignore(&name, reason);
                 }
             } else {
-                return Err(unknown(&name));
+                self.ignore_unknown(&name)?;
             }
         }
+        Ok(())
+    }
+
+    /// Warns of an unknown property, as the Java client does, unless it may be meant to secure the
+    /// connection.
+    fn ignore_unknown(&mut self, name: &str) -> OptionResult<()> {
+        let similar = suggest(name, names::all()).map(|name| format!("{PREFIX}{name}"));
+        if names::is_about_security(name) {
+            let key = format!("{PREFIX}{name}");
+            let message =
+                format!("option '{key}' is unknown, and ignoring it could weaken security");
+            let error = OptionError::new(OptionSubject::UnknownKey(key), message);
+            return Err(error.with_suggestion(similar.as_deref()));
+        }
+        let hint = similar.map(|key| format!("; did you mean '{key}'?")).unwrap_or_default();
+        self.ignore(name, &format!("the Kafka client does not know it{hint}"));
         Ok(())
     }
 
@@ -146,11 +162,4 @@ fn check(name: &str, value: &str) -> Result<(), String> {
             Err(_) => Err("it contains a NUL character".to_owned()),
         },
     }
-}
-
-fn unknown(name: &str) -> OptionError {
-    let key = format!("{PREFIX}{name}");
-    let message = format!("option '{key}' is not a property of a Kafka client");
-    let suggestion = suggest(name, names::all()).map(|name| format!("{PREFIX}{name}"));
-    OptionError::new(OptionSubject::UnknownKey(key), message).with_suggestion(suggestion.as_deref())
 }
