@@ -145,6 +145,24 @@ def test_a_message_that_is_too_large_fails_the_job_or_is_a_dead_letter(
 
 
 @pytest.mark.parametrize("guarantee", GUARANTEES)
+def test_a_missing_key_and_a_future_timestamp_are_dead_letters(broker, rainstorm, guarantee):
+    topic = broker.topic(settings={"cleanup.policy": "compact"})
+    options = {"sink.delivery-guarantee": guarantee, "sink.dead-letter.table": "dead"}
+    options |= {"key.format": "raw", "key.fields": "k"}
+    columns = "n BIGINT, k STRING, at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp'"
+    rows = rainstorm.sql(f"""
+        {numbers(5)} {sink(broker, topic, columns, options)}
+        CREATE TEMPORARY TABLE dead (reason STRING) WITH (
+          'connector' = 'filesystem', 'path' = 'dead', 'format' = 'json');
+        INSERT INTO sink SELECT n, NULLIF(CAST(n AS STRING), '2'),
+          TO_TIMESTAMP_LTZ(IF(n = 4, 9000000000000, n), 3) FROM numbers;
+        SELECT reason FROM dead""")
+    key, time = sorted(row["reason"] for row in rows)
+    assert "has no key" in key and "message.timestamp.after.max.ms" in time
+    assert written(broker, topic) == [1, 3, 5]
+
+
+@pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_a_missing_topic_is_named(broker, rainstorm, guarantee):
     options = {"sink.delivery-guarantee": guarantee, "properties.allow.auto.create.topics": "false"}
     assert "topic absent does not exist" in rainstorm.error(
@@ -247,3 +265,22 @@ def test_rows_survive_an_outage_a_cancellation_and_a_paused_worker(broker, rains
     rainstorm.wait_for_state("direct", "finished")
     assert set(written(broker, direct)) == set(range(1, 2001))
     assert ".chunk" not in rainstorm.run("fs", "ls", "--recursive", "/jobs/copy")
+
+
+def test_a_direct_sink_waits_for_its_broker_at_the_start_and_at_a_restart(broker, rainstorm):
+    first, second = broker.topic(), broker.topic()
+    options = {"sink.delivery-guarantee": "at-least-once"}
+    rainstorm.start_cluster()
+    rainstorm.submit("restarted", copy(broker, first, numbers(1000, per_second=100), options))
+    broker.records(first, at_least=1)
+    broker.kill()
+    rainstorm.kill_node("w1")
+    rainstorm.start_node("w1")
+    rainstorm.submit("new", copy(broker, second, numbers(10), options))
+    wait_until("the job waits", lambda: "waiting for table 'sink'" in error_of(rainstorm, "new"))
+    wait_until("the task waits", lambda: f"cannot look up topic {first}" in rainstorm.log("w1"))
+    broker.start()
+    assert rainstorm.wait_for_state("restarted", "finished")["restarts"] == 1
+    assert set(written(broker, first)) == set(range(1, 1001))
+    assert rainstorm.wait_for_state("new", "finished")["restarts"] == 0
+    assert written(broker, second) == list(range(1, 11))

@@ -362,6 +362,15 @@ pub trait Sink: Debug + Send + Sync {
         None
     }
 
+    /// Checks that the external system can be reached, before a job's first attempt. A sink with an
+    /// outbox is not asked.
+    ///
+    /// # Errors
+    /// `External` or `Invalid`. The master shows a transient error to the user and tries again.
+    async fn check_target(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns the warnings for the user from commits since the last call.
     async fn take_warnings(&self) -> Vec<String> {
         Vec::new()

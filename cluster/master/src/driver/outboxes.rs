@@ -11,7 +11,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::outbox::{
     Checkpoint, HEARTBEAT_INTERVAL, Outbox, Ownership, Publication, Staging,
 };
-use rainstorm_engine::connector::{self, CommitId, Committable, ConnectorContext};
+use rainstorm_engine::connector::{self, CommitId, Committable, ConnectorContext, SinkRef};
 use rainstorm_engine::graph::{JobGraph, SinkSpec};
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, OperatorId, Result};
 use rainstorm_jobs::codec::encode_sink;
@@ -54,6 +54,8 @@ pub(super) struct Outboxes {
     clock: ClockRef,
     store: CheckpointStore,
     sinks: Vec<(SinkSpec, Outbox)>,
+    /// The job's other sinks.
+    direct_sinks: Vec<(SinkSpec, SinkRef)>,
     /// Cancelled when the job is being stopped, after which it does not wait for a target.
     stopping: CancellationToken,
     /// The job's unique name and the task that writes its heartbeats, once it owns the sinks.
@@ -76,15 +78,21 @@ impl Outboxes {
     ) -> Self {
         let context = runner.connectors_of(store);
         // The committer and the tasks report a sink that cannot be created.
-        let outbox = |spec: &SinkSpec| {
-            Some((spec.clone(), connector::sink(spec, &context).ok()?.outbox()?.clone()))
-        };
+        let (mut sinks, mut direct_sinks) = (Vec::new(), Vec::new());
+        for spec in tables(graph) {
+            let Ok(sink) = connector::sink(spec, &context) else { continue };
+            match sink.outbox() {
+                Some(outbox) => sinks.push((spec.clone(), outbox.clone())),
+                None => direct_sinks.push((spec.clone(), sink)),
+            }
+        }
         Self {
             job: Arc::clone(job),
             workers: runner.workers.clone(),
             clock: Arc::clone(&runner.node.clock),
             store: store.clone(),
-            sinks: tables(graph).filter_map(outbox).collect(),
+            sinks,
+            direct_sinks,
             stopping: stopping.clone(),
             owner: OnceLock::new(),
             loss: Arc::default(),
@@ -101,6 +109,13 @@ impl Outboxes {
     /// Returns whether the job has committed rows that cannot be published until the user acts.
     pub(super) fn is_stuck(&self) -> bool {
         self.is_stuck.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the targets of the sinks that have no outbox, in the same way as for the others.
+    pub(super) async fn await_direct_targets(&self) -> Result<()> {
+        let checks = (self.direct_sinks.iter())
+            .map(|(spec, sink)| self.patiently(spec, || sink.check_target()));
+        self.unless_stopped(try_join_all(checks)).await.map(drop)
     }
 
     /// Refuses a second job and a rollback.

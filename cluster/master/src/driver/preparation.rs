@@ -61,6 +61,7 @@ impl Preparation {
             self.outboxes.keep(&held.head);
             return Ok(with_head(held, Prepared { adopted: Some(adopted), ..start }));
         }
+        self.outboxes.await_direct_targets().await?;
         if !self.config.durable {
             if let Some(table) = self.outboxes.any_table() {
                 return Err(Error::Invalid(format!(

@@ -1,7 +1,7 @@
 //! The sinks of both connectors.
 //!
-//! `definition` parses the table. A `writer` has its `encoder` turn rows into `record`s whose size
-//! is within the `limits`, and may pass them through the `upsert_buffer`. A `sender` then gives them
+//! `definition` parses the table. A `writer` has its `encoder` turn rows into `record`s that are
+//! within the `limits`, and may pass them through the `upsert_buffer`. A `sender` then gives them
 //! to a producer. With exactly-once, the writer stages them in the engine's outbox instead, and the
 //! `target` sends them once their checkpoint is committed.
 
@@ -28,7 +28,7 @@ use rainstorm_engine::{Error, OperatorId, Result};
 use self::definition::{Guarantee, SinkTable};
 use self::encoder::RecordEncoder;
 use self::limits::Limits;
-use self::sender::Sender;
+use self::sender::{Sender, check_topics};
 use self::target::KafkaTarget;
 use self::writer::{Delivery, KafkaWriter};
 use crate::client::ProducerMode;
@@ -61,9 +61,18 @@ impl Sink for KafkaSink {
         self.outbox.as_ref()
     }
 
+    async fn check_target(&self) -> Result<()> {
+        check_topics(&self.table).await
+    }
+
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {
         let table = &self.table;
-        let limits = Limits::read(table).await?;
+        let mut limits = Limits::read(table).await?;
+        if limits.has_unknown() && (self.outbox.is_none() || table.has_dead_letters) {
+            // This waits for the end of an outage. Other errors are reported when messages are sent.
+            Sender::new(table, &limits, ProducerMode::Direct, subtask)?.look_up_topics().await.ok();
+            limits = Limits::read(table).await?;
+        }
         let delivery = if let Some(outbox) = &self.outbox {
             Delivery::Staged(Stager::new(outbox, subtask, attempt)?)
         } else {

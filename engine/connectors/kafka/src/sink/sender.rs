@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_engine::Result;
 use rainstorm_engine::time::ClockRef;
 
 use super::definition::{Partitioner, SinkTable};
@@ -27,6 +28,8 @@ pub(super) struct Sender {
     table: Arc<SinkTable>,
     pub(super) producer: Producer,
     subtask: usize,
+    /// How long the lookup of a topic waits for a broker.
+    patience: Duration,
     partitions: Vec<Partitions>,
     /// The index of each topic in `partitions`.
     indices: HashMap<String, usize>,
@@ -40,7 +43,14 @@ impl Sender {
         subtask: usize,
     ) -> ClientResult<Self> {
         let clock = &table.context.clock;
+        let timeout = limits.settings.get("delivery.timeout.ms").and_then(|it| it.parse().ok());
+        let patience = match (mode, timeout) {
+            (ProducerMode::Direct, None | Some(0)) => Duration::MAX,
+            (ProducerMode::Direct, Some(millis)) => Duration::from_millis(millis),
+            _ => Duration::ZERO,
+        };
         Ok(Self {
+            patience,
             table: Arc::clone(table),
             producer: Producer::new(&limits.settings, mode, limits.batch_bytes_max, clock)?,
             subtask,
@@ -97,11 +107,41 @@ impl Sender {
         if let Some(index) = self.indices.get(topic) {
             return Ok(*index);
         }
-        let count = await_topic(&self.producer, topic, &self.table.context.clock).await?;
+        let count = self.await_broker(topic).await?;
         self.indices.insert(topic.to_owned(), self.partitions.len());
         self.partitions.push(Partitions { count, next: self.subtask as i32 % count });
         Ok(self.partitions.len() - 1)
     }
+
+    /// Returns the number of a topic's partitions, after waiting for the end of an outage.
+    async fn await_broker(&self, topic: &str) -> ClientResult<i32> {
+        let clock = &self.table.context.clock;
+        let (start, mut has_warned) = (clock.instant(), false);
+        loop {
+            match await_topic(&self.producer, topic, clock).await {
+                Err(error)
+                    if error.kind() == ClientErrorKind::Transient
+                        && clock.instant().since(start) < self.patience =>
+                {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!(%error, "a Kafka sink waits for its broker");
+                    }
+                    clock.sleep(RECHECK_INTERVAL).await;
+                }
+                count => return count,
+            }
+        }
+    }
+}
+
+/// Checks that the topics that a table lists exist. It fails if no broker answers.
+pub(super) async fn check_topics(table: &SinkTable) -> Result<()> {
+    let (settings, clock) = (table.settings().await?, &table.context.clock);
+    let producer = Producer::new(&settings, ProducerMode::Direct, usize::MAX, clock)?;
+    for topic in table.listed_topics() {
+        await_topic(&producer, topic, clock).await?;
+    }
+    Ok(())
 }
 
 /// Returns the number of a topic's partitions, after waiting briefly for its creation.

@@ -14,7 +14,7 @@ use rainstorm_engine::{Error, Result};
 
 use super::definition::SinkTable;
 use super::limits::Limits;
-use super::sender::{Sender, await_topic};
+use super::sender::{Sender, await_topic, check_topics};
 use crate::client::{
     Admin, ClientError, ClientErrorKind, ClientResult, LogReader, Outgoing, Producer, ProducerMode,
     Settings,
@@ -188,7 +188,7 @@ impl KafkaTarget {
             ClientError::new(error.kind(), message)
         })?;
         await_topic(&producer, topic, &self.table.context.clock).await?;
-        match admin.topic_setting(topic, "cleanup.policy").await {
+        match admin.topic_settings(topic).await.and_then(|mut all| all.remove("cleanup.policy")) {
             Some(policy) if policy != "compact" => Err(ClientError::new(
                 ClientErrorKind::Permanent,
                 format!("the progress topic {topic} has cleanup.policy={policy}; {advice}"),
@@ -214,12 +214,8 @@ impl Target for KafkaTarget {
     }
 
     async fn prepare(&self) -> Result<()> {
-        let (settings, clock) = (self.table.settings().await?, &self.table.context.clock);
-        let producer = Producer::new(&settings, ProducerMode::Direct, usize::MAX, clock)?;
-        for topic in self.table.listed_topics() {
-            await_topic(&producer, topic, clock).await?;
-        }
-        Ok(self.prepare_topic(&settings).await?)
+        check_topics(&self.table).await?;
+        Ok(self.prepare_topic(&self.table.settings().await?).await?)
     }
 
     async fn read(&self, visibility: Visibility) -> Result<Entries> {

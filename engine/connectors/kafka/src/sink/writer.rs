@@ -99,8 +99,8 @@ pub(super) struct KafkaWriter {
     limits: Limits,
     output: Arc<Mutex<Output>>,
     rejected: Vec<RejectedRow>,
-    /// Stops the timer when the writer is dropped.
-    _timer: JoinSet<()>,
+    /// Stops the timers when the writer is dropped.
+    _timers: JoinSet<()>,
 }
 
 impl KafkaWriter {
@@ -115,13 +115,14 @@ impl KafkaWriter {
         let buffer = table.buffer.map(|it| UpsertBuffer::new(it.keys_max));
         let output =
             Arc::new(Mutex::new(Output { delivery, buffer, run: Vec::new(), failure: None }));
-        let mut timer = JoinSet::new();
+        let (mut timers, clock) = (JoinSet::new(), &table.context.clock);
+        timers.spawn(limits.clone().refresh_periodically(Arc::clone(clock)));
         if let Some(flush) = timed {
-            let clock = Arc::clone(&table.context.clock);
-            timer.spawn(drain_periodically(Arc::downgrade(&output), flush.interval, clock));
+            let clock = Arc::clone(clock);
+            timers.spawn(drain_periodically(Arc::downgrade(&output), flush.interval, clock));
         }
         let table = Arc::clone(table);
-        Self { table, encoder, limits, output, rejected: Vec::new(), _timer: timer }
+        Self { table, encoder, limits, output, rejected: Vec::new(), _timers: timers }
     }
 
     /// Returns the limit of a topic, or why no message may go there.
@@ -149,24 +150,12 @@ impl KafkaWriter {
     }
 }
 
-/// Returns why Kafka would refuse a record.
-fn refusal(record: &Record<'_>, limit: &Result<Limit, String>) -> Option<String> {
-    match (limit, record.timestamp_ms) {
-        (Err(reason), _) => Some(reason.clone()),
-        (Ok(Limit { bytes, setting }), _) if record.size() > *bytes => Some(format!(
-            "a message of {} bytes is too large: {setting} allows {bytes}",
-            record.size()
-        )),
-        (_, Some(time @ ..0)) => Some(format!("a message's timestamp is before 1970: {time} ms")),
-        _ => None,
-    }
-}
-
 #[async_trait]
 impl SinkWriter for KafkaWriter {
     async fn write(&mut self, batch: Batch) -> Result<()> {
         let mut records = self.encoder.encode(&batch).await?;
         let mut output = Arc::clone(&self.output).lock_owned().await;
+        let now = self.table.context.clock.now_ms();
         // The topic of the previous row, with its limit.
         let (mut topic, mut limit) = (String::new(), Err(String::new()));
         for row in 0..batch.num_rows() {
@@ -175,7 +164,11 @@ impl SinkWriter for KafkaWriter {
                 limit = self.admit(record.topic).await?;
                 record.topic.unwrap_or_default().clone_into(&mut topic);
             }
-            if let Some(reason) = refusal(&record, &limit) {
+            let refusal = match &limit {
+                Ok(limit) => limit.refusal(&record, now),
+                Err(reason) => Some(reason.clone()),
+            };
+            if let Some(reason) = refusal {
                 self.reject(&record, reason)?;
             } else if output.push(&record) {
                 output.drain().await?;

@@ -1,5 +1,7 @@
 //! Reads the settings of topics, and creates compacted topics.
 
+use std::collections::HashMap;
+
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, ResourceSpecifier, TopicReplication};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
@@ -27,11 +29,15 @@ impl Admin {
         Ok(Self { client, settings: settings.clone() })
     }
 
-    /// Returns a setting of a topic, or `None` if it cannot be read.
-    pub(crate) async fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
+    /// Returns the settings of a topic, or `None` if they cannot be read.
+    pub(crate) async fn topic_settings(&self, topic: &str) -> Option<HashMap<String, String>> {
         let (resource, options) = (ResourceSpecifier::Topic(topic), options());
         let described = self.client.describe_configs([&resource], &options);
-        described.await.ok()?.pop()?.ok()?.get(name)?.value.clone()
+        let entries = described.await.ok()?.pop()?.ok()?.entries;
+        // A topic that is missing, or that the user may not describe, has no entries.
+        let has_entries = !entries.is_empty();
+        has_entries
+            .then(|| entries.into_iter().filter_map(|it| Some((it.name, it.value?))).collect())
     }
 
     /// Creates a compacted topic with one partition and the broker's default replication, unless it

@@ -102,8 +102,12 @@ impl ProducerContext for Reports {
             |first: &ClientError| first.kind() == ClientErrorKind::Transient && !is_transient;
         if undelivered.as_ref().is_none_or(is_cause) {
             let place = place(message.topic(), Some(message.partition()));
-            *undelivered =
-                Some(self.diagnostics.explain(error).during(format!("write to {place}")));
+            let mut cause = self.diagnostics.explain(error);
+            if code == Some(Code::InvalidRecord) && message.key().is_none() {
+                let text = format!("{cause}; a message has no key, which a compacted topic needs");
+                cause = ClientError::new(cause.kind(), text);
+            }
+            *undelivered = Some(cause.during(format!("write to {place}")));
         }
     }
 }
