@@ -56,6 +56,10 @@ impl Connector for Kafka {
         identifies_data(key)
     }
 
+    fn affects_rows(&self, key: &str, options: &Values) -> bool {
+        affects_rows(key, options)
+    }
+
     fn warnings(&self, options: &Values) -> Vec<String> {
         warnings(TableKind::Plain, options)
     }
@@ -108,6 +112,10 @@ impl Connector for UpsertKafka {
 
     fn identifies_data(&self, key: &str) -> bool {
         identifies_data(key)
+    }
+
+    fn affects_rows(&self, key: &str, options: &Values) -> bool {
+        affects_rows(key, options)
     }
 
     fn warnings(&self, options: &Values) -> Vec<String> {
@@ -163,7 +171,47 @@ fn overlap(kind: TableKind, read: &Values, written: &Values) -> bool {
         && written.list(&TOPIC).into_iter().any(is_read)
 }
 
+fn affects_rows(key: &str, values: &Values) -> bool {
+    let options = Options::new(values);
+    if key == scan::DISCOVERY_INTERVAL.key {
+        let interval = options.duration(&scan::DISCOVERY_INTERVAL);
+        return interval.ok().flatten().is_none_or(|interval| interval.is_zero());
+    }
+    match key.strip_prefix("properties.") {
+        None
+        | Some(
+            "auto.offset.reset"
+            | "bootstrap.servers"
+            | "isolation.level"
+            | "metadata.broker.list"
+            | "topic.blacklist",
+        ) => true,
+        Some("group.id") => [&scan::STARTUP_MODE, &scan::BOUNDED_MODE].iter().any(|mode| {
+            matches!(options.choice(mode), Ok(Some("group-offsets" | "specific-offsets")))
+        }),
+        // A pattern matches only the topics that the user may see.
+        Some(name) => {
+            options.is_set(&TOPIC_PATTERN)
+                && (name.starts_with("sasl.") || name.starts_with("ssl."))
+        }
+    }
+}
+
 fn warnings(kind: TableKind, options: &Values) -> Vec<String> {
     let properties = Properties::parse(kind.connector(), &Options::new(options));
     properties.map(|properties| properties.warnings().to_vec()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_group_affects_the_rows_only_if_its_offsets_are_used() {
+        let latest = Values::from([("scan.startup.mode".to_owned(), "latest-offset".to_owned())]);
+        assert!(affects_rows("properties.group.id", &Values::new()));
+        assert!(!affects_rows("properties.group.id", &latest));
+        assert!(!affects_rows("properties.client.id", &latest));
+        assert!(affects_rows("properties.isolation.level", &latest));
+    }
 }

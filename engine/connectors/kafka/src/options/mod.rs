@@ -71,6 +71,9 @@ pub(crate) const PROPERTIES: &[OptionSpec] = &[
     secret("properties.*key.pem", "The same, under librdkafka's name `ssl.key.pem`."),
     secret("properties.*user.info", "The login at a schema registry. It is ignored here."),
     secret("properties.*password", "A password, such as `sasl.password` or `ssl.key.password`."),
+    secret("properties.*jaas.config", "The login of another client. It is ignored here."),
+    secret("properties.*secret", "A credential of another client. It is ignored here."),
+    secret("properties.*token", "The same."),
     OptionSpec::new(
         "properties.*",
         OptionType::String,
