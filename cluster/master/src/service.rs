@@ -1,7 +1,8 @@
-//! The gRPC service that receives reports and drain requests from workers.
+//! The gRPC services that receive reports, watermarks and drain requests from workers.
 
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
+use rainstorm_proto::master::alignment_server::Alignment;
 use rainstorm_proto::master::master_server::Master as MasterService;
 use rainstorm_proto::master::report_request::Report;
 use rainstorm_proto::master::{
@@ -28,18 +29,6 @@ impl MasterService for WorkerService {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
         self.0()?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
         Ok(Response::new(DrainReply {}))
-    }
-
-    async fn align(&self, request: Request<AlignRequest>) -> Result<Response<AlignReply>, Status> {
-        let AlignRequest { worker_id, attempt, groups } = request.into_inner();
-        let attempt =
-            attempt.ok_or_else(|| Status::invalid_argument("the request names no attempt"))?;
-        let id = (Generation(attempt.generation), Attempt(attempt.attempt));
-        let job = self.0()?.jobs.find(&attempt.job_id);
-        let job = job.filter(|job| job.run() == attempt.run && job.runs(id));
-        let job = job.ok_or_else(|| Status::unavailable("the attempt does not run here"))?;
-        let groups = job.sources.align(id, job.slots().keys(), &WorkerId::new(&worker_id), groups);
-        Ok(Response::new(AlignReply { groups }))
     }
 
     async fn report(
@@ -86,5 +75,20 @@ impl MasterService for WorkerService {
             job.send(Message::Worker(worker, id.0, id.1, message));
         }
         Ok(Response::new(ReportReply {}))
+    }
+}
+
+#[tonic::async_trait]
+impl Alignment for WorkerService {
+    async fn align(&self, request: Request<AlignRequest>) -> Result<Response<AlignReply>, Status> {
+        let AlignRequest { worker_id, attempt, groups } = request.into_inner();
+        let attempt =
+            attempt.ok_or_else(|| Status::invalid_argument("the request names no attempt"))?;
+        let id = (Generation(attempt.generation), Attempt(attempt.attempt));
+        let job = self.0()?.jobs.find(&attempt.job_id);
+        let job = job.filter(|job| job.run() == attempt.run && job.runs(id));
+        let job = job.ok_or_else(|| Status::unavailable("the attempt does not run here"))?;
+        let groups = job.sources.align(id, job.slots().keys(), &WorkerId::new(&worker_id), groups);
+        Ok(Response::new(AlignReply { groups }))
     }
 }

@@ -14,6 +14,7 @@ use rainstorm_membership::{Event, Health, Member, Membership, NodeId, Role};
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::worker as wire;
+use rainstorm_proto::worker::notices_server::{Notices, NoticesServer};
 use rainstorm_proto::worker::results_event::Event as Row;
 use rainstorm_proto::worker::worker_server::{self, WorkerServer};
 use tokio::net::TcpListener;
@@ -77,8 +78,9 @@ impl FakeWorker {
     pub(crate) async fn serve(&self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let server =
-            tonic::transport::Server::builder().add_service(WorkerServer::new(self.clone()));
+        let server = tonic::transport::Server::builder()
+            .add_service(WorkerServer::new(self.clone()))
+            .add_service(NoticesServer::new(self.clone()));
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         address
     }
@@ -86,6 +88,17 @@ impl FakeWorker {
 
 fn number_of(attempt: Option<wire::Attempt>) -> u32 {
     attempt.map_or(0, |attempt| attempt.attempt)
+}
+
+#[tonic::async_trait]
+impl Notices for FakeWorker {
+    async fn checkpoint_committed(
+        &self,
+        request: Request<wire::CheckpointCommittedRequest>,
+    ) -> Result<Response<wire::CheckpointCommittedReply>, Status> {
+        self.take("committed", &format!(" {}", request.into_inner().epoch)).await?;
+        Ok(Response::new(wire::CheckpointCommittedReply {}))
+    }
 }
 
 #[tonic::async_trait]
@@ -125,14 +138,6 @@ impl worker_server::Worker for FakeWorker {
     ) -> Result<Response<wire::TriggerCheckpointReply>, Status> {
         self.take("trigger", &format!(" {}", request.into_inner().epoch)).await?;
         Ok(Response::new(wire::TriggerCheckpointReply {}))
-    }
-
-    async fn checkpoint_committed(
-        &self,
-        request: Request<wire::CheckpointCommittedRequest>,
-    ) -> Result<Response<wire::CheckpointCommittedReply>, Status> {
-        self.take("committed", &format!(" {}", request.into_inner().epoch)).await?;
-        Ok(Response::new(wire::CheckpointCommittedReply {}))
     }
 
     async fn end_sources(

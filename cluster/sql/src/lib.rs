@@ -30,5 +30,5 @@ mod statements;
 #[cfg(test)]
 mod testing;
 
-pub use self::grpc::{Current, client_service, session_service, worker_service};
+pub use self::grpc::{Current, alignment_service, client_service, session_service, worker_service};
 pub use self::master::Master;

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::Route;
+use rainstorm_proto::master::alignment_client::AlignmentClient;
 use rainstorm_proto::master::master_client::MasterClient;
 use rainstorm_proto::master::{AlignReply, AlignRequest, DrainRequest, ReportRequest};
 use tonic::{Code, Status};
@@ -84,7 +85,8 @@ impl MasterLink for GrpcMaster {
     }
 
     async fn align(&self, request: AlignRequest) -> Result<AlignReply, Status> {
-        let (from, mut client) = self.client();
+        let (from, channel) = self.route.get();
+        let mut client = AlignmentClient::new(channel);
         tokio::select! {
             answer = client.align(request) => answer.map(tonic::Response::into_inner),
             () = self.route.moved(&from) => Err(Status::unavailable("another master leads")),

@@ -389,6 +389,7 @@ impl Driver {
             generation,
             attempt,
             client: self.runner.workers.client(worker),
+            notices: self.runner.workers.notices_client(worker),
             results: self.run.results.clone(),
             lost: CancellationToken::new(),
         };

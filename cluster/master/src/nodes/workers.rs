@@ -9,6 +9,7 @@ use rainstorm_membership::{Health, Member, Membership, MembershipRef, Role};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::worker::notices_client::NoticesClient;
 use rainstorm_proto::worker::outbox_client::OutboxClient;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 use tokio::sync::watch;
@@ -126,6 +127,14 @@ impl Workers {
         Ok(WorkerClient::new(self.connection(worker)?)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    /// Like [`client`](Self::client), for the service that receives notices.
+    pub(crate) fn notices_client(
+        &self,
+        worker: &WorkerId,
+    ) -> Result<NoticesClient<Connection>, String> {
+        Ok(NoticesClient::new(self.connection(worker)?))
     }
 
     /// Like [`client`](Self::client), for the service that publishes outboxes.

@@ -11,7 +11,7 @@ use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
-use rainstorm_sql::{client_service, session_service, worker_service};
+use rainstorm_sql::{alignment_service, client_service, session_service, worker_service};
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinHandle;
@@ -122,7 +122,9 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(client_service))
         .add_optional_service(parts.current.clone().map(session_service))
         .add_optional_service(parts.current.clone().map(worker_service))
+        .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))
+        .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
     let stopped = stop.cancelled_owned();
     Ok(tokio::spawn(async move {

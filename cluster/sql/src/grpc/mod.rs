@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rainstorm_master::service::WorkerService;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_server::ClientServer;
+use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use tokio::sync::watch;
@@ -39,6 +40,11 @@ pub fn worker_service(current: Current) -> MasterServer<WorkerService> {
     MasterServer::new(WorkerService::new(move || Ok(leader(&current)?.coordinator.clone())))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Returns the service through which workers align the watermarks of their sources.
+pub fn alignment_service(current: Current) -> AlignmentServer<WorkerService> {
+    AlignmentServer::new(WorkerService::new(move || Ok(leader(&current)?.coordinator.clone())))
 }
 
 /// Returns this node's master, or `UNAVAILABLE` if it is not the leader.

@@ -142,13 +142,6 @@ impl Worker for OneChannel {
         refuse()
     }
 
-    async fn checkpoint_committed(
-        &self,
-        _: Call<proto::CheckpointCommittedRequest>,
-    ) -> Answer<proto::CheckpointCommittedReply> {
-        refuse()
-    }
-
     async fn end_sources(
         &self,
         _: Call<proto::EndSourcesRequest>,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use rainstorm_engine::{JobId, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::monitor::TaskMeasures;
+use rainstorm_proto::worker::notices_server::NoticesServer;
 use rainstorm_proto::worker::outbox_server::OutboxServer;
 use rainstorm_proto::worker::worker_server::WorkerServer;
 
@@ -39,6 +40,12 @@ impl Worker {
         WorkerServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Returns the gRPC service that receives the master's notices.
+    #[must_use]
+    pub fn notices_service(&self) -> NoticesServer<Self> {
+        NoticesServer::new(self.clone())
     }
 
     /// Returns the gRPC service that publishes the outboxes of sinks.

@@ -26,6 +26,19 @@ const QUEUED_REPLIES: usize = 4;
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[async_trait]
+impl proto::notices_server::Notices for Worker {
+    async fn checkpoint_committed(
+        &self,
+        request: Request<proto::CheckpointCommittedRequest>,
+    ) -> Result<Response<proto::CheckpointCommittedReply>, Status> {
+        let request = request.into_inner();
+        let attempt = self.commanded(request.attempt.as_ref())?;
+        attempt.checkpoint_committed(Epoch(request.epoch), request.last).await;
+        Ok(Response::new(proto::CheckpointCommittedReply {}))
+    }
+}
+
+#[async_trait]
 impl worker_server::Worker for Worker {
     type ResultsStream = Answers<proto::ResultsEvent>;
     type ExchangeStream = ReceiverStream<Result<proto::ExchangeReply, Status>>;
@@ -82,16 +95,6 @@ impl worker_server::Worker for Worker {
         };
         self.commanded(request.attempt.as_ref())?.trigger(trigger);
         Ok(Response::new(proto::TriggerCheckpointReply {}))
-    }
-
-    async fn checkpoint_committed(
-        &self,
-        request: Request<proto::CheckpointCommittedRequest>,
-    ) -> Result<Response<proto::CheckpointCommittedReply>, Status> {
-        let request = request.into_inner();
-        let attempt = self.commanded(request.attempt.as_ref())?;
-        attempt.checkpoint_committed(Epoch(request.epoch), request.last).await;
-        Ok(Response::new(proto::CheckpointCommittedReply {}))
     }
 
     async fn end_sources(

@@ -9,6 +9,7 @@ use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use rainstorm_jobs::{Failure, Message, Trigger, WorkerId, WorkerMessage, worker_loss};
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::worker as wire;
+use rainstorm_proto::worker::notices_client::NoticesClient;
 use rainstorm_proto::worker::results_event::Event;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 use rainstorm_proto::worker::{
@@ -52,6 +53,7 @@ pub(crate) struct WorkerChannel {
     pub(crate) attempt: Attempt,
     /// The client, or the reason why there is none.
     pub(crate) client: Result<WorkerClient<Connection>, String>,
+    pub(crate) notices: Result<NoticesClient<Connection>, String>,
     /// Where the rows for the client go.
     pub(crate) results: Option<mpsc::Sender<Bytes>>,
     /// Cancelled when the worker is lost, after which no reply is awaited.
@@ -183,7 +185,8 @@ impl WorkerChannel {
     async fn committed(&mut self, epoch: Epoch, last: bool) -> Result<(), Status> {
         let attempt = Some(self.wire_attempt());
         let request = CheckpointCommittedRequest { attempt, epoch: epoch.0, last };
-        self.client()?.checkpoint_committed(with_timeout(request)).await.map(drop)
+        let mut notices = self.notices.clone().map_err(Status::unavailable)?;
+        notices.checkpoint_committed(with_timeout(request)).await.map(drop)
     }
 
     async fn end_sources(&mut self, stages: &BTreeSet<StageId>) -> Result<(), Status> {

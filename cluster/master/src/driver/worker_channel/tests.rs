@@ -34,6 +34,7 @@ impl Test {
             generation: Generation(1),
             attempt: Attempt(2),
             client: Ok(WorkerClient::new(with_deadlines(endpoint.connect_lazy()))),
+            notices: Ok(NoticesClient::new(with_deadlines(endpoint.connect_lazy()))),
             results: Some(results),
             lost: lost.clone(),
         };
