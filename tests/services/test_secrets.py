@@ -81,7 +81,7 @@ def test_the_history_has_no_password(broker, rainstorm):
             shown += chunk
 
     try:
-        read_until(b"rainstorm>")
+        read_until(b"> ")
         os.write(terminal, f"CREATE SECRET s AS '{PASSWORD}';\r".encode())
         read_until(b"secret s created")
     finally:
