@@ -15,6 +15,7 @@ use super::recent::with_present_bounds;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
 use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
+use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
@@ -81,7 +82,8 @@ fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
         }
         "information_schema.views" => {
             let row = |(schema, name, _)| {
-                Some(json!([CATALOG, schema, name, session.view(name)?.query_sql]))
+                let definition = Passwords::find(&session.view(name)?.query_sql).masked();
+                Some(json!([CATALOG, schema, name, definition]))
             };
             relations.filter(|(schema, ..)| *schema == SCHEMA).filter_map(row).collect()
         }

@@ -12,6 +12,7 @@ use super::expression::plain_arguments;
 use super::names::find_field;
 use super::scope::{Columns, Match, Scope};
 use super::star;
+use crate::passwords::Passwords;
 use crate::visit::change_expressions;
 
 /// Makes column names unique, as Flink does: the second `k` becomes `k0`. Item `i` begins at column
@@ -62,7 +63,9 @@ pub(super) fn written(expr: &Expr) -> String {
             *part = Expr::Identifier(Ident::new(map));
         }
     });
-    expr.to_string()
+    let text = expr.to_string();
+    // The hint of a table in a subquery is formatted as `WITH (…)`, and may have a password.
+    if text.contains(" WITH (") { Passwords::find(&text).masked() } else { text }
 }
 
 /// Formats `MAP[key, value, …]`, which is parsed as a call with arrays of keys and of values.
