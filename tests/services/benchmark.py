@@ -74,9 +74,10 @@ class Benchmark:
         source = nexmark_sql("source", f"'connector' = 'nexmark', 'events' = '{events}'")
         script = self.directory / "load.sql"
         script.write_text(f"""{source}
-            CREATE TABLE events WITH ({self.options(self.events)}) AS
-            SELECT event_type, person, auction, bid FROM nexmark;""")
-        self.rainstorm.run("run", str(script), "--parallelism", "1")
+            CREATE TABLE events WITH ({self.options(self.events)})
+            LIKE nexmark (EXCLUDING ALL);
+            INSERT INTO events SELECT event_type, person, auction, bid FROM nexmark;""")
+        measure([self.rainstorm.binary, "run", script, "--parallelism", "1"], self.directory)
 
     def on_rainstorm(self, script: Path) -> Usage:
         settings = "SET 'execution.runtime-mode' = 'streaming';\n"
