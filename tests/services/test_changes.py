@@ -107,11 +107,9 @@ def test_a_tombstone_does_not_fail_in_a_computed_column(broker, rainstorm):
     source, rows = broker.topic(partitions=2), {}
     send(broker, source, history(5, 300, rows), as_upserts=True)
     columns = f"{COLUMNS}, part AS 8 / COALESCE(shop + 1, 0)"
-    for policy in ["fail", "skip"]:
-        table = upserts(
-            broker, "sales", source, columns, "id", f"{BOUNDED}, 'on-error' = '{policy}'"
-        )
-        found = rainstorm.sql(f"{table} SELECT id, part FROM sales")
+    for name, policy in [("failing", "fail"), ("skipping", "skip")]:
+        table = upserts(broker, name, source, columns, "id", f"{BOUNDED}, 'on-error' = '{policy}'")
+        found = rainstorm.sql(f"{table} SELECT id, part FROM {name}")
         assert sorted(row["id"] for row in found) == sorted(rows)
 
 
