@@ -60,6 +60,9 @@ async fn jobs_and_the_log_show_late_rows_and_the_file_that_advanced_the_watermar
     let warning = awaits(&["logs", "--job", "count"], "late rows are dropped").await;
     assert!(warning.contains(ADVANCED) && warning.contains("future.csv'"), "{warning}");
     assert_eq!(warning.matches("late rows are dropped").count(), 1, "{warning}");
+
+    add(here, "untimed.csv", "2024-01-01 00:03:00\n\"\"\n");
+    awaits(&["logs", "--job", "count"], "rows whose event time is NULL are dropped").await;
 }
 
 #[tokio::test]

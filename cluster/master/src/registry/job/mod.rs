@@ -87,6 +87,7 @@ struct JobStatus {
     /// The last checkpoints, oldest first.
     checkpoints: VecDeque<client::Checkpoint>,
     late_row_warnings: LateRowWarnings,
+    untimed_row_warnings: LateRowWarnings,
 }
 
 impl JobStatus {
@@ -405,10 +406,14 @@ impl Job {
             .extend(tasks.into_iter().map(|task| ((task.stage, task.subtask), task)));
     }
 
-    /// Logs a warning if more rows were dropped for being late, unless it has just done so.
+    /// Logs a warning if more rows were dropped for being late or having no event time, unless it
+    /// has just done so.
     pub(crate) fn warn_of_late_rows(&self, now: Instant) {
-        let late_rows = self.progress().late_rows;
+        let client::Progress { late_rows, untimed_rows, .. } = self.progress();
         let mut status = self.status();
+        if status.untimed_row_warnings.is_due(untimed_rows, now) {
+            tracing::warn!(job_id = %self.id, untimed_rows, "rows whose event time is NULL are dropped");
+        }
         if status.late_row_warnings.is_due(late_rows, now) {
             let mut text = vec!["late rows are dropped".to_owned()];
             text.extend(late_rows::explain(&late_rows::by_table(status.tasks.values())));
