@@ -3,7 +3,7 @@
     python tests/services/stopped_job.py BINARY tests/compat/ENTRY/kafka.tar.xz
 
 The job has published some rows, and its checkpoint holds others that are staged and not published.
-test_stopped_job.py resumes it.
+One of the topics that it reads has been deleted. test_stopped_job.py resumes it.
 """
 
 import json
@@ -24,7 +24,8 @@ CREATE SECRET client AS 'corpus';
 CREATE TABLE rejected (source STRING, reason STRING) WITH (
   'connector' = 'filesystem', 'path' = 'sdfs:///rejected', 'format' = 'json');
 CREATE TABLE events (n INT, at_offset BIGINT METADATA FROM 'offset' VIRTUAL) WITH (
-  'connector' = 'kafka', 'topic' = 'events', {KAFKA.replace("'key.format' = 'json', ", "")},
+  'connector' = 'kafka', 'topic-pattern' = 'events|gone',
+  {KAFKA.replace("'key.format' = 'json', ", "")},
   'scan.startup.mode' = 'earliest-offset', 'dead-letter.table' = 'rejected');
 """
 JOB = f"""{CATALOG.split(";", 1)[1].replace("CREATE", "CREATE TEMPORARY")}
@@ -66,9 +67,14 @@ def limit_messages(broker: Broker, size: int) -> None:
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "copies", settings)])
 
 
-def stop_job(broker: Broker, rainstorm: Rainstorm) -> None:
+def create_topics(broker: Broker, *names: str) -> None:
     with broker.admin() as admin:
-        admin.create_topics([NewTopic(it, 1, 1) for it in ("events", "prices", "copies", "total")])
+        admin.create_topics([NewTopic(name, 1, 1) for name in names])
+
+
+def stop_job(broker: Broker, rainstorm: Rainstorm) -> None:
+    create_topics(broker, "events", "gone", "prices", "copies", "total")
+    broker.send("gone", ["{"])
     rainstorm.environment["BROKERS"] = broker.address
     rainstorm.start_cluster()
     rainstorm.sql(CATALOG)
@@ -78,8 +84,11 @@ def stop_job(broker: Broker, rainstorm: Rainstorm) -> None:
         send_price(broker, key, 10 * key)
     wait_for_total(broker, 60)
     broker.records("copies", 10)
-    # The broker now refuses what the next checkpoint stages.
-    limit_messages(broker, 10)
+    with broker.admin() as admin:
+        admin.delete_topics(["gone"])
+    wait_until("the job knows of the deletion", lambda: "has been deleted" in rainstorm.log("w1"))
+    # The broker now refuses what the next checkpoint stages, but still stores transaction markers.
+    limit_messages(broker, 85)
     send_events(broker, range(10, 20))
     rainstorm.wait_for_state("copy", "suspended")
     rainstorm.run("cancel", "copy")

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from broker import HERE, Broker, wait_until
-from stopped_job import send_events, send_price, wait_for_total
+from stopped_job import create_topics, send_events, send_price, wait_for_total
 
 
 @pytest.mark.parametrize("entry", ["0.2.0-connectors"])
@@ -16,12 +16,16 @@ def test_a_stopped_job_publishes_its_staged_rows_and_continues(rainstorm, reques
     shutil.rmtree(rainstorm.directory / "log")
     archive = HERE.parent / "compat" / entry / "kafka.tar.xz"
     subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    # A master refuses a copied directory until its operator removes this mark.
+    (rainstorm.directory / "m1" / "original").unlink()
     broker.start()
     rainstorm.environment["BROKERS"] = broker.address
     rainstorm.start_cluster()
     assert "METADATA FROM 'offset' VIRTUAL" in rainstorm.sql("SHOW CREATE TABLE events")[0]["sql"]
     assert len(broker.records("copies")) == 10
 
+    create_topics(broker, "gone")
+    broker.send("gone", ["{"])
     rainstorm.run("submit", "copy.sql", "--restore")
     send_events(broker, range(20, 30))
     send_price(broker, 1, 100)
@@ -31,4 +35,4 @@ def test_a_stopped_job_publishes_its_staged_rows_and_continues(rainstorm, reques
     copies = [tuple(json.loads(it.value).values()) for it in broker.records("copies", 30)]
     assert sorted(copies) == [(n, n + 1 + n // 10) for n in range(30)]
     count = "SELECT COUNT(*) AS n FROM rejected"
-    wait_until("three rows are rejected", lambda: rainstorm.sql(count) == [{"n": 3}])
+    wait_until("five rows are rejected", lambda: rainstorm.sql(count) == [{"n": 5}])

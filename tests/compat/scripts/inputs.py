@@ -4,6 +4,7 @@ A stream has four parts. The first three arrive before the stop, with checkpoint
 All parts share keys, windows and join partners, so a job that loses state writes other rows.
 """
 
+import json
 import random
 import string
 from collections.abc import Callable
@@ -22,10 +23,10 @@ END_SECONDS = 3600
 BALLAST = "z" + "".join(random.Random(1).choices(string.ascii_lowercase, k=2500)) * 28
 
 
-def monitored(name: str, columns: str, options: str = "") -> str:
+def monitored(name: str, columns: str, options: str = "", file_format: str = "csv") -> str:
     return (
         f"CREATE TABLE {name} ({columns}) WITH ('connector' = 'filesystem', "
-        f"'path' = 'sdfs:///in/{name}', 'format' = 'csv', "
+        f"'path' = 'sdfs:///in/{name}', 'format' = '{file_format}', "
         f"'source.monitor-interval' = '100 ms'{options})"
     )
 
@@ -49,6 +50,11 @@ STREAMS = {
     ),
     "upserts": monitored(
         "upserts", "id INT, v INT, note STRING, PRIMARY KEY (id) NOT ENFORCED", UPSERT
+    ),
+    "captured": monitored(
+        "captured",
+        "id INT, v INT, note STRING, PRIMARY KEY (id) NOT ENFORCED",
+        file_format="debezium-json",
     ),
 }
 
@@ -125,17 +131,39 @@ def upserts(part: int) -> list[str]:
     return ["op,id,v,note", *map(line, PARTS[part])]
 
 
+def captured(part: int) -> list[str]:
+    def row(n: int, v: int) -> dict[str, int | str]:
+        return {"id": n, "v": v, "note": note(n)}
+
+    messages: list[dict[str, object]] = []
+    for n in PARTS[part]:
+        messages.append({"op": "c", "after": row(n, value(n))})
+        # Each part deletes and updates rows of the part before it.
+        old = n - 19
+        before = row(old, value(old))
+        if old > PARTS[0].start and old % 4 == 1:
+            messages.append({"op": "d", "before": before})
+        elif old > PARTS[0].start and old % 4 == 2:
+            messages.append({"op": "u", "before": before, "after": row(old, 200)})
+    return [json.dumps(message) for message in messages]
+
+
 LINES: dict[str, Callable[[int], list[str]]] = {
     "events": events,
     "payments": payments,
     "instants": instants,
     "changes": changes,
     "upserts": upserts,
+    "captured": captured,
 }
 
 
+def extension(table: str) -> str:
+    return "json" if table == "captured" else "csv"
+
+
 def part_of(table: str, part: int) -> str:
-    """Returns one part of a stream as CSV."""
+    """Returns the file of one part of a stream."""
     return "\n".join(LINES[table](part)) + "\n"
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+import formats
 import inputs
 import jobs
 import semantics
@@ -88,6 +89,15 @@ def cancel(cluster: Cluster, job: Job) -> None:
     cluster.run("cancel", cluster.job(job.name)["job"])
 
 
+def stored_file(table: str, part: int) -> str:
+    return f"/in/{table}/{part}.{inputs.extension(table)}"
+
+
+def last_file(table: str) -> str:
+    """Returns the local file that holds the last part of a stream until the restart."""
+    return f"input/{table}.{inputs.extension(table)}"
+
+
 class Streams(Scenario):
     """Submitted jobs over monitored directories, which resume when their cluster restarts."""
 
@@ -101,13 +111,13 @@ class Streams(Scenario):
         cluster.put("/in/names.csv", inputs.NAMES_CSV)
         for part in range(inputs.LAST_PART):
             for table in self.tables():
-                cluster.put(f"/in/{table}/{part}.csv", inputs.part_of(table, part))
+                cluster.put(stored_file(table, part), inputs.part_of(table, part))
             if part == 0:
                 self.submit(cluster, self.jobs)
             cluster.settle()
             self.after_part(cluster, part, will_stop)
         for table in self.tables():
-            cluster.write(f"input/{table}.csv", inputs.part_of(table, inputs.LAST_PART))
+            cluster.write(last_file(table), inputs.part_of(table, inputs.LAST_PART))
 
     def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
         """Runs when the jobs have checkpointed a part of the input."""
@@ -117,13 +127,26 @@ class Streams(Scenario):
 
     def commands(self) -> list[Command]:
         return [
-            ["fs", "put", f"input/{table}.csv", f"/in/{table}/{inputs.LAST_PART}.csv"]
+            ["fs", "put", last_file(table), stored_file(table, inputs.LAST_PART)]
             for table in self.tables()
         ]
 
     def is_enough(self, job: Job, state: str) -> bool:
         needs_chain = job.name not in jobs.WITHOUT_CHAIN
         return state.count("delta") > 1 if needs_chain else super().is_enough(job, state)
+
+
+class Formats(Streams):
+    """Jobs over files of Debezium messages, and a job that writes its late rows to a table."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, formats.JOBS)
+
+    def final_checks(self) -> dict[str, Command]:
+        return super().final_checks() | {"late_rows": query(formats.LATE_ROWS_QUERY)}
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
 
 
 class Restores(Streams):
@@ -428,6 +451,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("joins", jobs.JOINS),
         Streams("ranks", jobs.RANKS),
         Streams("tables", jobs.TABLES),
+        Formats("formats"),
         Restores("restores"),
         Corrections("corrections"),
         Dialects("dialects", semantics.PINNED),
