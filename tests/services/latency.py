@@ -3,6 +3,7 @@
 The broker stamps both messages, so the measuring clients add no delay.
 """
 
+import itertools
 import json
 import statistics
 import time
@@ -73,3 +74,7 @@ def measure_latency(broker: Broker, rainstorm: Rainstorm) -> None:
     delays = [copied - appended for appended, copied in times if appended >= warm]
     percentiles = statistics.quantiles(delays, n=100)
     print(f"latency: median {percentiles[49]:.0f} ms, p99 {percentiles[98]:.0f} ms")
+    # Rainstorm has no part in these appends, so a gap shows a pause of the broker or the machine.
+    appends = sorted({appended for appended, _ in times if appended >= warm})
+    gap = max(later - earlier for earlier, later in itertools.pairwise(appends))
+    print(f"longest gap between appends to the first topic: {gap} ms")
