@@ -428,8 +428,10 @@ impl ResultView {
             if writer.previews_changes() {
                 write_stderr("note: the input has ended; these are the final rows\n");
             }
+            let warning = writer.warning();
             writer.finish(&mut self.out)?;
             self.out.end()?;
+            write_stderr(&warning.unwrap_or_default());
         }
         Ok(())
     }

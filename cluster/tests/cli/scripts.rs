@@ -171,3 +171,21 @@ async fn commands_and_several_texts_run_in_their_order() {
     let ran = run(place.path(), &["sql", "-c", "\\nothing", "-c", "SELECT 1"]).await;
     assert_eq!((ran.code, &*ran.stdout), (Some(1), ""));
 }
+
+#[tokio::test]
+async fn a_deletion_that_has_only_its_key_is_reported_or_applied_by_key() {
+    let table = "CREATE TEMPORARY TABLE t (id INT, name STRING, PRIMARY KEY (id) NOT ENFORCED)
+        WITH ('connector' = 'filesystem', 'path' = 't.json', 'format' = 'debezium-json');";
+    let messages = r#"{"op": "c", "after": {"id": 1, "name": "a"}}
+        {"op": "d", "before": {"id": 1}}"#;
+    let place = directory(&[("t.json", messages)]);
+    let select = async |settings: &str| {
+        let sql = format!("{settings} {table} SELECT * FROM t");
+        run(place.path(), &["sql", "--format", "csv", "-c", &sql]).await
+    };
+    let whole = select("").await;
+    assert!(whole.stderr.contains("1 retraction matched no row of the result"), "{}", whole.stderr);
+    let by_key = select("SET 'table.exec.source.cdc-events-duplicate' = 'true';").await;
+    assert_eq!(by_key.stdout, "id,name\n");
+    assert!(!by_key.stderr.contains("warning"), "{}", by_key.stderr);
+}

@@ -32,6 +32,8 @@ struct Changes {
     slots: Vec<(usize, usize, i64)>,
     /// How many more changes are accepted before the next compaction.
     room: usize,
+    /// The number of retractions that matched no row.
+    unmatched: u64,
 }
 
 impl Fold {
@@ -46,6 +48,7 @@ impl Fold {
                 index: HashMap::new(),
                 slots: Vec::new(),
                 room: COMPACTION_ROWS,
+                unmatched: 0,
             })
         } else {
             None
@@ -67,6 +70,16 @@ impl Fold {
         }
         self.batches.push(rows);
         Ok(())
+    }
+
+    /// Returns a line that warns of the retractions that matched no row, if there were any.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let count = self.changes.as_ref().map(|it| it.unmatched).filter(|count| *count > 0)?;
+        let noun = if count == 1 { "retraction" } else { "retractions" };
+        Some(format!(
+            "warning: {count} {noun} matched no row of the result; if a deletion has only its key, \
+             set 'table.exec.source.cdc-events-duplicate'\n"
+        ))
     }
 
     /// Returns the current rows, with all their columns.
@@ -104,7 +117,9 @@ impl Changes {
                 self.slots.push((batch, row, 0));
             }
             // A changelog that is read from its middle retracts rows that it never inserted.
-            self.slots[slot].2 = (self.slots[slot].2 + weight).max(0);
+            let count = self.slots[slot].2 + weight;
+            self.unmatched += u64::from(count < 0);
+            self.slots[slot].2 = count.max(0);
         }
         self.room = self.room.saturating_sub(rows.num_rows());
         Ok(())

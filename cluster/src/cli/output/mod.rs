@@ -239,6 +239,11 @@ impl RowWriter {
         matches!(self.mode, Mode::Direct { .. }) || self.previews_changes()
     }
 
+    /// Returns a line that warns of a doubt about the final rows, if there is one.
+    pub(crate) fn warning(&self) -> Option<String> {
+        if let Mode::Final(fold) = &self.mode { fold.warning() } else { None }
+    }
+
     /// Ends the result and returns the number of rows that were shown.
     ///
     /// # Errors
