@@ -10,7 +10,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::{Message, Offset, TopicPartitionList};
 
 use super::REQUEST_TIMEOUT;
-use super::producer::Reports;
+use super::reports::Reports;
 use crate::client::background::{DroppedInBackground, in_background};
 use crate::client::{ClientResult, Settings};
 

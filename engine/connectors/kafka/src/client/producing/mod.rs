@@ -4,6 +4,7 @@
 mod admin;
 mod log_reader;
 mod producer;
+mod reports;
 
 use std::time::Duration;
 

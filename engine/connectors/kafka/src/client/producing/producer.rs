@@ -3,22 +3,19 @@
 //! Messages are queued on the caller's thread, and librdkafka's threads send them. Only failures
 //! are reported, so an acknowledged message costs the caller nothing.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rainstorm_engine::time::ClockRef;
-use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::ClientConfig;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::{
-    BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext, PurgeConfig,
-};
-use rdkafka::{ClientConfig, ClientContext, Message};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig};
 
 use super::REQUEST_TIMEOUT;
+use super::reports::{Reports, place};
 use crate::client::background::{DroppedInBackground, in_background};
-use crate::client::diagnostics::Diagnostics;
 use crate::client::{ClientError, ClientErrorKind, ClientResult, Settings};
 
 /// Java's default of `max.request.size`.
@@ -60,63 +57,6 @@ pub(crate) struct Outgoing<'a> {
     /// Without it, the message has the time at which it is sent.
     pub(crate) timestamp_ms: Option<i64>,
     pub(crate) headers: &'a [(&'a str, Option<&'a [u8]>)],
-}
-
-/// The context of a client. It keeps the causes of failures.
-pub(super) struct Reports {
-    pub(super) diagnostics: Diagnostics,
-    undelivered: Mutex<Option<ClientError>>,
-}
-
-impl Reports {
-    pub(super) fn new(settings: &Settings) -> Self {
-        Self { diagnostics: Diagnostics::new(settings), undelivered: Mutex::default() }
-    }
-
-    fn undelivered(&self) -> MutexGuard<'_, Option<ClientError>> {
-        self.undelivered.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl ClientContext for Reports {
-    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
-        self.diagnostics.log(level, facility, message);
-    }
-
-    fn error(&self, error: KafkaError, reason: &str) {
-        self.diagnostics.error(error, reason);
-    }
-}
-
-impl ProducerContext for Reports {
-    type DeliveryOpaque = ();
-
-    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        let Err((error, message)) = result else { return };
-        let code = error.rdkafka_error_code();
-        let is_transient =
-            code.is_none_or(|it| ClientErrorKind::of(it) == ClientErrorKind::Transient);
-        let mut undelivered = self.undelivered();
-        // One rejected batch makes all others of its transaction fail too.
-        let is_cause =
-            |first: &ClientError| first.kind() == ClientErrorKind::Transient && !is_transient;
-        if undelivered.as_ref().is_none_or(is_cause) {
-            let place = place(message.topic(), Some(message.partition()));
-            let mut cause = self.diagnostics.explain(error);
-            if code == Some(Code::InvalidRecord) && message.key().is_none() {
-                let text = format!("{cause}; a message has no key, which a compacted topic needs");
-                cause = ClientError::new(cause.kind(), text);
-            }
-            *undelivered = Some(cause.during(format!("write to {place}")));
-        }
-    }
-}
-
-fn place(topic: &str, partition: Option<i32>) -> String {
-    match partition.filter(|partition| *partition >= 0) {
-        Some(partition) => format!("topic {topic}, partition {partition}"),
-        None => format!("topic {topic}"),
-    }
 }
 
 /// A client that aborts its open transaction when it is dropped.

@@ -1,0 +1,68 @@
+//! Receives what librdkafka reports to a producer.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::producer::{DeliveryResult, ProducerContext};
+use rdkafka::{ClientContext, Message};
+
+use crate::client::diagnostics::Diagnostics;
+use crate::client::{ClientError, ClientErrorKind, Settings};
+
+/// The context of a client. It keeps the causes of failures.
+pub(super) struct Reports {
+    pub(super) diagnostics: Diagnostics,
+    undelivered: Mutex<Option<ClientError>>,
+}
+
+impl Reports {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { diagnostics: Diagnostics::new(settings), undelivered: Mutex::default() }
+    }
+
+    pub(super) fn undelivered(&self) -> MutexGuard<'_, Option<ClientError>> {
+        self.undelivered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ClientContext for Reports {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        self.diagnostics.log(level, facility, message);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.diagnostics.error(error, reason);
+    }
+}
+
+impl ProducerContext for Reports {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        let Err((error, message)) = result else { return };
+        let code = error.rdkafka_error_code();
+        let is_transient =
+            code.is_none_or(|it| ClientErrorKind::of(it) == ClientErrorKind::Transient);
+        let mut undelivered = self.undelivered();
+        // One rejected batch makes all others of its transaction fail too.
+        let is_cause =
+            |first: &ClientError| first.kind() == ClientErrorKind::Transient && !is_transient;
+        if undelivered.as_ref().is_none_or(is_cause) {
+            let place = place(message.topic(), Some(message.partition()));
+            let mut cause = self.diagnostics.explain(error);
+            if code == Some(Code::InvalidRecord) && message.key().is_none() {
+                let text = format!("{cause}; a message has no key, which a compacted topic needs");
+                cause = ClientError::new(cause.kind(), text);
+            }
+            *undelivered = Some(cause.during(format!("write to {place}")));
+        }
+    }
+}
+
+pub(super) fn place(topic: &str, partition: Option<i32>) -> String {
+    match partition.filter(|partition| *partition >= 0) {
+        Some(partition) => format!("topic {topic}, partition {partition}"),
+        None => format!("topic {topic}"),
+    }
+}
