@@ -280,7 +280,8 @@ def test_a_direct_sink_waits_for_its_broker_at_the_start_and_at_a_restart(broker
     wait_until("the job waits", lambda: "waiting for table 'sink'" in error_of(rainstorm, "new"))
     wait_until("the task waits", lambda: f"cannot look up topic {first}" in rainstorm.log("w1"))
     broker.start()
-    assert rainstorm.wait_for_state("restarted", "finished")["restarts"] == 1
+    # A job restarts once more if the broker becomes the leader between two of its batches.
+    assert rainstorm.wait_for_state("restarted", "finished")["restarts"] in (1, 2)
     assert set(written(broker, first)) == set(range(1, 1001))
-    assert rainstorm.wait_for_state("new", "finished")["restarts"] == 0
-    assert written(broker, second) == list(range(1, 11))
+    assert rainstorm.wait_for_state("new", "finished")["restarts"] in (0, 1)
+    assert set(written(broker, second)) == set(range(1, 11))

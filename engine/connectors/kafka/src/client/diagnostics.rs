@@ -49,6 +49,11 @@ impl Diagnostics {
         self.connection_failure().filter(|_| is_transient).unwrap_or(error)
     }
 
+    /// Removes passwords and referenced values from a text of librdkafka.
+    pub(super) fn redact(&self, text: &str) -> String {
+        self.settings.redact(text)
+    }
+
     fn lock(&self) -> MutexGuard<'_, Option<ClientError>> {
         self.connection_failure.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -6,7 +6,7 @@ use rdkafka::ClientConfig;
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer as _};
-use rdkafka::types::RDKafkaRespErr;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -43,6 +43,14 @@ impl MockBroker {
     pub(crate) fn withhold_metadata(&self, topic: &str) {
         let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
         self.cluster.topic_error(topic, error).unwrap();
+    }
+
+    /// Refuses one batch as a broker does that is not the leader yet. The answer is so late that a
+    /// producer has sent its next batch.
+    pub(crate) fn refuse_next_batch_slowly(&self) {
+        let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION;
+        self.cluster.request_errors(RDKafkaApiKey::Produce, &[error]);
+        self.cluster.broker_round_trip_time(1, Duration::from_millis(500)).unwrap();
     }
 
     pub(crate) fn stop(&self) {

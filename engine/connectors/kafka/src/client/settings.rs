@@ -66,6 +66,13 @@ impl Settings {
         }
     }
 
+    /// Returns the settings of a table that has no other property.
+    #[cfg(test)]
+    pub(super) fn of_brokers(brokers: &str) -> Self {
+        let values = [("bootstrap.servers", (Role::Both, brokers.to_owned()))].into();
+        Self(Arc::new(Inner { values, references: Vec::new() }))
+    }
+
     /// Returns a property that the table sets, by librdkafka's name.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.values.get(name).map(|(_, value)| value.as_str())

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use rainstorm_engine::time::ClockRef;
 use rdkafka::ClientConfig;
+use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig};
 
 use super::REQUEST_TIMEOUT;
-use super::reports::{Reports, place};
+use super::reports::{IMPLICIT_ACK_CONTEXT, Reports, place};
 use crate::client::background::{DroppedInBackground, in_background};
 use crate::client::{ClientError, ClientErrorKind, ClientResult, Settings};
 
@@ -197,10 +198,15 @@ impl Producer {
         }
     }
 
-    /// Fails if a message could not be delivered.
+    /// Fails if a message was not delivered, or may not have been.
     pub(crate) fn check(&self) -> ClientResult<()> {
-        self.client.producer.poll(Duration::ZERO);
-        if self.client.producer.context().undelivered().is_none() {
+        let producer = &self.client.producer;
+        // A poll receives one report.
+        producer.poll(Duration::ZERO);
+        while producer.context().take_has_logged() {
+            producer.poll(Duration::ZERO);
+        }
+        if producer.context().undelivered().is_none() {
             return Ok(());
         }
         Err(self.client.explain(&KafkaError::Canceled))
@@ -293,6 +299,9 @@ fn number(settings: &Settings, name: &str) -> Option<usize> {
 fn configure(settings: &Settings, mode: ProducerMode<'_>) -> ClientConfig {
     let mut config = settings.producer_config();
     config.set("delivery.report.only.error", "true");
+    let own = settings.get("debug").into_iter();
+    let debug = own.chain([IMPLICIT_ACK_CONTEXT]).collect::<Vec<_>>().join(",");
+    config.set("debug", debug).set_log_level(RDKafkaLogLevel::Debug);
     let defaults =
         [("linger.ms", "2"), ("socket.nagle.disable", "true"), ("delivery.timeout.ms", "0")];
     for (name, value) in defaults {
@@ -322,4 +331,29 @@ fn configure(settings: &Settings, mode: ProducerMode<'_>) -> ClientConfig {
         config.set("enable.idempotence", "false");
     }
     config
+}
+
+#[cfg(test)]
+mod tests {
+    use rainstorm_engine::time::SystemClock;
+
+    use super::*;
+    use crate::client::mock::MockBroker;
+
+    #[tokio::test]
+    async fn a_failed_batch_is_not_taken_as_delivered_because_the_next_one_is() {
+        let broker = MockBroker::with_topic("t", 1);
+        broker.refuse_next_batch_slowly();
+        let (settings, clock) =
+            (Settings::of_brokers(&broker.address()), Arc::new(SystemClock) as ClockRef);
+        // Each message is a batch.
+        let producer = Producer::new(&settings, ProducerMode::Direct, 1, &clock).unwrap();
+        for value in [b"1", b"2"] {
+            let message = Outgoing { topic: "t", value: Some(value), ..Outgoing::default() };
+            assert!(producer.try_send(&message).unwrap());
+        }
+        let error = producer.flush().await.unwrap_err();
+        assert_eq!(error.kind(), ClientErrorKind::Transient);
+        assert!(error.to_string().contains("may be missing"), "{error}");
+    }
 }

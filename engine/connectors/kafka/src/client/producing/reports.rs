@@ -1,5 +1,6 @@
 //! Receives what librdkafka reports to a producer.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rdkafka::config::RDKafkaLogLevel;
@@ -10,15 +11,38 @@ use rdkafka::{ClientContext, Message};
 use crate::client::diagnostics::Diagnostics;
 use crate::client::{ClientError, ClientErrorKind, Settings};
 
+/// The debug context of librdkafka's log that reports an implicit acknowledgement, and the facility
+/// of that report.
+///
+/// If a batch fails and the next one succeeds, an idempotent producer infers that the broker has
+/// both. That is wrong if the broker had not seen the producer on that partition, because it then
+/// accepts any sequence number. The first batch is lost, and only the log
+/// tells of it.
+pub(super) const IMPLICIT_ACK_CONTEXT: &str = "eos";
+const IMPLICIT_ACK: &str = "IMPLICITACK";
+
 /// The context of a client. It keeps the causes of failures.
 pub(super) struct Reports {
     pub(super) diagnostics: Diagnostics,
     undelivered: Mutex<Option<ClientError>>,
+    /// Whether the table asks for the debug log.
+    is_debugged: bool,
+    has_logged: AtomicBool,
 }
 
 impl Reports {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { diagnostics: Diagnostics::new(settings), undelivered: Mutex::default() }
+        Self {
+            diagnostics: Diagnostics::new(settings),
+            undelivered: Mutex::default(),
+            is_debugged: settings.get("debug").is_some(),
+            has_logged: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns whether a line of the log has arrived since the last call.
+    pub(super) fn take_has_logged(&self) -> bool {
+        self.has_logged.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn undelivered(&self) -> MutexGuard<'_, Option<ClientError>> {
@@ -28,7 +52,17 @@ impl Reports {
 
 impl ClientContext for Reports {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
-        self.diagnostics.log(level, facility, message);
+        self.has_logged.store(true, Ordering::Relaxed);
+        if facility == IMPLICIT_ACK {
+            let cause = format!(
+                "the broker accepted a batch after one that had failed, which may be missing: {}",
+                self.diagnostics.redact(message)
+            );
+            self.undelivered().get_or_insert(ClientError::new(ClientErrorKind::Transient, cause));
+        }
+        if self.is_debugged || !matches!(level, RDKafkaLogLevel::Debug) {
+            self.diagnostics.log(level, facility, message);
+        }
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
