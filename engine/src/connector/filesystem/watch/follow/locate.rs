@@ -68,6 +68,9 @@ impl LogFollower {
         for file in listed.iter().filter(|file| !self.may_be_copy(file, now)) {
             files.insert(self.root.identity_of(file), (file.clone(), true));
         }
+        if !self.root.is_remote() {
+            self.note_successors(listed, &mut rotations);
+        }
         let names: BTreeSet<&str> = listed.iter().map(|file| file.location.as_ref()).collect();
         let (logs, mut gone) = (self.lock().logs.clone(), Vec::new());
         for (identity, log) in logs {

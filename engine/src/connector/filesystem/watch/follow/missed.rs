@@ -29,6 +29,24 @@ impl Rotations {
 }
 
 impl LogFollower {
+    /// Notes the sequences that have a new file, and whose newest log was already rotated at the
+    /// last poll. That log does not change when the files after it are rotated.
+    pub(super) fn note_successors(&self, listed: &[ObjectMeta], rotations: &mut Rotations) {
+        let logs = &self.lock().logs;
+        let new = listed.iter().filter(|file| !logs.contains_key(&self.root.identity_of(file)));
+        let mut newest: BTreeMap<&str, Option<&Log>> =
+            new.map(|file| (file.location.as_ref(), None)).collect();
+        for log in logs.values() {
+            if let Some(known) = newest.get_mut(&*log.sequence)
+                && known.is_none_or(|known| known.position.rank < log.position.rank)
+            {
+                *known = Some(log);
+            }
+        }
+        let rotated = newest.into_values().flatten().filter(|log| log.path != log.sequence);
+        rotated.for_each(|log| rotations.note(log));
+    }
+
     /// Follows the rotated files of these sequences that are newer than what was read, and adds
     /// them to `located`. Updates the names of the files there that have been rotated since they
     /// were listed.

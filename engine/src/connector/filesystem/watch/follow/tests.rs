@@ -359,6 +359,29 @@ async fn a_log_that_is_rotated_twice_between_looks_is_read_in_order() {
 }
 
 #[tokio::test]
+async fn logs_are_not_missed_after_a_look_between_a_rotation_and_the_next_log() {
+    for is_restored in [false, true] {
+        let mut followed = Followed::new("file:///t/a.log");
+        followed.append("one\n");
+        followed.modified("a.log", 100);
+        followed.read().await.unwrap();
+        followed.rename("a.log", "a.log-20240101");
+        followed.read().await.unwrap();
+        for (line, day) in [("two\n", 2), ("three\n", 3)] {
+            followed.append(line);
+            followed.modified("a.log", 100 * day);
+            followed.rename("a.log", &format!("a.log-2024010{day}"));
+        }
+        followed.append("four\n");
+        if is_restored {
+            followed.restore();
+        }
+        followed.read().await.unwrap();
+        assert_eq!(followed.rows, ["one", "two", "three", "four"]);
+    }
+}
+
+#[tokio::test]
 async fn a_rotation_may_replace_the_file_of_the_one_before() {
     for path in ["file:///t/a.log", "file:///t"] {
         let mut followed = Followed::new(path);
