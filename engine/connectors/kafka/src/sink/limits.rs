@@ -17,7 +17,8 @@ use crate::client::{Admin, Producer, Settings};
 const CAUTIOUS_BATCH_BYTES: usize = 64 << 10;
 /// How often the settings of the topics are read again.
 const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
-/// The same, while those of a topic are unknown.
+/// The first interval if those of a topic are unknown. It doubles, because a job without the
+/// permission never learns them, and each try opens a connection.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The settings by which a topic rejects messages. The default rejects none.
@@ -139,13 +140,10 @@ impl Limits {
 
     /// Keeps the limits current. Those that cannot be read stay as they are. Never returns.
     pub(super) async fn refresh_periodically(self, clock: ClockRef) {
-        let mut refreshed_at = clock.instant();
+        let mut retry = RETRY_INTERVAL;
         loop {
-            clock.sleep(RETRY_INTERVAL).await;
-            if !self.has_unknown() && clock.instant().since(refreshed_at) < REFRESH_INTERVAL {
-                continue;
-            }
-            refreshed_at = clock.instant();
+            clock.sleep(if self.has_unknown() { retry } else { REFRESH_INTERVAL }).await;
+            retry = (2 * retry).min(REFRESH_INTERVAL);
             let Ok(admin) = Admin::new(&self.settings) else { continue };
             let names: Vec<_> = self.topics().keys().cloned().collect();
             let rules = join_all(names.iter().map(|it| TopicRules::read(&admin, it))).await;
