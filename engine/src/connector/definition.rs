@@ -200,6 +200,11 @@ impl ConnectorContext {
     pub fn for_planning() -> Self {
         Self { storage: Storage::default(), clock: Arc::new(SimulatedClock::new(0)) }
     }
+
+    /// Returns the context of a table, whose options may say how to reach its store.
+    pub(crate) fn for_table(&self, options: &Values) -> Self {
+        Self { storage: self.storage.for_table(options), clock: Arc::clone(&self.clock) }
+    }
 }
 
 impl TableOptions {

@@ -43,6 +43,7 @@ mod enumerated;
 mod error_policy;
 pub mod filesystem;
 mod layout;
+pub mod maintenance;
 pub mod nexmark;
 mod options;
 pub mod outbox;
@@ -82,13 +83,14 @@ pub use registry::{
     register, sink, source, supplies_positions, validate,
 };
 
+use self::maintenance::{Maintenance, Outcome};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::comes_once;
 pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
-use crate::{Epoch, Generation, JobId, Result};
+use crate::{Epoch, Error, Generation, JobId, Result};
 
 /// A part of a source that is read independently, such as a file or a range of row numbers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -369,6 +371,14 @@ pub trait Sink: Debug + Send + Sync {
     /// `External` or `Invalid`. The master shows a transient error to the user and tries again.
     async fn check_target(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Runs a statement on the table's stored data, beside any jobs that read or write it.
+    ///
+    /// # Errors
+    /// `Invalid` if the table does not support the operation, `Storage`.
+    async fn maintain(&self, _operation: &Maintenance) -> Result<Outcome> {
+        Err(Error::Invalid("only a table of files supports this statement".to_owned()))
     }
 
     /// Returns the warnings for the user from commits since the last call.

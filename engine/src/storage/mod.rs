@@ -6,6 +6,7 @@ mod input;
 mod listing;
 mod local;
 mod reserved;
+pub(crate) mod s3;
 mod special;
 mod system;
 

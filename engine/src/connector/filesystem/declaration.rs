@@ -1,7 +1,7 @@
 //! The declaration of the `filesystem` connector and its options.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use datafusion::logical_expr::Expr;
 
@@ -20,6 +20,7 @@ use crate::format::message_format;
 use crate::graph::{SinkSpec, SourceSpec};
 use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec};
+use crate::storage::s3;
 
 type Values = BTreeMap<String, String>;
 
@@ -42,6 +43,7 @@ const SPECS: &[OptionSpec] = &[
         "With `auto`, files are read as their extension says, and written uncompressed.",
     )
     .or("auto"),
+    string("encoding", "The character encoding of CSV and JSON files that are read.").or("auto"),
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,
@@ -119,7 +121,28 @@ const SPECS: &[OptionSpec] = &[
     fixed("partition.time-extractor.kind", &["default"]),
     fixed("partition.time-extractor.timestamp-formatter", &["yyyy-MM-dd HH:mm:ss"]),
     fixed("partition.default-name", &["__DEFAULT_PARTITION__"]),
-    fixed("auto-compaction", &["false"]),
+    OptionSpec::new(
+        "auto-compaction",
+        Boolean,
+        "Merge small files while a job writes the table. It is on by default, unless release 0.1.0 \
+         or an earlier one created the table's commit log.",
+    ),
+    OptionSpec::new(
+        "compaction.file-size",
+        Size,
+        "The target size of merged files. By default it is `sink.rolling-policy.file-size`.",
+    ),
+    OptionSpec::new(
+        "compaction.grace-period",
+        Duration,
+        "How long replaced files stay readable for running queries.",
+    )
+    .or("10 min"),
+    OptionSpec::new(
+        "retention",
+        Duration,
+        "Remove rows that are older, by their partition's time or else by their commit's time.",
+    ),
 ];
 
 /// The `filesystem` connector.
@@ -132,7 +155,8 @@ impl Connector for Filesystem {
     }
 
     fn options(&self) -> &'static [OptionSpec] {
-        SPECS
+        static ALL: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| [SPECS, s3::OPTIONS].concat());
+        &ALL
     }
 
     fn formats(&self) -> &'static [FormatSlot] {

@@ -7,10 +7,15 @@
 //! - `source` reads files, and `watch` discovers new files and appended lines.
 //! - `sink` stages files, and `commit` publishes them.
 //! - `partition` maps rows to `column=value` directories.
+//! - `compaction` merges small files, and `maintenance` removes and adopts files.
+//! - [`infer`] derives the columns of a table from its files.
 
 mod commit;
+mod compaction;
 mod declaration;
 mod file_format;
+pub mod infer;
+mod maintenance;
 mod options;
 mod overlap;
 mod partition;

@@ -70,8 +70,7 @@ pub const OPTIONS: &[&str] = &[
 ];
 
 /// Flink options that are accepted only with their default value, which is listed here.
-const FIXED: &[(&str, &str)] =
-    &[("auto-compaction", "false"), ("partition.default-name", "__DEFAULT_PARTITION__")];
+const FIXED: &[(&str, &str)] = &[("partition.default-name", "__DEFAULT_PARTITION__")];
 
 const WRITE_HEADER: &str = "csv.write-header";
 

@@ -79,6 +79,7 @@ impl TableRoot {
     pub(super) fn display(&self, path: &Path) -> String {
         match self.scheme.as_str() {
             FILE => format!("/{path}"),
+            "s3" => format!("s3://{path}"),
             scheme => format!("{scheme}:///{path}"),
         }
     }

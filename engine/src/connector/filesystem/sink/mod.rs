@@ -54,6 +54,7 @@ impl FilesystemSink {
         };
         let overwrite =
             overwrite.then(|| Overwrite::new(&spec.table, &spec.schema, partition_by, options));
+        let context = &context.for_table(options);
         let options = Options::parse(options)?;
         if options.is_input() {
             return Err(Error::Invalid(

@@ -72,6 +72,7 @@ impl FilesystemSource {
 
     pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         let options = Options::parse(&spec.options)?;
+        let context = &context.for_table(&spec.options);
         if let Some(filter) = spec.filters.first()
             && options.format != Format::Parquet
         {

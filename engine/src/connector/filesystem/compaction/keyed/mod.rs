@@ -1,0 +1,1 @@
+//! Folds the deltas of a primary-key table into base files.

@@ -1,0 +1,3 @@
+//! Rewrites the small files of a table as fewer, larger ones.
+
+mod keyed;

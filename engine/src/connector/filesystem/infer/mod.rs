@@ -1,0 +1,1 @@
+//! Infers the columns and options of a table from its files.

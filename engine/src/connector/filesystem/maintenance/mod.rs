@@ -1,0 +1,1 @@
+//! Retention, and the statements that change which files a table has.
