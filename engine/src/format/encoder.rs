@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::json::writer::LineDelimited;
-use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
+use parquet::arrow::{ArrowWriter, add_encoded_arrow_schema_to_metadata};
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
-use parquet::file::properties::WriterProperties;
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 
 use super::csv::first_row::FirstRowGuard;
 use super::csv::scalars::ScalarColumns;
@@ -21,6 +22,8 @@ use crate::{Error, Result};
 const GROUP_ROWS: usize = 96 << 10;
 /// The maximum size of a row group, which limits groups of wide rows.
 const GROUP_BYTES: usize = 32 << 20;
+/// The number of rows in a page of a sorted file. A lookup by key decodes one page of each column.
+const SORTED_PAGE_ROWS: usize = 4 << 10;
 /// The footer memory per column chunk, in bytes: statistics and indexes.
 const CHUNK_FOOTER_BYTES: usize = 1 << 10;
 /// The buffer of a Parquet writer, in bytes.
@@ -62,17 +65,22 @@ impl Encoder {
                 }
             }
             Format::Json => Kind::Json(Compressor::new(compression)?, JsonValues::default()),
-            Format::Parquet => {
-                let properties = WriterProperties::builder()
-                    .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
-                    .set_max_row_group_row_count(Some(GROUP_ROWS))
-                    .set_max_row_group_bytes(Some(GROUP_BYTES))
-                    .build();
-                let schema = SchemaRef::clone(schema);
-                let writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties));
-                Kind::Parquet(Box::new(writer.map_err(|error| failed(error.into()))?))
-            }
+            Format::Parquet => parquet(schema, WriterProperties::builder())?,
         }))
+    }
+
+    /// Starts a Parquet file for rows that are sorted by the unique columns `key`. Its pages are
+    /// small, and their statistics tell which one holds a key.
+    pub(crate) fn sorted_parquet(schema: &SchemaRef, key: &[usize]) -> Result<Self> {
+        let mut properties = WriterProperties::builder()
+            .set_data_page_row_count_limit(SORTED_PAGE_ROWS)
+            .set_statistics_enabled(EnabledStatistics::Page);
+        if let [column] = key {
+            // Its dictionary would hold every key, and a lookup would have to read it.
+            let path = schema.field(*column).name().as_str().into();
+            properties = properties.set_column_dictionary_enabled(path, false);
+        }
+        parquet(schema, properties).map(Self)
     }
 
     /// Sets the rules for arrays and rows in CSV.
@@ -183,6 +191,37 @@ impl Encoder {
             Kind::Parquet(writer) => writer.into_inner().map_err(|error| failed(error.into())),
         }
     }
+}
+
+fn parquet(schema: &SchemaRef, properties: WriterPropertiesBuilder) -> Result<Kind> {
+    let mut properties = properties
+        .set_compression(ParquetCompression::ZSTD(ZstdLevel::default()))
+        .set_max_row_group_row_count(Some(GROUP_ROWS))
+        .set_max_row_group_bytes(Some(GROUP_BYTES))
+        .build();
+    let fields: Fields = schema.fields().iter().map(without_views).collect();
+    let in_footer = Schema::new_with_metadata(fields, schema.metadata().clone());
+    add_encoded_arrow_schema_to_metadata(&in_footer, &mut properties);
+    let options =
+        ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
+    let writer = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(schema), options);
+    Ok(Kind::Parquet(Box::new(writer.map_err(|error| failed(error.into()))?)))
+}
+
+/// Returns a field as a Parquet footer declares it. Other tools decode the declared types, and
+/// pyarrow cannot filter views. Our reader decodes strings as views in any case.
+pub(crate) fn without_views(field: &FieldRef) -> FieldRef {
+    let data_type = match field.data_type() {
+        DataType::Utf8View => DataType::Utf8,
+        DataType::BinaryView => DataType::Binary,
+        DataType::List(item) => DataType::List(without_views(item)),
+        DataType::LargeList(item) => DataType::LargeList(without_views(item)),
+        DataType::FixedSizeList(item, size) => DataType::FixedSizeList(without_views(item), *size),
+        DataType::Map(entries, sorted) => DataType::Map(without_views(entries), *sorted),
+        DataType::Struct(fields) => DataType::Struct(fields.iter().map(without_views).collect()),
+        _ => return Arc::clone(field),
+    };
+    Arc::new(field.as_ref().clone().with_data_type(data_type))
 }
 
 /// Encodes rows as JSON Lines. NULLs are written explicitly.
