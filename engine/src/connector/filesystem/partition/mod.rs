@@ -8,6 +8,8 @@ use std::fmt::Write;
 
 /// The folder of rows whose value is null or empty.
 const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
+/// The folders that are read as null: Hive's and Flink's.
+const NULLS: [&str; 2] = [NULL, "__DEFAULT_PARTITION__"];
 
 /// Returns the directory name for a column's value.
 pub(super) fn folder(column: &str, value: Option<&str>) -> String {
@@ -15,6 +17,8 @@ pub(super) fn folder(column: &str, value: Option<&str>) -> String {
     folder.push('=');
     match value {
         None | Some("") => folder.push_str(NULL),
+        // A string that spells such a name is not null, so its first underscore is escaped.
+        Some(value) if NULLS.contains(&value) => folder.extend(["%5F", &value[1..]]),
         Some(value) => folder.push_str(&escape(value)),
     }
     folder
@@ -25,7 +29,7 @@ pub(super) fn values(path: &str) -> impl Iterator<Item = (String, Option<String>
     let folders = path.rsplit_once('/').map_or("", |(folders, _)| folders);
     folders.split('/').filter_map(|folder| {
         let (column, value) = folder.split_once('=')?;
-        Some((unescape(column), (value != NULL).then(|| unescape(value))))
+        Some((unescape(column), (!NULLS.contains(&value)).then(|| unescape(value))))
     })
 }
 
@@ -80,6 +84,16 @@ mod tests {
         check(Some("a/b=c%"), "k=a%2Fb%3Dc%25");
         check(Some("é ü"), "k=é ü");
         check(None, "k=__HIVE_DEFAULT_PARTITION__");
+    }
+
+    #[test]
+    fn the_default_partitions_of_hive_and_flink_are_null() {
+        for name in NULLS {
+            let found = values(&format!("k={name}/part.csv")).collect::<Vec<_>>();
+            assert_eq!(found, [("k".to_owned(), None)]);
+        }
+        check(Some("__DEFAULT_PARTITION__"), "k=%5F_DEFAULT_PARTITION__");
+        check(Some("__HIVE_DEFAULT_PARTITION__"), "k=%5F_HIVE_DEFAULT_PARTITION__");
     }
 
     #[test]
