@@ -31,7 +31,7 @@ pub(crate) struct FramedMessages {
 
 impl PartEncoder {
     /// Starts a file with the columns `stored` of `table`.
-    pub(super) fn new(
+    pub(crate) fn new(
         options: &Options,
         table: &SchemaRef,
         stored: &SchemaRef,

@@ -1,10 +1,11 @@
 //! The `filesystem` sink.
 
-mod encoder;
+pub(crate) mod encoder;
 pub(crate) mod name_limits;
-mod part;
+pub(crate) mod part;
 pub(crate) mod rolling;
-mod spool;
+pub(crate) mod sequence;
+pub(crate) mod spool;
 #[cfg(test)]
 mod tests;
 pub(crate) mod writer;
@@ -16,6 +17,7 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use self::encoder::PartEncoder;
+use self::sequence::Sequence;
 use self::writer::{Names, STAGING, TableWriter};
 use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
@@ -23,8 +25,9 @@ use super::commit::overwrite::{Base, Overwrite};
 use super::options::Options;
 use super::partition::commit::Trigger;
 use super::table_root::TableRoot;
+use crate::connector::options::has_order_columns;
 use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
-use crate::format::check_type;
+use crate::format::{Format, check_type};
 use crate::graph::{SinkSpec, SinkTarget};
 use crate::{Error, Generation, JobId, OperatorId, Result};
 
@@ -35,6 +38,8 @@ pub struct FilesystemSink {
     options: Options,
     schema: SchemaRef,
     partition_by: Vec<usize>,
+    /// Whether the table is an upsert table.
+    has_upserts: bool,
     /// Set for INSERT OVERWRITE, whose output appears and replaces other files when the job ends.
     overwrite: Option<Overwrite>,
     context: ConnectorContext,
@@ -55,6 +60,7 @@ impl FilesystemSink {
         let overwrite =
             overwrite.then(|| Overwrite::new(&spec.table, &spec.schema, partition_by, options));
         let context = &context.for_table(options);
+        let has_upserts = has_order_columns(options);
         let options = Options::parse(options)?;
         if options.is_input() {
             return Err(Error::Invalid(
@@ -92,6 +98,7 @@ impl FilesystemSink {
             options,
             schema: SchemaRef::clone(&spec.schema),
             partition_by: partition_by.clone(),
+            has_upserts,
             overwrite: overwrite.transpose()?,
             context: context.clone(),
             known: Mutex::default(),
@@ -178,11 +185,18 @@ impl Sink for FilesystemSink {
             commit.trigger = Trigger::Published;
         }
         let (schema, partition_by) = (&self.schema, &self.partition_by);
-        Ok(Box::new(TableWriter::new(root, options, context, schema, partition_by, names)?))
+        let is_numbered = self.has_upserts && options.format == Format::Parquet;
+        let sequence = if is_numbered { Sequence::open(&root).await? } else { None };
+        let writer =
+            TableWriter::new(root, options, context, schema, partition_by, names, sequence)?;
+        Ok(Box::new(writer))
     }
 
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
         let root = self.root()?;
+        if self.has_upserts {
+            sequence::raise_floor(&root, committables).await?;
+        }
         let committer = self.committer(&root);
         if let Some(overwrite) = &self.overwrite {
             let warning = committer.overwrite(overwrite, id, committables).await?;

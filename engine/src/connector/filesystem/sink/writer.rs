@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::encoder::PartEncoder;
 use super::name_limits::{check_length, check_not_a_file};
 use super::part::{Content, Part};
+use super::sequence::{self, Sequence};
 use super::spool::Spool;
 use crate::batch::Batch;
 use crate::connector::filesystem::commit::record::TableFile;
@@ -29,6 +30,9 @@ use crate::{Epoch, Error, Result};
 
 /// The folder of files that have not been committed.
 pub(crate) const STAGING: &str = "_staging";
+/// The extension of staged files. It omits the format, so that the globs of other tools, such as
+/// `**/*.parquet` and `**/*.json*`, do not match them.
+pub(crate) const STAGED_EXTENSION: &str = "staged";
 /// The version of committables.
 const VERSION: u64 = 1;
 /// The maximum memory that a writer uses for its open files. Above it, half is spilled to local
@@ -74,12 +78,16 @@ pub(crate) enum Prepared {
 }
 
 impl Prepared {
-    fn to_committable(&self) -> Committable {
+    /// `last` is the writer's last sequence number, if it numbers its rows.
+    fn to_committable(&self, last: Option<i64>) -> Committable {
         let mut json = match self {
             Self::File(staged) => staged.to_json(),
             Self::Time(time) => json!({ "watermark": time.map(|Watermark(ms)| ms) }),
         };
         json["version"] = VERSION.into();
+        if let Some(last) = last {
+            json[sequence::FIELD] = last.into();
+        }
         Committable(json.to_string())
     }
 
@@ -114,7 +122,9 @@ pub(crate) struct TableWriter {
     root: TableRoot,
     options: Options,
     context: ConnectorContext,
+    /// The table's columns, followed by the sequence column if there is one.
     schema: SchemaRef,
+    sequence: Option<Sequence>,
     partitioner: Partitioner,
     names: Names,
     /// The files that are being written, by folder.
@@ -137,13 +147,17 @@ impl TableWriter {
         schema: &SchemaRef,
         partition_by: &[usize],
         names: Names,
+        sequence: Option<Sequence>,
     ) -> Result<Self> {
+        let schema =
+            if sequence.is_some() { sequence::with_column(schema) } else { Arc::clone(schema) };
         Ok(Self {
             root,
             options,
             context,
-            schema: Arc::clone(schema),
-            partitioner: Partitioner::new(schema, partition_by)?,
+            partitioner: Partitioner::new(&schema, partition_by)?,
+            schema,
+            sequence,
             names,
             parts: BTreeMap::new(),
             spool: Spool::default(),
@@ -253,7 +267,7 @@ impl TableWriter {
         let extension = format!("{}{}", self.options.format.name(), compression.extension());
         let Names { staging, writer } = &self.names;
         let slash = if folder.is_empty() { "" } else { "/" };
-        let staged = format!("{staging}/{writer}-{number}.{extension}");
+        let staged = format!("{staging}/{writer}-{number}.{STAGED_EXTENSION}");
         let path = join(&self.root.path, &staged)?;
         let (store, schema) = (Arc::clone(&self.root.store), self.partitioner.schema());
         let encoder = PartEncoder::new(&self.options, &self.schema, schema, &self.context)?;
@@ -289,8 +303,11 @@ impl SinkWriter for TableWriter {
             return Err(Error::Internal(format!("cannot retract a row from the files at '{url}'")));
         }
         // The table's column names replace the query's.
-        let rows = RecordBatch::try_new(Arc::clone(&self.schema), batch.rows().columns().to_vec())
-            .map_err(|error| Error::compute("write rows into a table", error))?;
+        let rows = match &mut self.sequence {
+            Some(it) => it.number(batch.rows(), &self.schema, self.context.clock.now_ms())?,
+            None => RecordBatch::try_new(Arc::clone(&self.schema), batch.rows().columns().to_vec())
+                .map_err(|error| Error::compute("write rows into a table", error))?,
+        };
         self.close_old().await?;
         if has_changes {
             // Such a table has no partitions.
@@ -312,10 +329,11 @@ impl SinkWriter for TableWriter {
         self.write_gathered().await?;
         self.close(self.parts.keys().cloned().collect()).await?;
         let closed = std::mem::take(&mut self.closed);
+        let last = self.sequence.as_ref().map(Sequence::last);
         let mut ready: Vec<_> =
-            closed.into_iter().map(|file| Prepared::File(file).to_committable()).collect();
+            closed.into_iter().map(|file| Prepared::File(file).to_committable(last)).collect();
         if self.options.commit.as_ref().is_some_and(PartitionCommit::follows_time) {
-            ready.push(Prepared::Time(watermark).to_committable());
+            ready.push(Prepared::Time(watermark).to_committable(None));
         }
         Ok(ready)
     }

@@ -1,6 +1,7 @@
 //! Tests that write tables and read them back.
 
 mod rolling;
+mod sequence;
 
 use std::sync::Arc;
 
@@ -101,7 +102,7 @@ async fn a_commit_that_was_interrupted_is_completed() {
     sink.commit(&id("j", 1, 0, false), &[]).await.unwrap();
     // The committer crashed after moving the first file.
     let root = table.directory.path().join("t");
-    let staged = root.join("_staging/0000000000000001/j-1-1-0/j-1-1-0-0-0.csv");
+    let staged = root.join("_staging/0000000000000001/j-1-1-0/j-1-1-0-0-0.staged");
     std::fs::rename(staged, root.join("part-j-1-1-0-0-0.csv")).unwrap();
     sink.commit(&last("j", 1), &ready).await.unwrap();
     assert_eq!(table.rows().await, ["1", "2"]);
@@ -292,7 +293,7 @@ async fn what_dead_attempts_staged_is_removed_at_the_end() {
     sink.commit(&last("j", 1), &ready).await.unwrap();
     let staged = table.names().into_iter().filter(|name| name.starts_with("_staging"));
     let staged = staged.collect::<Vec<_>>();
-    assert_eq!(staged, ["_staging/0000000000000001/j-other-1-1-0/j-other-1-1-0-0-0.csv"]);
+    assert_eq!(staged, ["_staging/0000000000000001/j-other-1-1-0/j-other-1-1-0-0-0.staged"]);
 }
 
 #[tokio::test]
