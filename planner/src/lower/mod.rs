@@ -29,7 +29,7 @@ use sqlparser::tokenizer::Span;
 pub(crate) use self::dead_letters::add_checks;
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
-pub(crate) use self::node::sink::{results_for, results_of};
+pub(crate) use self::node::sink::{results_for, results_of, stored_sink_of};
 use self::relation::{Layout, PendingWindow, Relation, Slot, field_of};
 use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};

@@ -54,9 +54,7 @@ impl Lowering<'_> {
         let port = Port { from: nodes, distribution };
         let (port, parallelism) = self.writers_of(table, port, parallelism)?;
         match table.lines() {
-            Some(lines) => {
-                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism)?;
-            }
+            Some(_) => self.add_changelog(table, overwrite, spec.upsert_key, port, parallelism)?,
             None => self.add_sink(spec, port, parallelism),
         }
         Ok(())
@@ -144,7 +142,7 @@ impl Lowering<'_> {
         let port = Port { from: vec![source], distribution: Distribution::Forward };
         let (port, parallelism) = self.writers_of(table, port, 1)?;
         match table.lines() {
-            Some(lines) => self.add_changelog(&lines, overwrite, None, port, parallelism)?,
+            Some(_) => self.add_changelog(table, overwrite, None, port, parallelism)?,
             None => self.add_sink(sink_of(table, overwrite), port, parallelism),
         }
         Ok(())
@@ -165,7 +163,7 @@ impl Lowering<'_> {
                 "use INSERT INTO",
             );
         }
-        check_sink(&sink_of(table.lines().as_ref().unwrap_or(table), None), self.span)?;
+        check_sink(&stored_sink_of(table), self.span)?;
         Ok(mode)
     }
 
@@ -227,13 +225,13 @@ impl Lowering<'_> {
     /// Converts changes to changelog lines. Without a key, no change can be marked as an update.
     fn add_changelog(
         &mut self,
-        lines: &TableDefinition,
+        table: &TableDefinition,
         overwrite: Option<&OverwriteClause>,
         key: Option<Vec<usize>>,
         port: Port,
         parallelism: usize,
     ) -> Result<()> {
-        let sink = sink_of(lines, overwrite);
+        let sink = lines_sink_of(table, overwrite);
         let row = self.flow.schema(port.from[0]).fields();
         let key = key.unwrap_or_else(|| (0..row.len()).collect());
         let schema = schema_of([&sink.schema.fields()[..1], &row[..]].concat());
@@ -245,7 +243,7 @@ impl Lowering<'_> {
             parallelism,
             partitioned: None,
         });
-        let from = vec![if lines.has_upserts() { self.without_replaced(encode)? } else { encode }];
+        let from = vec![if table.has_upserts() { self.without_replaced(encode)? } else { encode }];
         self.add_sink(sink, Port { from, distribution: Distribution::Forward }, parallelism);
         Ok(())
     }
@@ -303,6 +301,21 @@ pub(in crate::lower) fn sink_of(
         changelog: ChangelogMode::AppendOnly,
         upsert_key: None,
     }
+}
+
+/// Returns the sink that appends to a table what it stores: its rows, or the lines of its changelog.
+pub(crate) fn stored_sink_of(table: &TableDefinition) -> SinkSpec {
+    lines_sink_of(table, None)
+}
+
+/// Returns the sink of a table's lines. The sink of an upsert table knows the key, by which
+/// compaction folds them.
+fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+    let Some(mut lines) = table.lines() else { return sink_of(table, overwrite) };
+    if table.has_upserts() {
+        lines.primary_key.clone_from(&table.primary_key);
+    }
+    sink_of(&lines, overwrite)
 }
 
 /// Returns the kind of output that an INSERT needs. It is final rows if the table is append-only or
