@@ -18,6 +18,7 @@ use rainstorm_proto::client::{
 use tonic::{Status, Streaming};
 
 use super::connect::ClusterClient;
+use super::dropped_rows::dropped_row_notes;
 use super::error::{CliError, describe_failure};
 use super::interrupt::Interrupt;
 use super::output::{Destination, Expanded, Format, RowWriter};
@@ -150,54 +151,6 @@ impl ResultView {
     pub(crate) fn reports(&self) -> &[Progress] {
         &self.reports
     }
-
-    /// Returns warnings and notes about the rows that the jobs dropped.
-    fn dropped_row_notes(&self) -> String {
-        let note = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match self
-            .reports
-            .iter()
-            .map(of)
-            .sum::<u64>()
-        {
-            0 => String::new(),
-            1 => format!("{level}: 1 {one}\n"),
-            count => format!("{level}: {count} {many}\n"),
-        };
-        [
-            note(
-                "warning",
-                |it| it.skipped_rows,
-                "malformed row was skipped",
-                "malformed rows were skipped",
-            ),
-            note(
-                "warning",
-                |it| it.unmatched_retractions,
-                "retraction matched no row",
-                "retractions matched no row",
-            ),
-            note(
-                "warning",
-                |it| it.crowded_keys,
-                "key had several rows; the last row was kept",
-                "keys had several rows; the last row of each was kept",
-            ),
-            note("note", |it| it.late_rows, "late row was dropped", "late rows were dropped"),
-            note(
-                "note",
-                |it| it.untimed_rows,
-                "row without event time (NULL) was dropped",
-                "rows without event time (NULL) were dropped",
-            ),
-            note(
-                "note",
-                |it| it.expired_retractions,
-                "retraction of an expired row was dropped",
-                "retractions of expired rows were dropped",
-            ),
-        ]
-        .concat()
-    }
 }
 
 impl Outcome {
@@ -250,11 +203,11 @@ pub(crate) async fn execute(
                 ended = cancel_jobs(client, &view.jobs) => view.note_checkpoints(&ended),
                 () = operation.interrupted_again() => {}
             }
-            write_stderr(&(view.dropped_row_notes() + &view.resume_hint()));
+            write_stderr(&(dropped_row_notes(&view.reports) + &view.resume_hint()));
             Outcome::Cancelled
         }
         Ok(outcome) => {
-            write_stderr(&view.dropped_row_notes());
+            write_stderr(&dropped_row_notes(&view.reports));
             if outcome == Outcome::Failed {
                 write_stderr(&view.resume_hint());
             }
@@ -554,7 +507,7 @@ mod tests {
     #[test]
     fn dropped_rows_of_all_jobs_are_added_up() {
         let mut view = ResultView::new(Format::Table, "a.sql", false);
-        assert_eq!(view.dropped_row_notes(), "");
+        assert_eq!(dropped_row_notes(&view.reports), "");
         for (job_id, late_rows, skipped_rows) in [("a", 1, 0), ("a", 12, 0), ("b", 0, 1)] {
             let job_id = job_id.to_owned();
             let untimed_rows = skipped_rows;
@@ -563,7 +516,7 @@ mod tests {
             view.show(Event::Progress(reports), "").unwrap();
         }
         assert_eq!(
-            view.dropped_row_notes(),
+            dropped_row_notes(&view.reports),
             "warning: 1 malformed row was skipped\nnote: 12 late rows were dropped\n\
              note: 1 row without event time (NULL) was dropped\n"
         );

@@ -22,6 +22,7 @@ mod command;
 mod config;
 mod connect;
 mod context;
+mod dropped_rows;
 mod error;
 mod execute;
 mod input_buffer;
