@@ -112,7 +112,7 @@ pub struct QueryOutput {
     pub changelog: ChangelogMode,
     /// The columns that identify the row to which a change applies, if they are known.
     pub upsert_key: Option<Vec<usize>>,
-    /// ORDER BY, applied to the final rows of a bounded query.
+    /// ORDER BY, applied to the final rows of a bounded query or the current rows of a Top-N.
     pub order_by: Vec<SortColumn>,
     /// OFFSET, applied after ORDER BY.
     pub offset: usize,

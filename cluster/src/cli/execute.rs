@@ -46,6 +46,8 @@ pub(crate) struct ResultView {
     name: String,
     /// Whether messages such as `CREATE TABLE` are shown.
     verbose: bool,
+    /// Whether the statements were typed at the prompt.
+    is_interactive: bool,
     records: Expanded,
     out: Destination,
     progress: ProgressLine,
@@ -76,6 +78,7 @@ impl ResultView {
             format,
             name,
             verbose,
+            is_interactive: false,
             records: Expanded::Auto,
             out: Destination::default(),
             progress: ProgressLine::new(),
@@ -90,6 +93,11 @@ impl ResultView {
     /// Sets the destination of results and the expanded display mode.
     pub(crate) fn with(self, out: Destination, records: Expanded) -> Self {
         Self { records, out, ..self }
+    }
+
+    /// Sets whether the statements were typed at the prompt.
+    pub(crate) fn interactive(self, is_interactive: bool) -> Self {
+        Self { is_interactive, ..self }
     }
 
     /// Returns the destination of results, for the next request.
@@ -337,6 +345,10 @@ impl ResultView {
 
     fn note(&mut self, message: &str) {
         self.progress.clear();
+        if let Some(writer) = &mut self.writer {
+            // The next write of rows reports a failure.
+            let _ = writer.make_room(&mut self.out);
+        }
         write_stderr(&format!("{message}\n"));
     }
 
@@ -344,7 +356,10 @@ impl ResultView {
         let (schema, _) = read_ipc(&started.schema)?;
         self.out.begin(started.bounded && !started.reads_pipe && self.format == Format::Table);
         let width = self.out.width();
-        let writer = RowWriter::new(self.format, started, schema, width, self.records);
+        let mut writer = RowWriter::new(self.format, started, schema, width, self.records);
+        if self.is_interactive && self.out.is_terminal() {
+            writer = writer.and_then(RowWriter::with_live_table);
+        }
         self.writer = Some(writer.map_err(io::Error::other)?.with_preview(&self.out));
         Ok(())
     }
@@ -389,8 +404,11 @@ impl ResultView {
         Ok(())
     }
 
-    /// Prints the rows that a cancelled query has computed from a pipe.
+    /// Prints the rows that a cancelled query has computed from a pipe, or its last frame.
     fn finish_partial_rows(&mut self) -> io::Result<()> {
+        if self.writer.as_ref().is_some_and(RowWriter::is_live) {
+            return self.flush_buffered();
+        }
         let Some(writer) = self.writer.take_if(|writer| writer.waits_for_pipe()) else {
             return Ok(());
         };

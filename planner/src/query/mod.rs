@@ -223,7 +223,7 @@ fn select_job(
             visible: output.visible,
             changelog,
             upsert_key,
-            order_by: output.order_by,
+            order_by: [output.order_by, output.ranking].concat(),
             offset,
             limit,
             reads_pipe: sources.any(|source| is_read_once(&source.connector, &source.options)),

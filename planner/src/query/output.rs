@@ -23,6 +23,8 @@ pub(super) struct Output {
     /// The number of columns that the query selects.
     pub(super) visible: usize,
     pub(super) order_by: Vec<SortColumn>,
+    /// The ORDER BY of an unbounded Top-N, in which a client may display the current rows.
+    pub(super) ranking: Vec<SortColumn>,
     pub(super) offset: usize,
     pub(super) limit: Option<usize>,
 }
@@ -52,8 +54,9 @@ impl Output {
             return Ok(self);
         }
         let plan = first_rows(self.plan, order_by, self.offset, count)?;
-        let order_by = if known.bounded { self.order_by } else { Vec::new() };
-        Ok(Self { plan, order_by, offset: 0, limit: None, ..self })
+        let (order_by, ranking) =
+            if known.bounded { (self.order_by, Vec::new()) } else { (Vec::new(), self.order_by) };
+        Ok(Self { plan, order_by, ranking, offset: 0, limit: None, ..self })
     }
 
     pub(super) fn of(plan: LogicalPlan) -> Result<Self> {
@@ -77,7 +80,7 @@ impl Output {
             }
             plan => (plan, Vec::new()),
         };
-        Ok(Self { plan, visible, order_by, offset, limit })
+        Ok(Self { plan, visible, order_by, ranking: Vec::new(), offset, limit })
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod destination;
 mod fold;
+mod live;
 mod preview;
 mod records;
 mod stdout;
@@ -29,6 +30,7 @@ use tokio::net::unix::pipe;
 
 pub(crate) use self::destination::Destination;
 use self::fold::Fold;
+use self::live::LiveTable;
 use self::preview::Preview;
 use self::stdout::write_failed;
 pub(crate) use self::stdout::{Stdout, write_results, write_screen, write_text};
@@ -102,6 +104,8 @@ enum Mode {
     Final(Fold),
     /// The first rows are buffered to compute column widths. The mode then becomes `Direct`.
     Buffered(Vec<RecordBatch>),
+    /// The current rows are redrawn in place.
+    Live(Box<LiveTable>),
     /// Rows are written as they arrive. `op` adds a column with the row kind.
     Direct { op: bool, layout: Option<Layout>, header_written: bool },
 }
@@ -165,10 +169,34 @@ impl RowWriter {
         Self { preview: Preview::of(&self.started, out).filter(|_| is_folded), ..self }
     }
 
+    /// Shows the result as a table that is redrawn in place, if it is unbounded and updating.
+    ///
+    /// # Errors
+    /// If a column's type cannot be compared.
+    pub(crate) fn with_live_table(mut self) -> Result<Self, ArrowError> {
+        if self.style.format == Format::Table && self.started.retracts && !self.started.bounded {
+            self.mode = Mode::Live(Box::new(LiveTable::new(&self.schema, &self.started)?));
+        }
+        Ok(self)
+    }
+
+    /// Returns whether the result is redrawn in place.
+    pub(crate) fn is_live(&self) -> bool {
+        matches!(self.mode, Mode::Live(_))
+    }
+
+    /// Removes a table that is redrawn in place, so that a message can be written above it.
+    ///
+    /// # Errors
+    /// If writing fails.
+    pub(crate) fn make_room(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        if let Mode::Live(table) = &mut self.mode { table.erase(out) } else { Ok(()) }
+    }
+
     /// Returns whether rows wait for the end of a pipe. A pipe cannot be read again, so these rows
     /// are printed even if the query is cancelled.
     pub(crate) fn waits_for_pipe(&self) -> bool {
-        self.started.reads_pipe && !matches!(self.mode, Mode::Direct { .. })
+        self.started.reads_pipe && !matches!(self.mode, Mode::Direct { .. } | Mode::Live(_))
     }
 
     /// Returns whether the changes shown so far are about to be followed by the whole result.
@@ -204,6 +232,7 @@ impl RowWriter {
                 let count = buffered.iter().map(RecordBatch::num_rows).sum::<usize>();
                 return if count < LAYOUT_ROWS { Ok(()) } else { self.flush_buffered(out) };
             }
+            Mode::Live(table) => return table.push(rows, weights).map_err(io::Error::other),
             Mode::Direct { .. } => {}
         }
         let text = self.direct_text(&rows, weights)?;
@@ -216,6 +245,7 @@ impl RowWriter {
     pub(crate) fn flush_delay(&self) -> Option<Duration> {
         match &self.mode {
             Mode::Buffered(rows) if !rows.is_empty() => Some(LAYOUT_DELAY),
+            Mode::Live(table) => table.delay(),
             _ => self.preview.as_ref().and_then(Preview::flush_delay),
         }
     }
@@ -227,6 +257,9 @@ impl RowWriter {
     pub(crate) fn flush_buffered(&mut self, out: &mut dyn Write) -> io::Result<()> {
         if let (Mode::Final(fold), Some(preview)) = (&self.mode, &mut self.preview) {
             return preview.show(fold, &self.started, self.style, out);
+        }
+        if let Mode::Live(table) = &mut self.mode {
+            return table.draw(self.style, out).map(drop);
         }
         let Mode::Buffered(buffered) = &mut self.mode else { return Ok(()) };
         let rows = concat_batches(&self.schema, &std::mem::take(buffered));
@@ -268,6 +301,7 @@ impl RowWriter {
                 self.rows = rows.num_rows();
                 self.style.inserted(&rows).map_err(io::Error::other)?
             }
+            Mode::Live(mut table) => return table.draw(self.style, out),
             Mode::Direct { layout: Some(_), .. } => table::footer(self.rows).into_bytes(),
             Mode::Direct { .. } => Vec::new(),
         };

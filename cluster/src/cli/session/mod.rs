@@ -184,7 +184,8 @@ impl<'a> Session<'a> {
             request.base_directory = directory.display().to_string();
         }
         let mut view = ResultView::new(self.sql.format, name, self.verbose)
-            .with(std::mem::take(&mut self.out), self.records);
+            .with(std::mem::take(&mut self.out), self.records)
+            .interactive(self.keys.is_some());
         let again = if self.sql.texts.is_empty() { ", and the same statements" } else { "" };
         view.set_resume_command(resume_command(std::env::args(), &request.text) + again);
         let started = Instant::now();
