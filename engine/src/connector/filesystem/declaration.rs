@@ -44,6 +44,7 @@ const SPECS: &[OptionSpec] = &[
     )
     .or("auto"),
     string("encoding", "The character encoding of CSV and JSON files that are read.").or("auto"),
+    string("added-columns", "The columns that older files lack, separated by `;`. ALTER TABLE sets it."),
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,

@@ -13,6 +13,7 @@
 mod commit;
 mod compaction;
 mod declaration;
+pub mod export;
 mod file_format;
 pub mod infer;
 mod maintenance;

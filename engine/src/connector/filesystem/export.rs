@@ -1,0 +1,1 @@
+//! Writes the rows of a query as one file, for COPY.
