@@ -24,14 +24,16 @@ pub struct Session {
 
 impl Session {
     /// Finds a table or view. An exact match takes precedence over a case-insensitive one. Among
-    /// equal matches, temporary objects come first, then shared ones, then system tables.
+    /// equal matches, temporary objects come first, then shared ones, then system tables. Inherited
+    /// objects are considered only if none of these matches.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
         let layers = [&self.temporary, &self.catalog, system_tables()];
         let exact = layers
             .iter()
             .filter_map(|layer| layer.relation(name))
             .find(|relation| relation.name() == name);
-        exact.or_else(|| layers.iter().find_map(|layer| layer.relation(name)))
+        let own = exact.or_else(|| layers.iter().find_map(|layer| layer.relation(name)));
+        own.or_else(|| self.catalog.inherited().relation(name))
     }
 
     /// Returns a copy in which SQL has another meaning.
@@ -59,31 +61,34 @@ impl Session {
 
     /// Finds a function made by CREATE FUNCTION.
     pub fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
-        self.temporary.function(name).or_else(|| self.catalog.function(name))
+        let own = self.temporary.function(name).or_else(|| self.catalog.function(name));
+        own.or_else(|| self.catalog.inherited().function(name))
     }
 
     /// Returns all functions made by CREATE FUNCTION, temporary ones first.
     pub fn functions(&self) -> impl Iterator<Item = &Arc<FunctionDefinition>> {
-        self.temporary.functions().chain(self.catalog.functions())
+        self.layers().flat_map(Catalog::functions)
     }
 
     /// Returns a hint for an unknown name whose stored definition could not be loaded.
     pub(crate) fn unreadable(&self, kind: ObjectKind, name: &str) -> Option<String> {
-        let unreadable = self.catalog.unreadable().find(|found| found.is_named(kind, name))?;
+        let unreadable =
+            self.layers().flat_map(Catalog::unreadable).find(|found| found.is_named(kind, name))?;
         Some(format!("its stored definition could not be loaded: {}", unreadable.reason))
     }
 
     /// Returns the sorted, distinct names of all tables and views.
     pub fn relation_names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = self
-            .temporary
-            .relations()
-            .chain(self.catalog.relations())
-            .map(Relation::name)
-            .collect();
+        let mut names: Vec<&str> =
+            self.layers().flat_map(Catalog::relations).map(Relation::name).collect();
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    /// Returns the catalogs in the order of their precedence.
+    fn layers(&self) -> impl Iterator<Item = &Catalog> {
+        [&self.temporary, &self.catalog].into_iter().chain(self.catalog.inherited().catalog())
     }
 }
 

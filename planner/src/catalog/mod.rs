@@ -1,5 +1,6 @@
 //! The catalog: definitions of tables, views and SQL functions.
 
+mod inherited;
 mod metadata;
 mod source;
 mod system;
@@ -387,6 +388,7 @@ pub struct Catalog {
     functions: BTreeMap<String, (u64, Arc<FunctionDefinition>)>,
     unreadable: Vec<(u64, Unreadable)>,
     next: u64,
+    inherited: inherited::Inherited,
 }
 
 impl Catalog {

@@ -177,6 +177,11 @@ pub(crate) fn drop(session: &mut Session, drop: &Drop) -> Result<String, SqlErro
         return Ok(format!("{kind} {name} does not exist"));
     }
     let error = SqlError::at(code, drop.name.span, format!("there is no {kind} '{name}'"));
+    let inherited = session.catalog.inherited().catalog();
+    if inherited.is_some_and(|catalog| drop_from(&mut catalog.clone(), drop.kind, name)) {
+        let hint = "a script drops only its own definitions: use `rainstorm sql` for the catalog";
+        return Err(error.with_help(hint).into());
+    }
     let known = session.relation_names();
     let functions = session.functions().map(|function| function.name.as_str());
     let suggestion = match drop.kind {

@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 pub use self::store::JobRecords;
 use crate::json;
 
-/// The newest format that this release reads, and the one that it writes.
-const FORMAT: u16 = 1;
+/// The newest format. Format 2 adds [`Definitions`], and is written only for a record with them.
+const FORMAT: u16 = 2;
 
 /// Everything that is stored about a named script, apart from its checkpoints.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -37,18 +37,51 @@ pub struct JobRecord {
     pub last_run: Option<LastRun>,
     /// The last known status of each job, by job id.
     pub jobs: BTreeMap<String, Job>,
+    #[serde(default, skip_serializing_if = "Definitions::is_empty")]
+    definitions: Definitions,
 }
 
 impl Default for JobRecord {
     fn default() -> Self {
-        Self { format: FORMAT, submission: None, last_run: None, jobs: BTreeMap::new() }
+        let (format, definitions) = (json::first_format(), Definitions::default());
+        Self { format, submission: None, last_run: None, jobs: BTreeMap::new(), definitions }
     }
 }
 
 impl JobRecord {
+    /// Returns the definitions that the last run was started with.
+    #[must_use]
+    pub fn definitions(&self) -> &Definitions {
+        &self.definitions
+    }
+
+    /// Sets the definitions that a run starts with.
+    pub fn set_definitions(&mut self, definitions: Definitions) {
+        self.format = if definitions.is_empty() { json::first_format() } else { FORMAT };
+        self.definitions = definitions;
+    }
+
     /// Returns the submission if the leader has to keep it running.
     pub(crate) fn active_submission(&self) -> Option<&Submission> {
         self.submission.as_ref().filter(|it| it.desired_state == DesiredState::Running)
+    }
+}
+
+/// What the meaning of a script depends on, apart from its text and its settings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Definitions {
+    /// The objects of the shared catalog that it uses, in the catalog's format.
+    pub catalog: String,
+    /// The columns and options that were inferred from files, as the SQL service encodes them.
+    pub inferred: String,
+}
+
+impl Definitions {
+    /// Returns whether the script is self-contained.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.catalog.is_empty() && self.inferred.is_empty()
     }
 }
 

@@ -14,6 +14,7 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::Zone;
 use rainstorm_jobs::Failure;
+use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
@@ -51,6 +52,8 @@ pub(crate) struct Planned {
     pub(crate) job_name: Option<String>,
     /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
+    /// What it took from the catalog and from files.
+    pub(crate) definitions: Definitions,
     /// The inputs for planning it at another parallelism.
     pub(crate) replan_inputs: Arc<ReplanInputs>,
 }
@@ -145,16 +148,43 @@ impl ScriptPlanner {
     }
 
     /// Plans a script without changing anything. Dropping the future cancels the planning.
-    pub(crate) async fn plan(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
+    /// `resumed` is the name of a submitted script that this leader takes over.
+    pub(crate) async fn plan(
+        &self,
+        request: &ExecuteRequest,
+        resumed: Option<&str>,
+    ) -> Result<Planned, Stop> {
+        if let Some(name) = resumed {
+            return self.plan_or_restore(Session::default(), request, Some(name)).await;
+        }
         if request.session.is_empty() {
-            return self.plan_or_restore(Session::default(), request).await;
+            return self.plan_standalone(request).await;
         }
         let shared = self.catalog.snapshot().await?;
         let own = self.sessions.begin(&request.session)?;
         let SessionState { temporary, settings } = (*own).clone();
         let session = Session { catalog: shared.catalog.clone(), temporary, settings };
-        let planned = self.plan_or_restore(session, request).await?;
+        let planned = self.plan_or_restore(session, request, None).await?;
         Ok(Planned { base: Some((shared, own)), ..planned })
+    }
+
+    /// Plans a script that has no session. It reads the catalog, but needs none if it is
+    /// self-contained.
+    async fn plan_standalone(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
+        let shared = self.catalog.snapshot().await;
+        let mut session = Session::default();
+        if let Ok(shared) = &shared {
+            session.catalog.inherit(&shared.catalog);
+        }
+        match (self.plan_or_restore(session, request, None).await, shared) {
+            (Err(Stop::Failed(mut failed)), Err(unreadable)) => {
+                for error in &mut failed.sql_errors {
+                    error.help = unreadable.to_string();
+                }
+                Err(Stop::Failed(failed))
+            }
+            (planned, _) => planned,
+        }
     }
 
     /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing,
@@ -232,7 +262,9 @@ impl ScriptPlanner {
             adapts,
         };
         let replan_inputs = Arc::new(replan_inputs);
+        let catalog = session.catalog.inherited_in_use().to_script();
         Ok(Planned {
+            definitions: Definitions { catalog, inferred: String::new() },
             session,
             base: None,
             steps,

@@ -1,7 +1,8 @@
 //! Plans a restored script as it was planned when it started.
 //!
-//! Its settings come from the job's record, and its version of SQL semantics from the checkpoints.
-//! A script has one version for all its jobs. It adopts the current one if no job graph changes.
+//! Its settings and definitions come from the job's record, and its version of SQL semantics from
+//! the checkpoints. A script has one version for all its jobs. It adopts the current one if no job
+//! graph changes.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use rainstorm_base::format::Format;
 use rainstorm_engine::Error;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_jobs::codec::encode_graph;
-use rainstorm_jobs::record::JobRecords;
+use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
 use rainstorm_planner::session::Session;
 use rainstorm_proto::client::ExecuteRequest;
@@ -21,11 +22,12 @@ use crate::job_names;
 const SEMANTICS: Format = Format::new("SQL semantics", SemanticsVersion::CURRENT.0);
 
 /// What is stored about the run that a script continues.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Started {
     /// The settings that apply unless the request or the script overrides them.
     settings: BTreeMap<String, String>,
     version: SemanticsVersion,
+    definitions: Definitions,
 }
 
 impl ScriptPlanner {
@@ -35,17 +37,27 @@ impl ScriptPlanner {
         &self,
         session: Session,
         request: &ExecuteRequest,
+        resumed: Option<&str>,
     ) -> Result<Planned, Stop> {
-        let first = self.plan_as(&session, request, &Started::default()).await;
+        let mut kept = Started::default();
+        if let Some(name) = resumed {
+            // It keeps its definitions even if it has no checkpoint yet.
+            let record = JobRecords::new(&self.files).read(name).await?;
+            kept.definitions = record.definitions().clone();
+        }
+        let first = self.plan_as(&session, request, &kept).await;
         let is_stopped = matches!(first, Err(Stop::Cancelled(_) | Stop::Disconnected));
         if is_stopped || request.restore.is_none() && request.from.is_empty() {
             return first;
         }
-        let started = self.started(&session, request, first.as_ref().ok()).await?;
-        let current = if started.settings.is_empty() {
+        let mut started = self.started(&session, request, first.as_ref().ok(), resumed).await?;
+        if resumed.is_some() {
+            started.definitions.clone_from(&kept.definitions);
+        }
+        let current = if started.settings.is_empty() && started.definitions == kept.definitions {
             first
         } else {
-            let current = Started { settings: started.settings.clone(), ..Started::default() };
+            let current = Started { version: SemanticsVersion::CURRENT, ..started.clone() };
             self.plan_as(&session, request, &current).await
         };
         let has_no_job = current.as_ref().is_ok_and(|it| it.durable_jobs().next().is_none());
@@ -69,6 +81,10 @@ impl ScriptPlanner {
     ) -> Result<Planned, Stop> {
         let mut session = session.clone();
         session.settings.fix_semantics_version(started.version);
+        let kept = &started.definitions.catalog;
+        if request.session.is_empty() && !kept.is_empty() {
+            session.catalog.inherit(&self.catalog.parse(kept.clone()).await?);
+        }
         Box::pin(self.plan_in(session, request, &started.settings, !request.detached)).await
     }
 
@@ -79,28 +95,34 @@ impl ScriptPlanner {
         session: &Session,
         request: &ExecuteRequest,
         first: Option<&Planned>,
+        resumed: Option<&str>,
     ) -> Result<Started, Stop> {
         let Some(restore) = request.restore else {
             return match read_savepoint(&*self.files, &request.from).await {
                 Ok(saved) => Ok(Started {
                     settings: inherited(saved.semantics, first),
                     version: known(saved.semantics.version, &request.from)?,
+                    definitions: Definitions::default(),
                 }),
                 // Admission reports it.
                 Err(Error::Restore { .. }) => Ok(Started::default()),
                 Err(other) => Err(other.into()),
             };
         };
-        let Some(name) = self.name(session, request, first).await else {
-            return Ok(Started::default());
+        let name = match resumed {
+            Some(name) => Some(name.to_owned()),
+            None => self.name(session, request, first).await,
         };
+        let Some(name) = name else { return Ok(Started::default()) };
         job_names::check(&name)?;
         let records = JobRecords::new(&self.files);
-        let settings = records.read(&name).await?.last_run.unwrap_or_default().settings;
+        let record = records.read(&name).await?;
+        let definitions = record.definitions().clone();
+        let settings = record.last_run.unwrap_or_default().settings;
         // A checkpoint with an older version than another is left from an abandoned run.
         let recorded = records.semantics(&name, restore, &self.writer).await?;
         let version = recorded.iter().map(|it| it.version).max().unwrap_or_default();
-        Ok(Started { settings, version: known(version, &name)? })
+        Ok(Started { settings, version: known(version, &name)?, definitions })
     }
 
     /// Returns the name of a request's job. The script itself may give it, and may be valid only

@@ -100,6 +100,7 @@ impl ScriptRun {
         }
         let remember_settings = |record: &mut JobRecord| {
             record.last_run.get_or_insert_default().settings.clone_from(&self.settings);
+            record.set_definitions(self.definitions.clone());
         };
         records.update(&self.name, remember_settings).await?;
         self.first_bounded = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);

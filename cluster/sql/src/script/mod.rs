@@ -25,7 +25,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
-use rainstorm_jobs::record::{DesiredState, Submission};
+use rainstorm_jobs::record::{Definitions, DesiredState, Submission};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, Message, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
@@ -64,16 +64,23 @@ pub(crate) struct Scripts {
     pub(crate) admin: Arc<Admin>,
 }
 
+/// Identifies a script that was submitted to an earlier leader.
+pub(crate) struct Resumed {
+    name: String,
+    /// The id of its submission.
+    submission: String,
+}
+
 impl Scripts {
-    /// Plans and runs a request's script, sending its events to `events`. `resumed_submission` is
-    /// the submission's id if the script is resumed from an earlier leader.
+    /// Plans and runs a request's script, sending its events to `events`. `resumed` is set if
+    /// the script comes from an earlier leader.
     pub(crate) async fn execute(
         self: Arc<Self>,
         request: ExecuteRequest,
-        resumed_submission: Option<String>,
+        resumed: Option<Resumed>,
         events: Events,
     ) {
-        let last = match self.run(request, resumed_submission, &events).await {
+        let last = match self.run(request, resumed, &events).await {
             Ok(()) => Event::Finished(Finished {}),
             Err(Stop::Failed(failed)) => Event::Failed(failed),
             Err(Stop::Cancelled(job)) => {
@@ -89,17 +96,17 @@ impl Scripts {
     async fn run(
         self: Arc<Self>,
         request: ExecuteRequest,
-        resumed_submission: Option<String>,
+        resumed: Option<Resumed>,
         events: &Events,
     ) -> Result<(), Stop> {
-        let planned = self.plan(&request, resumed_submission.is_some(), events).await?;
+        let planned = self.plan(&request, resumed.as_ref().map(|it| &*it.name), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
-        script.is_resumed = resumed_submission.is_some();
+        script.is_resumed = resumed.is_some();
         script.admit(&steps).await?;
         script.warn_of_old_semantics(events).await?;
         if request.detached {
-            let submission = resumed_submission.unwrap_or_else(|| unique_id().to_string());
+            let submission = resumed.map_or_else(|| unique_id().to_string(), |it| it.submission);
             script.submission = script.named.then_some(submission);
             return script.detach(&request, steps, events).await;
         }
@@ -131,6 +138,8 @@ pub(crate) struct ScriptRun {
     pub(crate) session: String,
     /// The settings in effect before the script.
     pub(crate) settings: BTreeMap<String, String>,
+    /// What it took from the catalog and from files.
+    definitions: Definitions,
     /// The semantics that each job was planned with.
     semantics: Vec<Semantics>,
     /// The `statement-timeout` of each step; empty if the script runs without its client.
@@ -185,6 +194,7 @@ impl ScriptRun {
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
             session: request.session.clone(),
             settings: planned.settings.clone(),
+            definitions: planned.definitions.clone(),
             semantics: planned.semantics.clone(),
             timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
             zones: planned.zones.clone(),

@@ -18,16 +18,16 @@ impl Scripts {
     pub(super) async fn plan(
         &self,
         request: &ExecuteRequest,
-        resumed: bool,
+        resumed: Option<&str>,
         events: &Events,
     ) -> Result<Planned, Stop> {
-        let _permit = (!resumed).then(|| self.statements.plannings.admit()).transpose()?;
+        let _permit = resumed.is_none().then(|| self.statements.plannings.admit()).transpose()?;
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
         let name = given.or_else(|| request.settings.get(JOB_NAME)).map(String::as_str);
         let rows_out = &AtomicU64::new(0);
         loop {
-            let planning = Box::pin(self.planner.plan(request));
-            let planned = if resumed {
+            let planning = Box::pin(self.planner.plan(request, resumed));
+            let planned = if resumed.is_some() {
                 planning.await?
             } else {
                 let (state, delay) = (JobState::Created, LISTING_DELAY);

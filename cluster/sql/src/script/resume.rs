@@ -8,7 +8,7 @@ use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
 
-use super::Scripts;
+use super::{Resumed, Scripts};
 
 /// How long a leader waits for the nodes that hold a script's checkpoint. One that has just started
 /// knows no nodes.
@@ -65,7 +65,8 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     let Some((id, request)) = found else { return Ok(()) };
     // The events end once the script has started. The list of jobs shows its further progress.
     let (events, mut unread) = mpsc::channel(1);
-    tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
+    let resumed = Resumed { name: name.to_owned(), submission: id };
+    tokio::spawn(Arc::clone(scripts).execute(request, Some(resumed), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
             && let Some(Event::Failed(failed)) = event.event

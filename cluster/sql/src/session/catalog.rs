@@ -95,7 +95,7 @@ impl SharedCatalog {
     }
 
     /// Parses the result of [`Catalog::to_script`].
-    async fn parse(&self, text: String) -> Result<Catalog> {
+    pub(crate) async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
         let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))

@@ -1,0 +1,87 @@
+//! The read-only definitions that a script sees beneath its own.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::{Catalog, FunctionDefinition, Relation};
+
+/// A read-only catalog that remembers which of its definitions were looked up. Clones share that
+/// memory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Inherited(Option<Arc<Shared>>);
+
+#[derive(Debug)]
+struct Shared {
+    catalog: Catalog,
+    used: Mutex<Used>,
+}
+
+#[derive(Debug, Default)]
+struct Used {
+    relations: BTreeSet<String>,
+    functions: BTreeSet<String>,
+}
+
+impl PartialEq for Inherited {
+    fn eq(&self, other: &Self) -> bool {
+        self.catalog() == other.catalog()
+    }
+}
+
+impl Shared {
+    fn used(&self) -> MutexGuard<'_, Used> {
+        // Nothing panics while the lock is held.
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Inherited {
+    /// Returns the definitions, without counting any as used.
+    pub(crate) fn catalog(&self) -> Option<&Catalog> {
+        self.0.as_ref().map(|shared| &shared.catalog)
+    }
+
+    pub(crate) fn relation(&self, name: &str) -> Option<&Relation> {
+        let shared = self.0.as_ref()?;
+        let relation = shared.catalog.relation(name)?;
+        shared.used().relations.insert(relation.name().to_owned());
+        Some(relation)
+    }
+
+    pub(crate) fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
+        let shared = self.0.as_ref()?;
+        let function = shared.catalog.function(name)?;
+        shared.used().functions.insert(function.name.clone());
+        Some(function)
+    }
+}
+
+impl Catalog {
+    /// Makes the definitions of `other` visible beneath this catalog's own. Statements cannot
+    /// change them. They take precedence over definitions that were inherited before.
+    pub fn inherit(&mut self, other: &Self) {
+        let mut catalog = other.clone();
+        if let Some(before) = self.inherited.catalog() {
+            catalog = before.clone();
+            other.relations().for_each(|relation| catalog.put_relation(relation.clone()));
+            other.functions().for_each(|function| catalog.put_function(Arc::clone(function)));
+        }
+        self.inherited = Inherited(Some(Arc::new(Shared { catalog, used: Mutex::default() })));
+    }
+
+    /// Returns the inherited definitions that statements have used.
+    #[must_use]
+    pub fn inherited_in_use(&self) -> Self {
+        let Some(shared) = &self.inherited.0 else { return Self::default() };
+        let used = shared.used();
+        let mut catalog = shared.catalog.clone();
+        catalog.relations.retain(|name, _| used.relations.contains(name));
+        catalog.functions.retain(|name, _| used.functions.contains(name));
+        catalog.unreadable.clear();
+        catalog
+    }
+
+    pub(crate) fn inherited(&self) -> &Inherited {
+        &self.inherited
+    }
+}
