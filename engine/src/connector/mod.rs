@@ -83,7 +83,7 @@ pub use registry::{
     register, sink, source, supplies_positions, validate,
 };
 
-use self::maintenance::{Maintenance, Outcome};
+use self::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::comes_once;
@@ -371,6 +371,11 @@ pub trait Sink: Debug + Send + Sync {
     /// `External` or `Invalid`. The master shows a transient error to the user and tries again.
     async fn check_target(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns the background work on the table, if it needs any.
+    fn upkeep(&self) -> Option<Arc<dyn Upkeep>> {
+        None
     }
 
     /// Runs a statement on the table's stored data, beside any jobs that read or write it.

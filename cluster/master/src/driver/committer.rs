@@ -33,7 +33,7 @@ impl Committer {
         Self { connectors, sinks: Mutex::default(), snapshots: Mutex::default() }
     }
 
-    fn get(&self, spec: &SinkSpec) -> Result<SinkRef> {
+    pub(super) fn get(&self, spec: &SinkSpec) -> Result<SinkRef> {
         let mut sinks = self.sinks.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(sink) = sinks.get(&spec.id) {
             return Ok(Arc::clone(sink));

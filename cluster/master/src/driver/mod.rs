@@ -8,6 +8,7 @@
 //! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
 //! - `outboxes`: has workers publish the output of sinks that deliver exactly once
+//! - `upkeep`: runs compaction and retention on the job's tables
 
 mod adoption;
 pub mod attempts;
@@ -17,6 +18,7 @@ mod preparation;
 mod sources;
 mod status;
 mod store_effects;
+mod upkeep;
 pub(crate) mod worker_channel;
 
 use std::collections::BTreeMap;
@@ -47,6 +49,7 @@ use self::outboxes::Outboxes;
 use self::sources::{InitialSplits, enumerated_stages};
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
+use self::upkeep::TableUpkeep;
 use self::worker_channel::{Command, WorkerChannel};
 use crate::context::Context;
 use crate::convert::{SharedGraph, deploy_request};
@@ -87,6 +90,7 @@ struct Driver {
     held: Option<HeldHead>,
     tables: Arc<Committer>,
     outboxes: Arc<Outboxes>,
+    upkeep: TableUpkeep,
     /// The failure of a commit that was given up because the job was being stopped.
     interruption: Option<Failure>,
     /// The path of the last checkpoint, if it is a savepoint.
@@ -164,8 +168,10 @@ async fn drive_to_end(
         .with_semantics(run.semantics)
         .with_initial_checkpoint(has_enumerators);
     let stopping = CancellationToken::new();
+    let tables = Arc::new(Committer::new(runner.connectors_of(&store)));
     let mut driver = Driver {
-        tables: Arc::new(Committer::new(runner.connectors_of(&store))),
+        upkeep: TableUpkeep::new(&tables, &run.graph, &job, &clock),
+        tables,
         outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
         interruption: None,
         runner,
@@ -213,6 +219,7 @@ async fn drive_to_end(
             }
         }
     }
+    driver.end_upkeep(&mut messages).await;
     driver.finish(losses).await;
 }
 

@@ -105,6 +105,7 @@ impl Preparation {
             _ => None,
         };
         self.check_outboxes().await?;
+        self.check_tables().await?;
         let fits = |head: &Head, manifest: &Manifest| restore::check(&self.graph, head, manifest);
         let (held, manifest) =
             self.store.claim(self.runner.jobs.leader_epoch(), self.config.restore, fits).await?;
@@ -126,6 +127,13 @@ impl Preparation {
         }
         self.roll_back(&held.head, &manifest).await?;
         Ok((held, Some(manifest)))
+    }
+
+    /// Refuses to restore a chosen checkpoint if its rows have since been removed from a table.
+    async fn check_tables(&self) -> Result<()> {
+        let Some(RestorePoint::Epoch(epoch)) = self.config.restore else { return Ok(()) };
+        let Some(held) = self.store.head().await? else { return Ok(()) };
+        self.runner.check_tables(&self.graph, &held.head.writes_as(&self.config.job), epoch).await
     }
 
     /// Checks that the job may write to its sinks that have an outbox.

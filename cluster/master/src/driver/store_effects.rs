@@ -7,12 +7,14 @@ use rainstorm_engine::connector::{CommitId, Committable};
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Error, JobId, OperatorId, Result};
 use rainstorm_jobs::{
-    ATTEMPT_FORMAT, CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace,
+    ATTEMPT_FORMAT, CheckpointRef, HeldHead, JobState, Kept, Manifest, Message, StatePlace,
 };
+use tokio::sync::mpsc;
 use tokio::task::JoinError;
 
 use super::Driver;
 use super::preparation::Preparation;
+use super::upkeep::horizon_of;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::{AttemptRecord, StoredGraph};
 
@@ -137,8 +139,11 @@ impl Driver {
         // The path is kept, because a later attempt may have to repeat this commit.
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
         let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
+        let keepers = self.upkeep.keepers();
         self.store_effect.spawn(async move {
+            keepers.before_commit(&committables, savepoint.is_some()).await?;
             tables.publish(&graph, &id, &committables).await?;
+            keepers.after_commit(&committables);
             if outboxes.any_table().is_some() {
                 outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
             }
@@ -167,15 +172,35 @@ impl Driver {
         });
     }
 
+    /// Ends the upkeep of the job's tables. A finished job waits for a last round, because the
+    /// process may exit with it. Cancelling the job ends that wait.
+    pub(super) async fn end_upkeep(&mut self, messages: &mut mpsc::UnboundedReceiver<Message>) {
+        if matches!(self.end, Some((JobState::Finished, _))) {
+            let cancelled = async {
+                while messages.recv().await.is_some_and(|it| !matches!(it, Message::Cancel)) {}
+            };
+            tokio::select! {
+                () = self.upkeep.finish() => {}
+                () = cancelled => {}
+            }
+        }
+        self.upkeep.stop().await;
+    }
+
     /// Records the outcome of an effect, and returns the message for the manager.
     pub(super) fn stored(&mut self, done: Result<StoreResult, JoinError>) -> Message {
         let panicked =
             |error| Err(Error::Internal(format!("write a job's checkpoint metadata: {error}")));
         match done.unwrap_or_else(panicked) {
             Ok((held, message)) => {
-                self.held = held.or(self.held.take());
+                if let Some(held) = held {
+                    let (job, is_named) = (&self.run.config.job, self.run.is_named);
+                    self.upkeep.set_horizon(horizon_of(&held.head, job, is_named));
+                    self.held = Some(held);
+                }
                 if let Message::Prepared(prepared) = &message {
                     self.keep_initial_splits(prepared);
+                    self.upkeep.start();
                 }
                 message
             }

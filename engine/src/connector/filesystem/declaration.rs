@@ -7,6 +7,7 @@ use datafusion::logical_expr::Expr;
 
 use super::file_format::FileFormat;
 use super::partition::commit::{PREFIXES, PartitionCommit};
+use super::retention::Retention;
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
 use super::{FilesystemSink, FilesystemSource};
@@ -44,7 +45,10 @@ const SPECS: &[OptionSpec] = &[
     )
     .or("auto"),
     string("encoding", "The character encoding of CSV and JSON files that are read.").or("auto"),
-    string("added-columns", "The columns that older files lack, separated by `;`. ALTER TABLE sets it."),
+    string(
+        "added-columns",
+        "The columns that older files may lack, separated by semicolons. ALTER TABLE … ADD sets it.",
+    ),
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,
@@ -165,7 +169,8 @@ impl Connector for Filesystem {
     }
 
     fn affects_rows(&self, key: &str, _options: &Values) -> bool {
-        key != "csv.write-header"
+        !["csv.write-header", "auto-compaction", "retention", "added-columns"].contains(&key)
+            && !["compaction.", "s3."].iter().any(|prefix| key.starts_with(prefix))
     }
 
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {
@@ -177,6 +182,10 @@ impl Connector for Filesystem {
         let spec = table.source_spec(self.name());
         let source = FilesystemSource::from_spec(&spec, &ConnectorContext::for_planning())?;
         source.check_decoder(&table.partition_by)?;
+        if let Some(retention) = Retention::parse(&table.options)? {
+            let name = |index: &usize| table.table_schema.field(*index).name().as_str();
+            retention.check(&table.partition_by.iter().map(name).collect::<Vec<_>>())?;
+        }
         let (source_mode, sink_mode) = if source.has_changes() {
             (SourceMode::Changelog, SinkMode::Changelog)
         } else {

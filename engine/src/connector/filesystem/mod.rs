@@ -7,7 +7,8 @@
 //! - `source` reads files, and `watch` discovers new files and appended lines.
 //! - `sink` stages files, and `commit` publishes them.
 //! - `partition` maps rows to `column=value` directories.
-//! - `compaction` merges small files, and `maintenance` removes and adopts files.
+//! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
+//!   which files have expired, and `horizons` which commits a restore may still undo.
 //! - [`infer`] derives the columns of a table from its files.
 
 mod commit;
@@ -15,12 +16,14 @@ mod compaction;
 mod declaration;
 pub mod export;
 mod file_format;
+mod horizons;
 pub mod infer;
 mod maintenance;
 mod options;
 mod overlap;
 mod partition;
 mod pattern;
+mod retention;
 mod sink;
 mod source;
 mod system_data;

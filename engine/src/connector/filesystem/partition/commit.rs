@@ -133,15 +133,46 @@ impl PartitionCommit {
         let Trigger::PartitionTime { pattern: Some(pattern), .. } = &self.trigger else {
             return Ok(());
         };
-        match pattern.unknown(partition_by) {
-            None => Ok(()),
-            Some(name) => {
-                let known = partition_by.join(", ");
-                let expected = format!("the partition columns {known}, not '{name}'");
-                Err(OptionError::invalid_value(PATTERN, pattern.as_str(), expected.as_str()))
-            }
-        }
+        check_pattern(pattern, partition_by)
     }
+}
+
+/// Derives the time span of a partition from its directory names.
+#[derive(Debug, Clone)]
+pub(crate) struct PartitionTime {
+    pattern: Option<Pattern>,
+    zone: Zone,
+}
+
+impl PartitionTime {
+    pub(crate) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
+        let pattern = options.get(PATTERN).map(|text| Pattern::new(text));
+        Ok(Self { pattern, zone: zone(options)? })
+    }
+
+    /// Checks that the pattern refers only to partition columns.
+    pub(crate) fn check(&self, partition_by: &[&str]) -> OptionResult<()> {
+        self.pattern.as_ref().map_or(Ok(()), |pattern| check_pattern(pattern, partition_by))
+    }
+
+    /// Returns the instant at which a partition's span ends, or `None` if it has no time.
+    pub(crate) fn end(&self, folder: &str) -> Option<TimestampMs> {
+        let local = time::end_of_folder(folder, self.pattern.as_ref())?;
+        Some(Watermark::reaching(local, self.zone).0)
+    }
+}
+
+fn check_pattern(pattern: &Pattern, partition_by: &[&str]) -> OptionResult<()> {
+    let Some(name) = pattern.unknown(partition_by) else { return Ok(()) };
+    let expected = format!("the partition columns {}, not '{name}'", partition_by.join(", "));
+    Err(OptionError::invalid_value(PATTERN, pattern.as_str(), expected.as_str()))
+}
+
+fn zone(options: &BTreeMap<String, String>) -> OptionResult<Zone> {
+    let zone = options.get(TIME_ZONE).map_or("UTC", String::as_str);
+    zone.parse().map_err(|_| {
+        OptionError::invalid_value(TIME_ZONE, zone, "a time zone such as 'Europe/Berlin'")
+    })
 }
 
 /// Returns whether partition commits are triggered by the watermark.
@@ -171,10 +202,7 @@ fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
             .and_then(|delay| i64::try_from(delay.as_millis()).ok())
             .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a duration such as '1 h'"))?,
     };
-    let zone = get(TIME_ZONE).unwrap_or("UTC");
-    let zone = zone.parse().map_err(|_| {
-        OptionError::invalid_value(TIME_ZONE, zone, "a time zone such as 'Europe/Berlin'")
-    })?;
+    let zone = zone(options)?;
     match get(EXTRACTOR) {
         None | Some("default") => {}
         Some("custom") => return Err(refused(options, EXTRACTOR, "use default")),

@@ -1,0 +1,180 @@
+//! The horizons of the jobs that write a table: the checkpoints to which each can be restored.
+//!
+//! They are stored with the table, so that they also bind other sessions and outlive their jobs:
+//!
+//! ```text
+//! _commits/_horizons/<sink>-<job>    {"version": 1, "job": …, "sink": …, "checkpoints": [2, 8, 9]}
+//! ```
+//!
+//! A job stores its horizon before the first commit that a restore could undo. The record may be
+//! out of date, so every checkpoint after the last one in it counts as part of the horizon.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::ObjectStoreExt as _;
+use object_store::path::Path;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::commit::packs::FOLDER;
+use super::commit::record::Author;
+use super::commit::version::check_version;
+use super::sink::writer::join;
+use super::table_root::TableRoot;
+use crate::connector::maintenance::Horizon;
+use crate::{Error, OperatorId, Result};
+
+/// The version of the records.
+const VERSION: u64 = 1;
+/// How many records are read at once.
+const READS_AT_ONCE: usize = 8;
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    job: String,
+    sink: String,
+    checkpoints: BTreeSet<u64>,
+}
+
+/// Says which restores undo a commit. Commits with equal fates are undone together or not at all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Fate {
+    /// No restore undoes the commit.
+    Settled,
+    /// The commit is undone if its job is restored to checkpoint `after` or an earlier one.
+    Undoable {
+        /// Identifies the job and its sink among the [`Horizons`].
+        writer: usize,
+        after: u64,
+    },
+}
+
+/// The horizons of a table's writers.
+#[derive(Debug, Default)]
+pub(super) struct Horizons {
+    /// By job and sink: a number for the writer, and its checkpoints.
+    writers: BTreeMap<String, BTreeMap<String, (usize, BTreeSet<u64>)>>,
+}
+
+impl Horizons {
+    /// Reads the horizons. They cover the commits that were read before this call.
+    pub(super) async fn read(root: &TableRoot) -> Result<Self> {
+        let mut horizons = Self::default();
+        for (number, (_, record)) in
+            read_records(root, &folder(root)?).await?.into_iter().enumerate()
+        {
+            let Record { job, sink, checkpoints } = record;
+            horizons.writers.entry(job).or_default().insert(sink, (number, checkpoints));
+        }
+        Ok(horizons)
+    }
+
+    /// Stores the horizon of a job's sink, or deletes it if it is empty.
+    pub(super) async fn record(
+        root: &TableRoot,
+        sink: OperatorId,
+        horizon: &Horizon,
+    ) -> Result<()> {
+        let path = folder(root)?.join(format!("{sink}-{}", horizon.job));
+        if horizon.checkpoints.is_empty() {
+            return root.delete(vec![path]).await;
+        }
+        let checkpoints = horizon.checkpoints.iter().map(|epoch| epoch.0).collect();
+        let (job, sink) = (horizon.job.as_str().to_owned(), sink.to_string());
+        write_record(root, &path, &Record { job, sink, checkpoints }).await
+    }
+
+    /// Returns the checkpoints of a job's sink, if it has stored any.
+    pub(super) fn checkpoints(&self, job: &str, sink: &str) -> Option<&BTreeSet<u64>> {
+        Some(&self.writers.get(job)?.get(sink)?.1)
+    }
+
+    /// Returns whether the author's job has stored a horizon. Release 0.1.0 stored none.
+    pub(super) fn knows(&self, author: &Author) -> bool {
+        self.checkpoints(&author.job, &author.sink).is_some()
+    }
+
+    /// Returns the fate of a commit.
+    pub(super) fn fate(&self, author: Option<&Author>) -> Fate {
+        let undoable = author.and_then(|author| {
+            let (writer, checkpoints) = self.writers.get(&author.job)?.get(&author.sink)?;
+            let after = if author.epoch > *checkpoints.last()? {
+                author.epoch - 1
+            } else {
+                *checkpoints.range(..author.epoch).next_back()?
+            };
+            Some(Fate::Undoable { writer: *writer, after })
+        });
+        undoable.unwrap_or(Fate::Settled)
+    }
+}
+
+fn folder(root: &TableRoot) -> Result<Path> {
+    join(&root.path, &format!("{FOLDER}/_horizons"))
+}
+
+/// Writes a JSON object with its version.
+pub(super) async fn write_record(
+    root: &TableRoot,
+    path: &Path,
+    record: &(impl Serialize + Sync),
+) -> Result<()> {
+    let mut json = json!(record);
+    json["version"] = VERSION.into();
+    let put = root.store.put(path, json.to_string().into()).await;
+    put.map(drop).map_err(|error| Error::storage(format!("write '{}'", root.display(path)), error))
+}
+
+/// Reads the records in a folder, except those that are deleted meanwhile.
+pub(super) async fn read_records<T: DeserializeOwned + Send>(
+    root: &TableRoot,
+    folder: &Path,
+) -> Result<Vec<(Path, T)>> {
+    let files = root.list(folder).await?.into_values();
+    let reads: Vec<_> = files.map(|file| read_record(root, file.location)).collect();
+    let found: Vec<_> = futures::stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+async fn read_record<T: DeserializeOwned>(
+    root: &TableRoot,
+    path: Path,
+) -> Result<Option<(Path, T)>> {
+    let Some(bytes) = root.get(&path).await? else { return Ok(None) };
+    let name = format!("the record '{}'", root.display(&path));
+    let malformed = |error| Error::Invalid(format!("{name} is malformed: {error}"));
+    let json: Value = serde_json::from_slice(&bytes).map_err(malformed)?;
+    check_version(&json, VERSION, &name)?;
+    Ok(Some((path, serde_json::from_value(json).map_err(malformed)?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connector::filesystem::testing::Table;
+    use crate::{Epoch, JobId};
+
+    #[tokio::test]
+    async fn commits_between_two_checkpoints_share_a_fate() {
+        let table = Table::csv();
+        let root = TableRoot::resolve("file:///t", &table.context().storage).unwrap();
+        let (sink, job) = (OperatorId(1), JobId::new("j"));
+        let mut horizon = Horizon { job, checkpoints: [2, 5, 6].map(Epoch).into() };
+        Horizons::record(&root, sink, &horizon).await.unwrap();
+        let author =
+            |epoch| Author { job: "j".into(), sink: sink.to_string(), generation: 1, epoch };
+        let horizons = Horizons::read(&root).await.unwrap();
+        let after = |epoch| match horizons.fate(Some(&author(epoch))) {
+            Fate::Settled => 0,
+            Fate::Undoable { after, .. } => after,
+        };
+        assert_eq!((1..=8).map(after).collect::<Vec<_>>(), [0, 0, 2, 2, 2, 5, 6, 7]);
+
+        horizon.checkpoints.clear();
+        Horizons::record(&root, sink, &horizon).await.unwrap();
+        assert_eq!(Horizons::read(&root).await.unwrap().fate(Some(&author(8))), Fate::Settled);
+        assert!(table.names().is_empty());
+    }
+}
