@@ -196,12 +196,12 @@ async fn of_five_masters_three_vote_once_one_is_removed() {
     quorum.settle(&["a", "b", "c", "d", "e"]).await;
     crate::interrupt(&quorum.running["e"]).await;
     quorum.running.remove("e").unwrap().wait().await.unwrap();
-    eventually("it is removed", async || {
-        quorum.run("masters remove e --data a").await.code.filter(|code| *code == 0)
-    })
-    .await;
-    let mut roles: Vec<_> =
-        quorum.rows("masters").await.into_iter().map(|row| row[1].clone()).collect();
+    // Until the leader has heard that it left, a removed master returns as a learner.
+    let rows = eventually("it is removed", async || {
+        quorum.run("masters remove e --data a").await;
+        Some(quorum.rows("masters").await).filter(|rows| rows.len() == 4)
+    });
+    let mut roles: Vec<_> = rows.await.into_iter().map(|row| row[1].clone()).collect();
     roles.sort();
     assert_eq!(roles, ["leader", "learner", "voter", "voter"]);
 }
