@@ -27,6 +27,7 @@ mod recovery;
 mod restarts;
 mod ring;
 mod ring_faults;
+mod script_catalog;
 mod scripts;
 mod statements;
 mod tables;

@@ -226,3 +226,19 @@ async fn jobs_fit_a_terminal_of_80_columns() {
     assert!(shown.contains("finished") && !shown.contains("record"), "{shown}");
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
 }
+
+#[tokio::test]
+async fn an_updating_result_is_a_table_that_is_redrawn() {
+    let place = slow();
+    let mut prompt = Prompt::start(place.path(), "");
+    prompt.shows("> ").await;
+    prompt.press("\\i slow.sql\r").await;
+    prompt.shows("table endless created").await;
+    prompt.press("SELECT COUNT(*) > 100 AS many FROM endless;\r").await;
+    // The cursor returns to the top of the last frame: its header, rule, row and footer.
+    prompt.shows("\u{1b}[4A").await;
+    prompt.shows(" true\r\n\u{1b}[K(1 row)").await;
+    prompt.press("\u{3}").await;
+    prompt.shows("cancelling").await;
+    assert!(!prompt.seen.contains("+U"), "{}", prompt.seen);
+}
