@@ -6,19 +6,33 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::{Map, Value};
 
-use super::timestamp;
+use super::{level, timestamp};
 use crate::record::{Level, Record, Text};
 
-/// The number of leading words that are searched for a level.
-const WORDS_OF_LEVEL: usize = 12;
+/// The usual names of the time, and then those of Python and journald.
+const TIME_FIELDS: [&[&str]; 2] =
+    [&["ts", "time", "timestamp", "@timestamp"], &["asctime", "__REALTIME_TIMESTAMP"]];
+/// The usual names of the message, and then those of journald and GELF.
+const MESSAGE_FIELDS: [&[&str]; 2] = [&["message", "msg"], &["MESSAGE", "short_message"]];
 
 /// RFC 5424, and RFC 3164 as files have it: mostly without a priority, and often with a full date.
-static SYSLOG: LazyLock<[Regex; 2]> = LazyLock::new(|| {
+/// The first layout that matches counts.
+static SYSLOG: LazyLock<[Regex; 5]> = LazyLock::new(|| {
+    let priority = r"<(?<priority>\d{1,3})>";
+    let ts = r"(?<ts>\w{3} +\d+ [\d:.]+|\d{4}-\S+)";
+    let tag = r"(?<program>[^\s:\[]+)(?:\[(?<pid>\d+)\])?:";
+    // Without a tag, a word of letters alone may as well be the first word of the message.
+    let host = r"(?<host>localhost|[A-Za-z][\w.-]*[\d.-][\w.-]*\w|[A-Za-z]+\d|\d+(?:\.\d+){3})";
     [
-        r"^<(?<priority>\d{1,3})>1 (?<ts>\S+) (?:-|(?<host>\S+)) (?:-|(?<program>\S+)) (?:-|(?<pid>\S+)) \S+ (?:-|(?<data>(?:\[(?:[^\]\\]|\\.)*\])+)) ?(?<message>.*)$",
-        r"^(?:<(?<priority>\d{1,3})>)?(?<ts>\w{3} +\d+ [\d:.]+|\d{4}-\S+) (?<host>\S+) (?<program>[^\s:\[]+)(?:\[(?<pid>\d+)\])?: ?(?<message>.*)$",
+        format!(
+            r"^{priority}1 (?<ts>\S+) (?:-|(?<host>\S+)) (?:-|(?<program>\S+)) (?:-|(?<pid>\S+)) \S+ (?:-|(?<data>(?:\[(?:[^\]\\]|\\.)*\])+)) ?(?<message>.*)$"
+        ),
+        format!(r"^(?:{priority} ?)?{ts} (?<host>\S*[^\s:]) {tag} ?(?<message>.*)$"),
+        format!(r"^(?:{priority} ?)?{ts} {tag}(?: |$)(?<message>.*)$"),
+        format!(r"^{priority} ?{ts}(?: {host})?(?: |$)(?<message>.*)$"),
+        format!(r"^{priority} ?(?:{tag} )?(?<message>.*)$"),
     ]
-    .map(|text| Regex::new(text).expect("the pattern is valid"))
+    .map(|text| Regex::new(&text).expect("the pattern is valid"))
 });
 
 static LOGFMT_PAIR: LazyLock<Regex> = LazyLock::new(|| {
@@ -68,20 +82,38 @@ impl LineFormat {
     /// time defaults to `now_us`.
     pub fn record(&self, line: &str, file: &str, now_us: i64) -> Record {
         let mut pairs = self.pairs(line).unwrap_or_default();
-        let time_names = ["ts", "time", "timestamp", "@timestamp"];
-        let time_us = take(&mut pairs, &time_names, |text| timestamp::parse(text, now_us));
+        let time = |text: &str| timestamp::parse(text, now_us);
+        let time_us = TIME_FIELDS.iter().find_map(|names| take(&mut pairs, names, time));
         let time_us = time_us.or_else(|| timestamp::leading(line, now_us)).unwrap_or(now_us);
-        let level = take(&mut pairs, &["level", "lvl", "severity"], |it| named(&it.to_uppercase()));
-        let priority: &[_] = if matches!(self, Self::Syslog) { &["priority"] } else { &[] };
-        let level = level.or_else(|| take(&mut pairs, priority, of_priority));
-        let message = take(&mut pairs, &["message", "msg"], |text| Some(text.to_owned()));
+        let level = self.take_level(&mut pairs);
+        let owned = |text: &str| Some(text.to_owned());
+        let message = MESSAGE_FIELDS.iter().find_map(|names| take(&mut pairs, names, owned));
         let message = message.as_deref().unwrap_or(line);
-        let level = level.or_else(|| in_words(message)).unwrap_or(Level::Info);
+        let level = level.or_else(|| level::in_words(message)).unwrap_or(Level::Info);
         let mut text = Text::new(format_args!("{message}"));
         for (name, value) in pairs {
             text.add(&name, format_args!("{value}"));
         }
         Record { time_us, level, target: file.to_owned().into(), text }
+    }
+
+    /// Removes and returns the level. A name wins over a number, whose scale depends on the library.
+    fn take_level(&self, pairs: &mut Pairs) -> Option<Level> {
+        let is_level = |name: &str| level::FIELDS.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let is_gelf = pairs.iter().any(|(name, _)| name == "short_message");
+        let is_severity = |name: &str| {
+            matches!(name, "PRIORITY" | "severity" | "syslog.severity")
+                || is_gelf && name == "level"
+        };
+        let priority: &[_] = if matches!(self, Self::Syslog) { &["priority"] } else { &[] };
+        let numbers = ["severityNumber", "SeverityNumber", "severity_number"];
+        take_if(pairs, is_level, level::named)
+            .or_else(|| nested_level(pairs))
+            .or_else(|| take(pairs, &["levelno"], level::of_python))
+            .or_else(|| take_if(pairs, is_level, level::of_pino))
+            .or_else(|| take_if(pairs, is_severity, level::of_severity))
+            .or_else(|| take(pairs, &numbers, level::of_open_telemetry))
+            .or_else(|| take(pairs, priority, level::of_priority))
     }
 
     fn pairs(&self, line: &str) -> Option<Pairs> {
@@ -115,36 +147,24 @@ fn groups(layout: &Regex, line: &str) -> Option<Pairs> {
 
 /// Removes and returns the first field that has one of `names` and a valid value.
 fn take<T>(pairs: &mut Pairs, names: &[&str], read: impl Fn(&str) -> Option<T>) -> Option<T> {
-    let mut named = pairs.iter().enumerate().filter(|(_, (name, _))| names.contains(&&**name));
+    take_if(pairs, |name| names.contains(&name), read)
+}
+
+fn take_if<T>(
+    pairs: &mut Pairs,
+    is_wanted: impl Fn(&str) -> bool,
+    read: impl Fn(&str) -> Option<T>,
+) -> Option<T> {
+    let mut named = pairs.iter().enumerate().filter(|(_, (name, _))| is_wanted(name));
     let (place, value) = named.find_map(|(place, (_, text))| Some((place, read(text)?)))?;
     pairs.remove(place);
     Some(value)
 }
 
-/// Parses a level name. The numbers are those of pino and Bunyan.
-fn named(word: &str) -> Option<Level> {
-    match word {
-        "PANIC" | "FATAL" | "CRITICAL" | "ERROR" | "50" | "60" => Some(Level::Error),
-        "WARN" | "WARNING" | "40" => Some(Level::Warn),
-        "INFO" | "NOTICE" | "30" => Some(Level::Info),
-        "DEBUG" | "20" => Some(Level::Debug),
-        "TRACE" | "10" => Some(Level::Trace),
-        _ => None,
-    }
-}
-
-fn in_words(line: &str) -> Option<Level> {
-    let words = line.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
-    words.take(WORDS_OF_LEVEL).find_map(named)
-}
-
-fn of_priority(digits: &str) -> Option<Level> {
-    Some(match digits.parse::<u8>().ok()? % 8 {
-        0..=3 => Level::Error,
-        4 => Level::Warn,
-        5 | 6 => Level::Info,
-        _ => Level::Debug,
-    })
+/// Returns the level in `"log": {"level": …}`, as the Elastic Common Schema nests it.
+fn nested_level(pairs: &Pairs) -> Option<Level> {
+    let (_, log) = pairs.iter().find(|(name, text)| name == "log" && text.starts_with('{'))?;
+    level::named(serde_json::from_str::<Value>(log).ok()?.get("level")?.as_str()?)
 }
 
 #[cfg(test)]
@@ -180,6 +200,59 @@ mod tests {
         let expected = |level| format!("3 {level} no host=h program=sshd pid=9");
         check("syslog", "1970-01-01T01:00:03+01:00 h sshd[9]: no", &expected("INFO"));
         check("syslog", "<34>1 1970-01-01T00:00:03Z h sshd 9 ID - no", &expected("ERROR"));
+    }
+
+    #[test]
+    fn levels_have_many_spellings() {
+        for (level, names) in [
+            ("ERROR", "emerg EMERGENCY alert crit Critical err Error fatal SEVERE 50 60"),
+            ("WARN", "warn Warning WRN 40"),
+            ("INFO", "notice info Informational 30"),
+            ("DEBUG", "debug dbg FINE 20"),
+            ("TRACE", "trace FINEST 10"),
+        ] {
+            for name in names.split(' ') {
+                check("logfmt", &format!("level={name} msg=a"), &format!("7 {level} a"));
+            }
+        }
+        check("text", "[core:crit] a", "7 ERROR [core:crit] a");
+        check("text", "kernel EMERG a", "7 ERROR kernel EMERG a");
+        check("text", "an alert is FINE", "7 INFO an alert is FINE");
+    }
+
+    #[test]
+    fn levels_are_found_in_the_fields_of_common_libraries() {
+        for (fields, expected) in [
+            (r#""log.level":"err""#, "ERROR a"),
+            (r#""log":{"level":"warn"}"#, r#"WARN a log={"level":"warn"}"#),
+            (r#""levelname":"INFO","level":20"#, "INFO a level=20"),
+            (r#""levelno":30"#, "WARN a"),
+            (r#""Level":"Error""#, "ERROR a"),
+            (r#""severity":4"#, "WARN a"),
+            (r#""severityNumber":17"#, "ERROR a"),
+            (r#""level":3"#, "INFO a level=3"),
+            (r#""priority":1"#, "INFO a priority=1"),
+        ] {
+            check("json", &format!(r#"{{"msg":"a",{fields}}}"#), &format!("7 {expected}"));
+        }
+        let journal = r#"{"PRIORITY":"3","MESSAGE":"a","__REALTIME_TIMESTAMP":"981173106000000"}"#;
+        check("json", journal, "981173106 ERROR a");
+        check("json", r#"{"short_message":"a","level":4}"#, "7 WARN a");
+    }
+
+    #[test]
+    fn syslog_lines_may_lack_parts() {
+        for (rest, expected) in [
+            ("su[9]: failed: no", "failed: no program=su pid=9"),
+            ("su: failed: no", "failed: no program=su"),
+            ("web1 disk is full", "disk is full host=web1"),
+            ("disk is full", "disk is full"),
+        ] {
+            let line = format!("<34>1970-01-01T00:00:03Z {rest}");
+            check("syslog", &line, &format!("3 ERROR {expected}"));
+        }
+        check("syslog", "<12>disk is full", "7 WARN disk is full");
+        check("syslog", "<15>su: a", "7 DEBUG a program=su");
     }
 
     #[test]

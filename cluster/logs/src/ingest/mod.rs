@@ -5,6 +5,7 @@ mod background;
 pub(crate) mod capture;
 pub(crate) mod follow;
 pub(crate) mod format;
+mod level;
 pub(crate) mod lines;
 pub(crate) mod queue;
 mod timestamp;
