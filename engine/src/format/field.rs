@@ -17,6 +17,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, Utc};
 
+use super::time_text::with_seconds;
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
@@ -76,6 +77,64 @@ pub(crate) fn parse_column<'a>(
         T::Timestamp(unit, zone) => timestamps(*unit, zone.as_ref(), fields, misfit),
         _ => return None,
     })
+}
+
+/// Like [`parse_column`], but an invalid field is [`repaired`] if possible.
+pub(crate) fn parse_repaired_column<'a>(
+    data_type: &DataType,
+    fields: impl Iterator<Item = Option<&'a str>>,
+    misfit: &mut impl FnMut(usize, &str),
+) -> Option<ArrayRef> {
+    if !(data_type.is_integer() || has_date(data_type)) {
+        return parse_column(data_type, fields, misfit);
+    }
+    let fields: Vec<_> = fields.collect();
+    // The repaired fields are concatenated. Each has its row and its range.
+    let (mut texts, mut repairs) = (String::new(), Vec::new());
+    let mut has_misfits = false;
+    let array = parse_column(data_type, fields.iter().copied(), &mut |row, text: &str| {
+        let begin = texts.len();
+        has_misfits = true;
+        if let Some(parts) = repaired(data_type, text.trim()) {
+            texts.extend(parts);
+            repairs.push((row, begin..texts.len()));
+        }
+    });
+    if !has_misfits {
+        return array;
+    }
+    let mut again: Vec<Option<&str>> = fields.clone();
+    for (row, range) in repairs {
+        again[row] = Some(&texts[range]);
+    }
+    parse_column(data_type, again.into_iter(), &mut |row, _: &str| {
+        misfit(row, fields[row].unwrap_or_default());
+    })
+}
+
+/// Returns the parts of the regular form of an integer such as `1.0`, or of a timestamp without
+/// seconds.
+pub(super) fn repaired<'a>(data_type: &DataType, text: &'a str) -> Option<[&'a str; 5]> {
+    if data_type.is_integer() {
+        // In many countries `1.000` is a thousand.
+        let may_be_grouped = |digits: &str| {
+            let number = digits.trim_start_matches(['+', '-']);
+            text.len() == digits.len() + 4 && number.len() <= 3 && !number.starts_with('0')
+        };
+        let digits = without_zero_fraction(text).filter(|digits| !may_be_grouped(digits))?;
+        return Some([digits, "", "", "", ""]);
+    }
+    with_seconds(text).filter(|_| has_date(data_type))
+}
+
+fn has_date(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Timestamp(..) | DataType::Date32)
+}
+
+/// Returns the part of a number before its point, if only zeros follow the point.
+pub(super) fn without_zero_fraction(text: &str) -> Option<&str> {
+    let (digits, fraction) = text.split_once('.')?;
+    (!fraction.is_empty() && fraction.bytes().all(|digit| digit == b'0')).then_some(digits)
 }
 
 fn timestamps<'a>(
@@ -251,6 +310,32 @@ mod tests {
             "1969-12-31 23:59:59",
             Some("1969-12-31T23:59:59"),
         );
+    }
+
+    #[test]
+    fn repairs_never_change_a_value() {
+        let check = |data_type: &DataType, text: &str, expected: &str| {
+            let mut misfit = None;
+            let fields = [None, Some(text)].into_iter();
+            let array = parse_repaired_column(data_type, fields, &mut |row, text: &str| {
+                misfit = Some(format!("{row}: {text}"));
+            });
+            let value = array_value_to_string(&array.unwrap(), 1).unwrap();
+            assert_eq!(misfit.unwrap_or(value), expected);
+        };
+        check(&DataType::Int64, " -1.00", "-1");
+        check(&DataType::Int64, "9007199254740993.0", "9007199254740993");
+        for text in ["1.5", "1.000", "1.2E+11", ".0", "1.0.0"] {
+            check(&DataType::Int64, text, &format!("1: {text}"));
+        }
+        check(&DataType::Int8, "128.0", "1: 128.0");
+        let millis = DataType::Timestamp(TimeUnit::Millisecond, None);
+        check(&millis, "2001-02-03 04:05", "2001-02-03T04:05:00");
+        check(&millis, "2001-02-03 4:05", "2001-02-03T04:05:00");
+        check(&millis, "2001-02-03T04:05+01:00", "2001-02-03T03:05:00");
+        check(&millis, "2001-02-03 04:65", "1: 2001-02-03 04:65");
+        check(&millis, "2001-02-03 04:05.5", "1: 2001-02-03 04:05.5");
+        check(&DataType::Time32(TimeUnit::Millisecond), "04:05", "04:05:00");
     }
 
     #[test]

@@ -1,4 +1,5 @@
 //! Formats timestamps as `2001-01-01 00:00:00.000`, with 6 or 9 fractional digits if needed.
+//! Completes timestamps that lack seconds.
 
 use std::sync::Arc;
 
@@ -17,6 +18,20 @@ pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> 
     let times = TimestampFormatter::new(*unit, zone.is_some());
     times.each_text(column, |text| texts.append_option(text))?;
     Ok(Arc::new(texts.finish()))
+}
+
+/// Returns the parts of a timestamp such as `2001-02-03 4:05Z` with two digits for the hour, and
+/// with seconds. Returns `None` unless it ends after the minutes or has a zone there.
+pub(super) fn with_seconds(text: &str) -> Option<[&str; 5]> {
+    let (date, time) = text.split_at_checked("2001-02-03 ".len())?;
+    let (padding, length) = match time.as_bytes() {
+        [_, b':', ..] => ("0", "4:05".len()),
+        [_, _, b':', ..] => ("", "04:05".len()),
+        _ => return None,
+    };
+    let (time, zone) = time.split_at_checked(length)?;
+    let lacks_seconds = zone.is_empty() || zone.starts_with(['Z', 'z', '+', '-', ' ']);
+    lacks_seconds.then_some([date, padding, time, ":00", zone])
 }
 
 /// Returns the number of units per second.
