@@ -6,7 +6,7 @@ mod input;
 mod listing;
 mod local;
 mod reserved;
-pub(crate) mod s3;
+pub mod s3;
 mod special;
 mod system;
 
@@ -22,6 +22,7 @@ pub use local::LocalStore;
 pub use reserved::{SYSTEM_DIRECTORIES, is_system_path};
 pub use system::{SystemRows, SystemScan, SystemTables};
 
+use self::s3::S3Store;
 use crate::{Error, Result};
 
 /// Maps URL schemes to object stores. Cheap to clone.
@@ -34,6 +35,8 @@ pub struct Storage {
     system: Option<Arc<dyn SystemTables>>,
     /// The checkpoint store and the directory of the state files, within a job.
     state: Option<(Arc<dyn ObjectStore>, Path)>,
+    /// S3 with the options of a table. Without it, the environment says how to reach S3.
+    s3: Option<S3Store>,
 }
 
 impl Storage {
@@ -69,6 +72,21 @@ impl Storage {
     #[must_use]
     pub fn with_state_directory(self, store: &Arc<dyn ObjectStore>, directory: Path) -> Self {
         Self { state: Some((Arc::clone(store), directory)), ..self }
+    }
+
+    /// Returns the storage as a table with these options sees it.
+    #[must_use]
+    pub fn for_table(&self, options: &BTreeMap<String, String>) -> Self {
+        Self { s3: Some(self.s3(options)), ..self.clone() }
+    }
+
+    /// Returns S3 as the `s3.*` entries of `options` reach it. They may refer to the secrets in this
+    /// storage.
+    #[must_use]
+    pub fn s3(&self, options: &s3::Options) -> S3Store {
+        let own = options.iter().filter(|(key, _)| key.starts_with("s3."));
+        let own = own.map(|(key, value)| (key.clone(), value.clone())).collect();
+        S3Store::new(own, Box::new(Self { stores: Arc::clone(&self.stores), ..Self::default() }))
     }
 
     /// Returns the checkpoint store and the directory of the job's state files.
@@ -107,13 +125,20 @@ impl Storage {
         let (scheme, path) = url
             .split_once("://")
             .ok_or_else(|| Error::Invalid(format!("path '{url}' has no scheme such as file://")))?;
-        let store = self.stores.get(scheme).ok_or_else(|| {
-            let known = self.stores.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            Error::Invalid(format!("path '{url}': unknown scheme '{scheme}'; use one of {known}"))
-        })?;
+        let store: Arc<dyn ObjectStore> = match self.stores.get(scheme) {
+            Some(store) => Arc::clone(store),
+            None if s3::SCHEMES.contains(&scheme) => {
+                Arc::new(self.s3.clone().unwrap_or_else(|| self.s3(&s3::Options::new())))
+            }
+            None => {
+                let known = self.stores.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+                let text = format!("path '{url}': unknown scheme '{scheme}'; use one of {known}");
+                return Err(Error::Invalid(text));
+            }
+        };
         let path = Path::parse(path.trim_matches('/'))
             .map_err(|error| Error::storage(format!("read the path '{url}'"), error.into()))?;
-        Ok((Arc::clone(store), path))
+        Ok((store, path))
     }
 }
 

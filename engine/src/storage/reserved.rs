@@ -21,7 +21,7 @@ pub fn is_system_path(path: &Path) -> bool {
             | (
                 Some("jobs"),
                 Some(_),
-                Some("_record" | "known" | "run" | "steps" | "stopped" | "submitted")
+                Some("_record" | "_s3" | "known" | "run" | "steps" | "stopped" | "submitted")
             )
     )
 }
@@ -37,6 +37,7 @@ mod tests {
             "catalog/default",
             "catalog/_secrets/kafka",
             "jobs/a/_record",
+            "jobs/a/_s3/location",
             "jobs/a/run",
             "jobs/a/stopped",
             "jobs/a/steps",

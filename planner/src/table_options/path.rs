@@ -1,5 +1,7 @@
 //! Conversion of an option that is a path to an absolute URL.
 
+use rainstorm_engine::storage::s3;
+
 /// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
 /// other path is a local file, relative to `base`.
 pub(crate) fn absolute_url(path: &str, base: &str) -> String {
@@ -10,6 +12,9 @@ pub(crate) fn absolute_url(path: &str, base: &str) -> String {
     let path = match scheme(path) {
         Some((_, rest)) if rest.starts_with("//") => return path.to_owned(),
         Some(("file", rest)) => rest,
+        Some((scheme, rest)) if s3::SCHEMES.contains(&scheme) => {
+            return format!("{scheme}://{}", rest.trim_start_matches('/'));
+        }
         Some((scheme, rest)) => return format!("{scheme}:///{}", rest.trim_start_matches('/')),
         None => path,
     };
@@ -42,18 +47,27 @@ pub(super) fn is_relative(path: &str) -> bool {
 }
 
 /// The supported URL schemes.
-const SCHEMES: [&str; 2] = ["file", "sdfs"];
+const SCHEMES: [&str; 3] = ["file", "s3", "sdfs"];
 
 /// Splits a path into its scheme and the rest. A file name may contain a colon too.
 fn scheme(path: &str) -> Option<(&str, &str)> {
     let (scheme, rest) = path.split_once(':')?;
     let is_name = scheme.starts_with(|first: char| first.is_ascii_alphabetic())
         && scheme.chars().all(|part| part.is_ascii_alphanumeric() || "+-.".contains(part));
-    (is_name && (rest.starts_with('/') || SCHEMES.contains(&scheme))).then_some((scheme, rest))
+    (is_name && (rest.starts_with('/') || ["file", "sdfs"].contains(&scheme)))
+        .then_some((scheme, rest))
 }
 
-/// Returns an error message if the scheme of a URL is not supported.
+/// Returns an error message if the scheme of a URL is not supported, or if it lacks its bucket.
 pub(super) fn wrong_scheme(url: &str) -> Option<String> {
+    if let Some(path) = s3::path_of(url) {
+        let bucket = path.split('/').next().unwrap_or_default();
+        let is_plain = |part: char| part.is_ascii_alphanumeric() || "-_.".contains(part);
+        // The URL is not quoted, because Hadoop allows keys before the bucket.
+        let message = "an S3 path has the form s3://bucket/key, and a bucket's name has only \
+                       letters, digits, '-', '_' and '.'";
+        return (bucket.is_empty() || !bucket.chars().all(is_plain)).then(|| message.to_owned());
+    }
     let (scheme, _) = url.split_once("://")?;
     let known = SCHEMES.join(", ");
     let wrong = !SCHEMES.contains(&scheme);
@@ -67,13 +81,15 @@ mod tests {
     use super::{absolute_url, is_relative, wrong_scheme};
 
     #[test]
-    fn files_are_local_or_of_the_cluster() {
+    fn files_are_local_in_the_cluster_or_on_s3() {
         assert_eq!(wrong_scheme("file:///x"), None);
         assert_eq!(wrong_scheme("sdfs:///x"), None);
-        let wrong = wrong_scheme("s3://x").expect("is wrong");
+        assert_eq!(wrong_scheme("s3a://x/*.csv"), None);
+        assert!(wrong_scheme("s3://").is_some() && wrong_scheme("s3://id:key@x/y").is_some());
+        let wrong = wrong_scheme("gs://x").expect("is wrong");
         assert_eq!(
             wrong,
-            "path 's3://x': unsupported scheme 's3'; the supported schemes are file, sdfs"
+            "path 'gs://x': unsupported scheme 'gs'; the supported schemes are file, s3, sdfs"
         );
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::pattern::Pattern;
 use super::table_root;
+use crate::storage::s3;
 
 /// Returns whether two tables may share files: one is in the other's directory, or matches its
 /// pattern.
@@ -24,6 +25,7 @@ struct Files<'a> {
 impl<'a> Files<'a> {
     fn at(url: &'a str) -> Self {
         let (scheme, path, pattern) = table_root::parts(url);
+        let scheme = if s3::SCHEMES.contains(&scheme) { "s3" } else { scheme };
         let segments = path.split('/').filter(|segment| !segment.is_empty());
         Self { scheme, folder: segments.map(str::to_owned).collect(), pattern }
     }
@@ -54,6 +56,7 @@ mod tests {
         check("file:///a%20b", "file:///a b", true);
         check("file:///a", "file:///ab", false);
         check("file:///a", "sdfs:///a", false);
+        check("s3://b/x", "s3a://b/x/y", true);
         check("sdfs:///a/x", "sdfs:///a/y", false);
     }
 

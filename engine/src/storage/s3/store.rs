@@ -1,0 +1,250 @@
+//! An object store over all buckets that one set of options reaches.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use chrono::SubsecRound as _;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{
+    CopyMode, CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt as _, PutMultipartOptions, PutOptions, PutPayload, PutResult,
+    Result,
+};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::access::{Access, Options, References};
+use super::bucket::Bucket;
+use super::failure::{permanent, transient};
+use crate::ErrorKind;
+
+/// The first segment of the paths of a qualified store. `Path::from("s3://bucket/key")` has it.
+pub const QUALIFIER: &str = "s3:";
+/// How long resolved secrets are used, and so how long a changed key takes to apply.
+const ACCESS_LIFETIME: Duration = Duration::from_secs(10);
+/// How many objects are deleted at once.
+const DELETES_AT_ONCE: usize = 16;
+
+/// An object store whose paths are `bucket/key`. Cheap to create and to clone: options are resolved
+/// at the first request, and the process shares its clients.
+///
+/// A rename is a copy and a deletion. There are no conditional copies.
+#[derive(Clone)]
+pub struct S3Store {
+    shared: Arc<Shared>,
+    is_qualified: bool,
+}
+
+struct Shared {
+    options: Options,
+    references: Box<dyn References>,
+    /// The resolved options, and when they expire.
+    access: Mutex<Option<(Access, Instant)>>,
+}
+
+/// A path, split at its bucket.
+struct Place {
+    bucket: Arc<Bucket>,
+    /// The path of the bucket itself.
+    root: Path,
+    key: Path,
+}
+
+impl S3Store {
+    pub(in crate::storage) fn new(options: Options, references: Box<dyn References>) -> Self {
+        let shared = Shared { options, references, access: Mutex::default() };
+        Self { shared: Arc::new(shared), is_qualified: false }
+    }
+
+    /// Returns the store with paths of the form `s3:/bucket/key`, which can be told from the paths
+    /// of other stores.
+    #[must_use]
+    pub fn qualified(self) -> Self {
+        Self { is_qualified: true, ..self }
+    }
+
+    /// Checks that an object could be written at `path`.
+    ///
+    /// # Errors
+    /// If the bucket is missing, denies writes or does not support conditional writes.
+    pub async fn check_writable(&self, path: &Path) -> Result<()> {
+        let place = self.object(path).await?;
+        place.bucket.check_writable(&place.key).await
+    }
+
+    async fn access(&self, bucket: &str) -> Result<Access> {
+        let mut cached = self.shared.access.lock().await;
+        if let Some((access, _)) = cached.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return Ok(access.clone());
+        }
+        let resolved = Access::resolve(&self.shared.options, &*self.shared.references).await;
+        let access = resolved.map_err(|error| {
+            let message = format!("cannot use bucket '{bucket}': {error}");
+            if error.kind() == ErrorKind::Invalid { permanent(message) } else { transient(message) }
+        })?;
+        *cached = Some((access.clone(), Instant::now() + ACCESS_LIFETIME));
+        Ok(access)
+    }
+
+    /// Returns the number of segments before a path's key.
+    fn depth(&self) -> usize {
+        1 + usize::from(self.is_qualified)
+    }
+
+    /// Splits a path. Returns `None` if it has no bucket.
+    async fn place(&self, path: &Path) -> Result<Option<Place>> {
+        let Some(name) = path.as_ref().split('/').nth(self.depth() - 1).filter(|it| !it.is_empty())
+        else {
+            return Ok(None);
+        };
+        let bucket = Bucket::open(self.access(name).await?, name)?;
+        let root = path.parts().take(self.depth()).collect();
+        Ok(Some(Place { bucket, root, key: path.parts().skip(self.depth()).collect() }))
+    }
+
+    /// Splits the path of an object.
+    async fn object(&self, path: &Path) -> Result<Place> {
+        let place = self.place(path).await?.filter(|place| !place.key.is_root());
+        place.ok_or_else(|| permanent("an S3 path has the form s3://bucket/key".to_owned()))
+    }
+
+    fn list_after(
+        &self,
+        prefix: Option<&Path>,
+        offset: Option<Path>,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        let (store, prefix) = (self.clone(), prefix.cloned().unwrap_or_default());
+        let list = async move {
+            let Some(Place { bucket, root, key }) = store.place(&prefix).await? else {
+                return Ok::<_, Error>(stream::empty().boxed());
+            };
+            let start: Option<Path> =
+                offset.as_ref().and_then(|it| Some(it.prefix_match(&root)?.collect()));
+            let objects = match start {
+                Some(start) => bucket.client.list_with_offset(Some(&key), &start),
+                None => bucket.client.list(Some(&key)),
+            };
+            let objects = objects
+                .map_ok(move |meta| below(&root, meta))
+                .try_filter(move |meta| {
+                    std::future::ready(offset.as_ref().is_none_or(|it| meta.location > *it))
+                })
+                .map_err(move |error| bucket.failed("list", &key, error));
+            Ok(objects.boxed())
+        };
+        stream::once(list).try_flatten().boxed()
+    }
+}
+
+/// Converts an object's metadata from its bucket to the store. Some services list a time or an etag
+/// in another form than they give for the object alone, which would look like a change.
+fn below(root: &Path, meta: ObjectMeta) -> ObjectMeta {
+    ObjectMeta {
+        location: root.parts().chain(meta.location.parts()).collect(),
+        last_modified: meta.last_modified.trunc_subsecs(0),
+        e_tag: meta.e_tag.map(|tag| if tag.ends_with('"') { tag } else { format!("\"{tag}\"") }),
+        // A listing has no versions.
+        version: None,
+        size: meta.size,
+    }
+}
+
+impl fmt::Debug for S3Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("S3Store")
+    }
+}
+
+impl fmt::Display for S3Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("S3")
+    }
+}
+
+#[async_trait]
+impl ObjectStore for S3Store {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let Place { bucket, key, .. } = self.object(location).await?;
+        Ok(PutResult { version: None, ..bucket.put(&key, payload, options).await? })
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        location: &Path,
+        options: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        let Place { bucket, key, .. } = self.object(location).await?;
+        bucket.upload(key, options).await
+    }
+
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        if location.parts().count() <= self.depth() {
+            let source = "a bucket is a directory".into();
+            return Err(Error::NotFound { path: location.to_string(), source });
+        }
+        let Place { bucket, root, key } = self.object(location).await?;
+        let found = bucket.get(&key, options).await?;
+        Ok(GetResult { meta: below(&root, found.meta), ..found })
+    }
+
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let store = self.clone();
+        let delete = move |location: Result<Path>| {
+            let store = store.clone();
+            async move {
+                let location = location?;
+                let Place { bucket, key, .. } = store.object(&location).await?;
+                let deleted = bucket.client.delete(&key).await;
+                deleted.map(|()| location).map_err(|error| bucket.failed("delete", &key, error))
+            }
+        };
+        locations.map(delete).buffered(DELETES_AT_ONCE).boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.list_after(prefix, None)
+    }
+
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.list_after(prefix, Some(offset.clone()))
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        let prefix = prefix.cloned().unwrap_or_default();
+        let Some(Place { bucket, root, key }) = self.place(&prefix).await? else {
+            return Ok(ListResult { common_prefixes: Vec::new(), objects: Vec::new() });
+        };
+        let listed = bucket.client.list_with_delimiter(Some(&key)).await;
+        let listed = listed.map_err(|error| bucket.failed("list", &key, error))?;
+        let prefixes = listed.common_prefixes.iter();
+        Ok(ListResult {
+            common_prefixes: prefixes.map(|it| root.parts().chain(it.parts()).collect()).collect(),
+            objects: listed.objects.into_iter().map(|meta| below(&root, meta)).collect(),
+        })
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        let (from, to) = (self.object(from).await?, self.object(to).await?);
+        if from.root != to.root || matches!(options.mode, CopyMode::Create) {
+            let source = "S3 cannot copy conditionally or between buckets".into();
+            return Err(Error::NotSupported { source });
+        }
+        to.bucket.copy(&from.key, &to.key).await
+    }
+}
