@@ -16,9 +16,11 @@ Examples:
   rainstorm fs tail -f /notes.txt
   rainstorm fs get -r '/output/2001-*' results
   rainstorm fs mv /output/old /archive/
+  rainstorm fs put flights.csv s3://bucket/input/
 
 Paths are the same as in sdfs:// URLs. Without --master, the command connects to the process that
-holds the data directory, or opens the directory itself if no process does.";
+holds the data directory, or opens the directory itself if no process does. put, get and ls also
+take s3:// URLs, with the endpoint and keys in the AWS_* environment variables.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = FS_EXAMPLES)]

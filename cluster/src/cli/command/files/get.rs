@@ -7,6 +7,7 @@ use std::path::{Path as LocalPath, PathBuf};
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt as _};
+use rainstorm_engine::storage::s3::shown;
 
 use super::each;
 use super::partial::Partial;
@@ -31,7 +32,7 @@ pub(super) async fn get(
     for path in paths {
         let name = path.filename().unwrap_or_default();
         let target = if into { local.join(name) } else { local.to_path_buf() };
-        let missing = || format!("file /{path} does not exist");
+        let missing = || format!("file {} does not exist", shown(path));
         for source in files_of(store, path, recursive, missing).await? {
             let below = source.prefix_match(path).into_iter().flatten();
             let target = below.fold(target.clone(), |place, part| place.join(part.as_ref()));
@@ -88,7 +89,7 @@ async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> R
 
 async fn copy(result: GetResult, mut write: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
     let bytes = result.range.end - result.range.start;
-    let mut meter = TransferProgress::new(format!("/{}", result.meta.location), Some(bytes));
+    let mut meter = TransferProgress::new(shown(&result.meta.location), Some(bytes));
     let mut pieces = result.into_stream();
     while let Some(piece) = pieces.try_next().await? {
         write(&piece)?;

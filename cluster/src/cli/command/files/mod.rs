@@ -1,4 +1,4 @@
-//! `rainstorm fs`: file operations on SDFS.
+//! `rainstorm fs`: file operations on SDFS, and transfers to and from S3.
 
 mod append;
 mod fsck;
@@ -14,8 +14,10 @@ mod tail;
 mod transfer;
 mod tree;
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path as LocalPath;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -25,6 +27,8 @@ use object_store::{GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreEx
 use rainstorm_base::data_directory::DataDirectory;
 use rainstorm_base::time::SystemClock;
 use rainstorm_engine::escape;
+use rainstorm_engine::storage::Storage;
+use rainstorm_engine::storage::s3::{path_of, shown};
 use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 
 use self::fsck::check;
@@ -46,6 +50,9 @@ pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
     let creates = matches!(fs.command, FsCommand::Put { .. } | FsCommand::Append { .. });
     let mut operation = context.interrupt.begin();
     let work = async {
+        if let Some(result) = Box::pin(run_on_s3(&fs.command)).await {
+            return result;
+        }
         let files = open(&fs.target, creates, context).await?;
         run(&files, fs, context).await
     };
@@ -157,17 +164,7 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Put { locals, path, recursive, create, force } => {
             put(store, &locals, &path, put::Options { recursive, create, force }).await
         }
-        FsCommand::Get { paths, recursive } => match paths.as_slice() {
-            [paths @ .., last] if !paths.is_empty() => {
-                let local = (last != "-").then_some(LocalPath::new(last));
-                let paths = expand_all(store, paths).await?;
-                match local {
-                    Some(local) => get(store, &paths, Some(local), recursive).await,
-                    None => each(&paths, async |path| cat(store, path).await).await,
-                }
-            }
-            paths => get(store, &expand_all(store, paths).await?, None, recursive).await,
-        },
+        FsCommand::Get { paths, recursive } => download(store, &paths, recursive).await,
         FsCommand::Cat { paths } => {
             each(&expand_all(store, &paths).await?, async |path| cat(store, path).await).await
         }
@@ -190,6 +187,72 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
             each(&expand_all(store, &paths).await?, async |path| stat(store, path).await).await
         }
     }
+}
+
+/// Runs `fs get`. If there are several arguments, the last is the destination.
+async fn download(store: &dyn ObjectStore, arguments: &[String], recursive: bool) -> Result<()> {
+    match arguments {
+        [paths @ .., last] if !paths.is_empty() => {
+            let local = (last != "-").then_some(LocalPath::new(last));
+            let paths = expand_all(store, paths).await?;
+            match local {
+                Some(local) => get(store, &paths, Some(local), recursive).await,
+                None => each(&paths, async |path| cat(store, path).await).await,
+            }
+        }
+        paths => get(store, &expand_all(store, paths).await?, None, recursive).await,
+    }
+}
+
+/// Runs a command whose paths are on S3, which needs no cluster. Returns `None` for any other.
+async fn run_on_s3(command: &FsCommand) -> Option<Result<()>> {
+    let store = &Storage::default().s3(&BTreeMap::new()).qualified();
+    let are_on_s3 = |paths: &[String]| {
+        !paths.is_empty() && paths.iter().all(|path| path_of(path).is_some_and(|it| !it.is_empty()))
+    };
+    Some(match command {
+        FsCommand::Put { locals, path, recursive, create, .. } if are_on_s3(from_ref(path)) => {
+            // S3 has no system data.
+            let options = put::Options { recursive: *recursive, create: *create, force: true };
+            put(store, locals, path, options).await
+        }
+        FsCommand::Get { paths, recursive } => match paths.as_slice() {
+            [_] if are_on_s3(paths) => download(store, paths, *recursive).await,
+            [sources @ .., last] if are_on_s3(sources) && path_of(last).is_none() => {
+                download(store, paths, *recursive).await
+            }
+            _ => return refusal(command),
+        },
+        FsCommand::Ls { paths, recursive, .. } if are_on_s3(paths) => {
+            each(paths, async |path| list(store, path, *recursive).await).await
+        }
+        _ => return refusal(command),
+    })
+}
+
+/// Refuses a command that has an S3 URL where it needs a path of the cluster or a local one.
+fn refusal(command: &FsCommand) -> Option<Result<()>> {
+    let paths: Vec<&String> = match command {
+        FsCommand::Ls { paths, .. }
+        | FsCommand::Get { paths, .. }
+        | FsCommand::Cat { paths }
+        | FsCommand::Rm { paths, .. }
+        | FsCommand::Stat { paths } => paths.iter().collect(),
+        FsCommand::Cp { paths, to, .. } | FsCommand::Mv { paths, to, .. } => {
+            paths.iter().chain([to]).collect()
+        }
+        FsCommand::Put { path, .. }
+        | FsCommand::Append { path, .. }
+        | FsCommand::Tail { path, .. }
+        | FsCommand::Tree { path }
+        | FsCommand::Du { path }
+        | FsCommand::Locate { path }
+        | FsCommand::Fsck { path } => vec![path],
+        FsCommand::Df { .. } | FsCommand::Cache { .. } => Vec::new(),
+    };
+    let text = "S3 URLs work only in `fs put LOCAL… s3://BUCKET/KEY`, `fs get s3://BUCKET/KEY… \
+                [LOCAL]` and `fs ls s3://BUCKET/KEY…`";
+    paths.iter().any(|path| path_of(path).is_some()).then(|| Err(CliError::new(text.to_owned())))
 }
 
 /// Runs `work` on each item. A failure is reported and does not stop the remaining items.
@@ -224,7 +287,9 @@ async fn list(store: &dyn ObjectStore, text: &str, recursive: bool) -> Result<()
     let mut lines = Vec::new();
     for path in &paths {
         match entry(store, path).await? {
-            None => return Err(CliError::new(format!("no such file or directory: /{path}"))),
+            None => {
+                return Err(CliError::new(format!("no such file or directory: {}", shown(path))));
+            }
             Some(Entry::File(meta)) => lines.push(file_line(&meta)),
             Some(Entry::Directory) if recursive => {
                 let files = store.list(Some(path)).try_collect::<Vec<_>>().await?;
@@ -244,12 +309,12 @@ async fn list(store: &dyn ObjectStore, text: &str, recursive: bool) -> Result<()
 }
 
 fn directory_line(path: &Path) -> (String, String) {
-    (path.to_string(), format!("{:>38}  /{path}/\n", ""))
+    (path.to_string(), format!("{:>38}  {}/\n", "", shown(path)))
 }
 
 fn file_line(meta: &ObjectMeta) -> (String, String) {
     let time = meta.last_modified.format("%Y-%m-%d %H:%M:%S%.3f");
-    (meta.location.to_string(), format!("{:>13}  {time}  /{}\n", meta.size, meta.location))
+    (meta.location.to_string(), format!("{:>13}  {time}  {}\n", meta.size, shown(&meta.location)))
 }
 
 async fn cat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
@@ -272,8 +337,8 @@ async fn stat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
     let GetResult { meta, attributes, .. } = store.get_opts(&path, options).await?;
     let time = meta.last_modified.format("%Y-%m-%d %H:%M:%S%.3f");
     let mut lines = format!(
-        "path      /{}\nsize      {}\nmodified  {time}\netag      {}\n",
-        meta.location,
+        "path      {}\nsize      {}\nmodified  {time}\netag      {}\n",
+        shown(&meta.location),
         meta.size,
         meta.e_tag.unwrap_or_default()
     );
@@ -286,8 +351,6 @@ async fn stat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::slice::from_ref;
-
     use object_store::memory::InMemory;
 
     use super::paths::parse;

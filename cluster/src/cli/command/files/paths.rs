@@ -6,10 +6,11 @@ use futures::stream::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use rainstorm_engine::connector::filesystem::Pattern;
+use rainstorm_engine::storage::s3::{QUALIFIER, path_of, shown};
 
 use crate::cli::error::{CliError, Result};
 
-/// Parses a path: /a/b, a/b or sdfs:///a/b.
+/// Parses a path: /a/b, a/b, sdfs:///a/b or s3://a/b.
 pub(super) fn parse(path: &str) -> Result<Path> {
     Path::parse(inner(path))
         .map_err(|error| CliError::failed(format!("invalid path '{path}'"), &error))
@@ -20,8 +21,11 @@ pub(super) fn child(path: &Path, name: &str) -> Result<Path> {
     parse(&format!("/{path}/{name}"))
 }
 
-fn inner(path: &str) -> &str {
-    path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/')
+fn inner(path: &str) -> String {
+    match path_of(path) {
+        Some(path) => format!("{QUALIFIER}/{path}"),
+        None => path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/').to_owned(),
+    }
 }
 
 /// Expands a pattern into files and directories. A path without wildcards is returned unchecked.
@@ -29,7 +33,7 @@ fn inner(path: &str) -> &str {
 /// # Errors
 /// If a pattern matches nothing.
 pub(super) async fn expand(store: &dyn ObjectStore, text: &str) -> Result<Vec<Path>> {
-    let (folder, Some(pattern)) = Pattern::split(inner(text)) else {
+    let (folder, Some(pattern)) = Pattern::split(&inner(text)) else {
         return Ok(vec![parse(text)?]);
     };
     if let Ok(literal) = parse(text)
@@ -86,8 +90,8 @@ pub(super) async fn entry(store: &dyn ObjectStore, path: &Path) -> Result<Option
 pub(super) async fn file(store: &dyn ObjectStore, path: &Path) -> Result<ObjectMeta> {
     match entry(store, path).await? {
         Some(Entry::File(meta)) => Ok(meta),
-        Some(Entry::Directory) => Err(CliError::new(format!("/{path} is a directory"))),
-        None => Err(CliError::new(format!("file /{path} does not exist"))),
+        Some(Entry::Directory) => Err(CliError::new(format!("{} is a directory", shown(path)))),
+        None => Err(CliError::new(format!("file {} does not exist", shown(path)))),
     }
 }
 
@@ -97,14 +101,19 @@ pub(super) async fn check_places(store: &dyn ObjectStore, paths: &[&Path]) -> Re
     let mut parents = BTreeSet::new();
     for path in paths {
         if is_directory(store, path).await? {
-            return Err(CliError::new(format!("/{path} is a directory")));
+            return Err(CliError::new(format!("{} is a directory", shown(path))));
         }
         let depths = 1..path.parts().count();
         parents.extend(depths.map(|depth| path.parts().take(depth).collect::<Path>()));
     }
     for parent in parents {
         match store.head(&parent).await {
-            Ok(_) => return Err(CliError::new(format!("/{parent} is a file, not a directory"))),
+            Ok(_) => {
+                return Err(CliError::new(format!(
+                    "{} is a file, not a directory",
+                    shown(&parent)
+                )));
+            }
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -7,6 +7,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::storage::s3::{QUALIFIER, shown};
 use rainstorm_sdfs::UPLOADS;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -21,6 +22,11 @@ use crate::cli::progress::TransferProgress;
 const STDIN: &str = "-";
 /// The size of one part of an upload.
 const PART_BYTES: usize = 4 << 20;
+/// The same on S3, which needs at least 5 MiB, and takes at most 10,000 parts.
+const S3_PART_BYTES: u64 = 8 << 20;
+const S3_PARTS_MAX: u64 = 10_000;
+/// The size from which `--create` is refused on S3, where only a single request can be conditional.
+const S3_CREATE_BYTES: usize = 256 << 20;
 /// The maximum number of parts in flight.
 const PARTS_AHEAD: usize = 4;
 
@@ -136,16 +142,25 @@ async fn upload(
     size: Option<u64>,
     create: bool,
 ) -> Result<()> {
-    let first = read_part(&mut input).await?;
-    if first.len() < PART_BYTES {
+    let is_on_s3 = path.prefix_matches(&Path::from(QUALIFIER));
+    let part_bytes = match (is_on_s3, create) {
+        (false, _) => PART_BYTES,
+        (true, false) => S3_PART_BYTES.max(size.unwrap_or(0).div_ceil(S3_PARTS_MAX)) as usize,
+        (true, true) => S3_CREATE_BYTES,
+    };
+    let first = read_part(&mut input, part_bytes).await?;
+    if first.len() < part_bytes {
         let mode = if create { PutMode::Create } else { PutMode::Overwrite };
         store.put_opts(path, first.into(), PutOptions::from(mode)).await?;
         return Ok(());
     }
+    if is_on_s3 && create {
+        return Err(CliError::new("on S3, --create needs a file below 256 MiB".to_owned()));
+    }
     // A multipart upload cannot be conditional, but a rename can.
     let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
     let mut target = store.put_multipart(aside.as_ref().unwrap_or(path)).await?;
-    let meter = TransferProgress::new(format!("/{path}"), size);
+    let meter = TransferProgress::new(shown(path), size);
     if let Err(error) = upload_parts(&mut *target, first, input, meter).await {
         // If the abort fails, garbage collection removes the uploaded parts.
         let _ = target.abort().await;
@@ -167,8 +182,9 @@ async fn upload_parts(
     input: impl AsyncRead + Unpin,
     mut meter: TransferProgress,
 ) -> Result<()> {
-    let rest = stream::try_unfold(input, |mut input| async {
-        let part = read_part(&mut input).await?;
+    let part_bytes = first.len();
+    let rest = stream::try_unfold(input, |mut input| async move {
+        let part = read_part(&mut input, part_bytes).await?;
         Ok::<_, CliError>((!part.is_empty()).then_some((part, input)))
     });
     let puts = stream::iter([Ok(first)]).chain(rest).map_ok(|part| {
@@ -179,9 +195,9 @@ async fn upload_parts(
 }
 
 /// Reads a full part, or the rest of the input.
-async fn read_part(input: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>> {
-    let mut part = Vec::with_capacity(PART_BYTES);
-    let read = input.take(PART_BYTES as u64).read_to_end(&mut part).await;
+async fn read_part(input: &mut (impl AsyncRead + Unpin), part_bytes: usize) -> Result<Vec<u8>> {
+    let mut part = Vec::with_capacity(part_bytes);
+    let read = input.take(part_bytes as u64).read_to_end(&mut part).await;
     read.map_err(|error| CliError::io("cannot read the local file", error))?;
     Ok(part)
 }
