@@ -30,7 +30,7 @@ pub use self::checkpoint::manifest::{
 };
 pub use self::checkpoint::outline::Outline;
 pub use self::checkpoint::store::{CheckpointStore, HeldHead};
-pub use self::checkpoint::{Kept, RestorePoint};
+pub use self::checkpoint::{Kept, RestorePoint, location};
 pub use self::manager::message::{
     Adopted, Deployment, Effect, Failure, Homes, JobConfig, Message, PlannedGraph, Prepared,
     Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,

@@ -30,9 +30,10 @@ const fn only(
     FlinkKey { name, accepted, reason, help }
 }
 
-const CHECKPOINTS: &str = "checkpoints are aligned, run one at a time and are stored in SDFS";
+const CHECKPOINTS: &str =
+    "checkpoints are aligned, run one at a time and are stored with the savepoints";
 const BATCHED: &str = "changes are always batched; see 'execution.buffer-timeout'";
-const STATE: &str = "state is kept in memory and checkpointed to SDFS";
+const STATE: &str = "state is kept in memory and checkpointed to SDFS or S3";
 const OPERATORS: &str = "operators have no such option";
 const PROCESSES: &str = "nodes are configured by their own options";
 const SHOWN: &str = "--format controls how rows are shown";
@@ -46,7 +47,6 @@ pub(super) static KEYS: &[FlinkKey] = &[
     only("execution.attached", &["true"], "a script waits for its queries", "use rainstorm submit"),
     any("execution.checkpointing.aligned-checkpoint-timeout", CHECKPOINTS),
     any("execution.checkpointing.checkpoints-after-tasks-finish", CHECKPOINTS),
-    any("execution.checkpointing.dir", CHECKPOINTS),
     any("execution.checkpointing.externalized-checkpoint-retention", CHECKPOINTS),
     any("execution.checkpointing.file-merging", CHECKPOINTS),
     any("execution.checkpointing.incremental", CHECKPOINTS),

@@ -25,11 +25,14 @@ pub(super) enum Kind {
     OneOf(&'static [&'static str]),
     /// A region of the IANA database, or an offset from UTC.
     TimeZone,
+    /// A reference to a secret. Settings are shown and stored, so they never hold the secret itself.
+    Reference,
 }
 
 /// The maximum number of subtasks per stage.
 pub(crate) const PARALLELISM_MAX: u64 = 256;
 
+pub(super) const CHECKPOINT_DIRECTORY: &str = "execution.checkpointing.dir";
 pub(super) const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
 pub(super) const BUFFER_TIMEOUT: &str = "execution.buffer-timeout";
 pub(super) const PARALLELISM: &str = "parallelism.default";
@@ -68,6 +71,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "5 ms",
         kind: Kind::Duration,
         description: "maximum time that rows wait for their batch to fill before they are sent",
+    },
+    Key {
+        name: CHECKPOINT_DIRECTORY,
+        default: "",
+        kind: Kind::String,
+        description: "s3:// directory for checkpoints and savepoints; otherwise they are kept in SDFS",
     },
     Key {
         name: CHECKPOINT_INTERVAL,
@@ -182,6 +191,48 @@ pub(super) const KEYS: &[Key] = &[
             "disable",
         ]),
         description: "how a job restarts after a transient failure, such as a lost worker",
+    },
+    Key {
+        name: "s3.access-key",
+        default: "",
+        kind: Kind::Reference,
+        description: "access key for checkpoints on S3; unset: AWS_ACCESS_KEY_ID",
+    },
+    Key {
+        name: "s3.endpoint",
+        default: "",
+        kind: Kind::String,
+        description: "URL of the S3 service for checkpoints; unset: AWS_ENDPOINT_URL",
+    },
+    Key {
+        name: "s3.instance-credentials",
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether checkpoints on S3 use the role of each node",
+    },
+    Key {
+        name: "s3.path.style.access",
+        default: "",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether the bucket is in the path of URLs; unset: if an endpoint is set",
+    },
+    Key {
+        name: "s3.region",
+        default: "",
+        kind: Kind::String,
+        description: "region of the bucket for checkpoints; unset: AWS_REGION",
+    },
+    Key {
+        name: "s3.secret-key",
+        default: "",
+        kind: Kind::Reference,
+        description: "secret key for checkpoints on S3; unset: AWS_SECRET_ACCESS_KEY",
+    },
+    Key {
+        name: "s3.session-token",
+        default: "",
+        kind: Kind::Reference,
+        description: "token of temporary keys for checkpoints on S3",
     },
     Key {
         name: MEMORY_BUDGET,

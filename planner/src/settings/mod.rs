@@ -3,6 +3,7 @@
 //! `keys` declares each setting once, and `flink` lists the Flink keys that are accepted without
 //! effect. `docs/settings.md` is generated from both.
 
+mod checkpoints;
 mod flink;
 mod keys;
 
@@ -13,6 +14,7 @@ use rainstorm_base::units;
 pub use rainstorm_base::units::parse_size as parse_memory;
 use rainstorm_engine::graph::{JobSettings, RestartStrategy};
 use rainstorm_engine::memory::NO_JOB_LIMIT;
+use rainstorm_engine::secret::without_references;
 use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_engine::time::Zone;
 use sqlparser::tokenizer::Span;
@@ -90,6 +92,9 @@ impl Settings {
     /// # Errors
     /// If the key is unknown or the value is invalid.
     pub fn set(&mut self, key: &str, value: &str) -> Result<SetOutcome, InvalidSetting> {
+        if let Some(outcome) = self.set_checkpoint_directory(key, value.trim()) {
+            return outcome;
+        }
         if let Some(accepted) = flink::accept(key, value) {
             return accepted.map(SetOutcome::MakesNoDifference);
         }
@@ -108,7 +113,10 @@ impl Settings {
             return Ok(SetOutcome::Holds(format!("{} set to its default", key.name)));
         }
         if let Err(expected) = key.kind.check(value) {
-            let message = format!("setting '{}' takes {expected}, not '{value}'", key.name);
+            let message = match key.kind {
+                Kind::Reference => format!("setting '{}' takes {expected}", key.name),
+                _ => format!("setting '{}' takes {expected}, not '{value}'", key.name),
+            };
             return Err(InvalidSetting { message, help: key.kind.help(value) });
         }
         self.values.insert(key.name, value.to_owned());
@@ -120,6 +128,9 @@ impl Settings {
     /// # Errors
     /// If the key is unknown.
     pub fn reset(&mut self, key: &str) -> Result<(), InvalidSetting> {
+        if checkpoints::names_directory(key) {
+            self.values.remove(keys::CHECKPOINT_DIRECTORY);
+        }
         if flink::is_known(key) {
             return Ok(());
         }
@@ -313,6 +324,7 @@ impl Kind {
             Self::Factor => parse_factor(value).is_some(),
             Self::OneOf(values) => values.iter().any(|known| known.eq_ignore_ascii_case(value)),
             Self::TimeZone => parse_zone(value).is_some(),
+            Self::Reference => without_references(value).is_empty(),
         };
         if valid { Ok(()) } else { Err(self.expected()) }
     }
@@ -326,6 +338,7 @@ impl Kind {
             Self::Factor => "a number from 1 to 100".to_owned(),
             Self::OneOf(values) => values.join(" or "),
             Self::TimeZone => "a time zone such as 'Europe/Berlin' or '+02:00'".to_owned(),
+            Self::Reference => "a reference such as '{{secret:NAME}}' or '{{env:NAME}}'".to_owned(),
         }
     }
 

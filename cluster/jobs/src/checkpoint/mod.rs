@@ -4,7 +4,9 @@
 //! - [`outline`]: the description of the query that a manifest records
 //! - [`migration`]: manifests of earlier releases
 //! - [`store`]: reads and writes these objects, and collects garbage
+//! - [`location`]: whether a script keeps them in SDFS or on S3
 
+pub mod location;
 pub(crate) mod manifest;
 pub(crate) mod migration;
 pub(crate) mod outline;

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::{Epoch, Error, ErrorKind, Result};
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 
-use super::store::{JobRecords, directory};
+use super::store::JobRecords;
+use crate::checkpoint::location::{directories_in, steps_of, stores_in};
 use crate::checkpoint::manifest::Head;
 use crate::checkpoint::store::CheckpointStore;
 
@@ -29,7 +31,8 @@ impl JobRecords {
         let Some(submission) = record.active_submission().cloned() else { return Ok(None) };
         let finished = record.last_run.unwrap_or_default().finished;
         let mut has_checkpoint = false;
-        for step in self.steps(name).await? {
+        let steps = steps_of(&*self.files, name).await?;
+        for step in directories_in(&*self.files, &steps).await? {
             let number = step.filename().and_then(|number| number.parse::<usize>().ok());
             let store = CheckpointStore::new(Arc::clone(&self.files), step, writer);
             let Some(held) = store.head().await? else { continue };
@@ -58,22 +61,28 @@ impl JobRecords {
         restore: Restore,
         writer: &str,
     ) -> Result<Vec<Semantics>> {
+        let steps = steps_of(&*self.files, name).await?;
+        Self::semantics_at(&self.files, &steps, restore, writer).await
+    }
+
+    /// Returns the same as [`semantics`](Self::semantics) for any `steps` directory.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn semantics_at(
+        files: &Arc<dyn ObjectStore>,
+        steps: &Path,
+        restore: Restore,
+        writer: &str,
+    ) -> Result<Vec<Semantics>> {
         let mut found = Vec::new();
-        for step in self.steps(name).await? {
-            let store = CheckpointStore::new(Arc::clone(&self.files), step, writer);
+        for store in stores_in(files, steps, writer).await? {
             match semantics_in(&store, restore).await {
                 Err(Error::Restore { .. }) => {}
                 read => found.extend(read?),
             }
         }
         Ok(found)
-    }
-
-    /// Returns the directories of a script's checkpoint stores.
-    async fn steps(&self, name: &str) -> Result<Vec<Path>> {
-        let steps = directory(name).join("steps");
-        let listed = self.files.list_with_delimiter(Some(&steps)).await;
-        Ok(listed.map_err(|error| Error::storage(format!("list {steps}"), error))?.common_prefixes)
     }
 }
 

@@ -12,6 +12,7 @@ use rainstorm_proto::client::Job;
 use rainstorm_proto::state::JobState;
 
 use super::{DesiredState, FORMAT, JobRecord, migration};
+use crate::checkpoint::location::remove_from_s3;
 use crate::json;
 
 const RECORD_FORMAT: Format = Format::new("job record", FORMAT as u32);
@@ -153,7 +154,8 @@ impl JobRecords {
         // In this order, an interrupted removal cannot resume a script without its checkpoints.
         let old_files = self.delete(name, migration::is_old_file).await?;
         let record = self.delete(name, |file| file == RECORD).await?;
-        Ok(old_files + record + self.delete(name, |_| true).await?)
+        let on_s3 = remove_from_s3(&*self.files, name).await?;
+        Ok(old_files + record + on_s3 + self.delete(name, |_| true).await?)
     }
 
     /// Deletes the files of a name whose relative paths match `is_selected`.

@@ -7,6 +7,7 @@ use object_store::ObjectStore;
 use rainstorm_engine::Result;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::storage::{LocalStore, Storage};
+use rainstorm_jobs::location::CheckpointFiles;
 
 use crate::context::Context;
 use crate::monitor::ClusterTables;
@@ -26,20 +27,26 @@ impl Context {
         Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
     }
 
+    /// Returns SDFS together with the checkpoint directories on S3.
+    pub(super) fn checkpoint_files(&self, connectors: &ConnectorContext) -> Arc<dyn ObjectStore> {
+        Arc::new(CheckpointFiles::new(Arc::clone(&self.files), connectors.storage.clone()))
+    }
+
     /// Returns the part of the context that a master uses.
     ///
     /// # Errors
     /// As [`connectors`](Self::connectors).
     pub(super) fn for_master(&self) -> Result<rainstorm_master::context::Context> {
+        let connectors = self.connectors()?;
         Ok(rainstorm_master::context::Context {
             address: self.address.clone(),
             writer: self.writer(),
             caller: self.caller.clone(),
             members: Arc::clone(&self.members),
             clock: Arc::clone(&self.clock),
-            files: Arc::clone(&self.files),
+            files: self.checkpoint_files(&connectors),
             records: self.records.clone(),
-            connectors: self.connectors()?,
+            connectors,
         })
     }
 }

@@ -22,11 +22,12 @@ impl WorkerRole {
     /// `Io` if threads cannot be started.
     pub(super) fn new(context: &Context, slots: usize) -> Result<Self> {
         let master = GrpcMaster::new(context.leader.clone());
+        let connectors = context.connectors()?;
         let config = WorkerConfig {
             id: context.name.clone(),
             slots,
-            state: Arc::clone(&context.files),
-            connectors: context.connectors()?,
+            state: context.checkpoint_files(&connectors),
+            connectors,
             functions: codec::functions(&context.clock),
             caller: context.caller.clone(),
         };

@@ -23,6 +23,7 @@ fn settings() -> Vec<String> {
             Kind::Number { min, max } => format!("integer, {min} to {max}"),
             Kind::Factor => "number, 1 to 100".to_owned(),
             Kind::OneOf(values) => code(values),
+            Kind::Reference => "reference".to_owned(),
             Kind::TimeZone => "time zone".to_owned(),
         };
         let default =

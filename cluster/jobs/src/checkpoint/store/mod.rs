@@ -174,6 +174,18 @@ impl CheckpointStore {
         self.replace(Some(&current), head).await.map(drop)
     }
 
+    /// Fences the leader that holds `head`, and lets a leader of any term claim the job.
+    pub(super) async fn reset_term(&self) -> Result<()> {
+        while let Some(held) = self.head().await?.filter(|held| held.head.leader_epoch > 0) {
+            match self.replace(Some(&held), Head { leader_epoch: 0, ..held.head.clone() }).await {
+                // With `Invalid`, that leader committed a checkpoint first.
+                Ok(_) | Err(Error::Invalid(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     /// Commits a checkpoint whose manifest has been written, by naming it in `head`. This succeeds
     /// if the caller still owns `head`, and is idempotent. Checkpoints beyond the retained number
     /// are dropped, oldest first.
