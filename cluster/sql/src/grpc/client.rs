@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::Stream;
 use object_store::path::Path;
 use prost::Message as _;
+use rainstorm_engine::storage::s3;
 use rainstorm_jobs::{CheckpointStore, JobState, Message, WorkerId};
 use rainstorm_membership::{Member, Role};
 use rainstorm_proto::client::client_server::Client as ClientService;
@@ -47,6 +48,9 @@ fn no_job(name: &str) -> Status {
 /// Splits the path of a savepoint into the directory of its checkpoint store and its file name.
 fn savepoint_of(path: &str) -> Option<(Path, String)> {
     let (directory, name) = path.rsplit_once("/manifests/")?;
+    if s3::path_of(directory).is_some() {
+        return Some((Path::from(directory), name.to_owned()));
+    }
     let directory = Path::parse(directory).ok()?;
     directory.as_ref().starts_with("jobs/").then(|| (directory, name.to_owned()))
 }
@@ -136,7 +140,7 @@ impl ClientService for ClientApi {
             .ok_or_else(|| no_job(&job_id))?;
         let saved = job.save().await;
         let path = saved.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        Ok(Response::new(SavepointReply { path }))
+        Ok(Response::new(SavepointReply { path: s3::shown(&Path::from(path)) }))
     }
 
     async fn remove_savepoint(

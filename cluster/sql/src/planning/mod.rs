@@ -14,6 +14,7 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::Zone;
 use rainstorm_jobs::Failure;
+use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
@@ -54,6 +55,8 @@ pub(crate) struct Planned {
     pub(crate) settings: BTreeMap<String, String>,
     /// What it took from the catalog and from files.
     pub(crate) definitions: Definitions,
+    /// The settings after the script that say where its checkpoints are kept.
+    pub(crate) checkpoint_storage: BTreeMap<String, String>,
     /// The inputs for planning it at another parallelism.
     pub(crate) replan_inputs: Arc<ReplanInputs>,
 }
@@ -127,6 +130,7 @@ pub(crate) struct ScriptPlanner {
     clock: ClockRef,
     pub(crate) catalog: SharedCatalog,
     pub(crate) sessions: Sessions,
+    pub(crate) locations: Locations,
     workers: Workers,
     files: Arc<dyn ObjectStore>,
     /// The name under which this master opens checkpoint stores.
@@ -140,6 +144,7 @@ impl ScriptPlanner {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
             sessions: Sessions::default(),
             clock: Arc::clone(&node.clock),
+            locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
             writer: node.writer.clone(),
             planner,
@@ -241,6 +246,7 @@ impl ScriptPlanner {
         let (steps, timeouts): (Vec<_>, _) =
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
+        let checkpoint_storage = session.settings.checkpoint_storage();
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             if session.settings.get(key).is_ok_and(|now| now == value) {
                 // The setting belongs to the restored job, not to the session.
@@ -273,6 +279,7 @@ impl ScriptPlanner {
             zones,
             job_name,
             settings,
+            checkpoint_storage,
             replan_inputs,
         })
     }

@@ -5,7 +5,9 @@
 //! graph changes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use object_store::ObjectStore;
 use rainstorm_base::format::Format;
 use rainstorm_engine::Error;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
@@ -97,7 +99,9 @@ impl ScriptPlanner {
         first: Option<&Planned>,
         resumed: Option<&str>,
     ) -> Result<Started, Stop> {
+        let storage = first.map(|it| it.checkpoint_storage.clone()).unwrap_or_default();
         let Some(restore) = request.restore else {
+            self.locations.connect(&request.from, &storage).await?;
             return match read_savepoint(&*self.files, &request.from).await {
                 Ok(saved) => Ok(Started {
                     settings: inherited(saved.semantics, first),
@@ -120,7 +124,14 @@ impl ScriptPlanner {
         let definitions = record.definitions().clone();
         let settings = record.last_run.unwrap_or_default().settings;
         // A checkpoint with an older version than another is left from an abandoned run.
-        let recorded = records.semantics(&name, restore, &self.writer).await?;
+        let mut recorded = records.semantics(&name, restore, &self.writer).await?;
+        if recorded.is_empty()
+            && let Some((store, steps)) = self.locations.requested(&name, &storage)
+        {
+            // Another cluster may have run the job.
+            let store: Arc<dyn ObjectStore> = Arc::new(store);
+            recorded = JobRecords::semantics_at(&store, &steps, restore, &self.writer).await?;
+        }
         let version = recorded.iter().map(|it| it.version).max().unwrap_or_default();
         Ok(Started { settings, version: known(version, &name)?, definitions })
     }

@@ -46,8 +46,10 @@ impl ScriptRun {
         if plans.iter().any(|plan| is_durable(plan)) {
             let timeout = self.scripts.node.clock.sleep(CLAIM_TIMEOUT);
             self.claim = Some(self.scripts.jobs.claim(&self.name, &self.job_ids, timeout).await?);
+            self.choose_location().await?;
         }
         self.find_restore_points(&plans).await?;
+        self.claim_location().await?;
         if self.claim.is_some() && self.named && !self.detached {
             // It replaces a suspended script of its name, which the next leader must not resume.
             self.scripts.node.job_records().stop(&self.name, None).await?;
@@ -229,6 +231,7 @@ impl ScriptRun {
     /// Records that all steps have finished, so that the next run under this name needs no
     /// `--fresh`.
     pub(crate) async fn record_finished(&self) -> Result<(), Stop> {
+        self.release_location().await;
         if self.durable_steps.is_empty() {
             return Ok(());
         }

@@ -10,6 +10,7 @@ pub(crate) mod admission;
 pub(crate) mod background;
 pub(crate) mod conclusion;
 mod follow;
+mod location;
 mod plan;
 pub(crate) mod resume;
 mod start;
@@ -39,6 +40,7 @@ use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows
 use tokio::sync::mpsc;
 
 use self::background::with_background;
+use self::location::Location;
 use crate::batch::{BatchQueries, BatchStep};
 use crate::events::{Events, Stop, rows_started, send, show};
 use crate::job_names;
@@ -105,6 +107,7 @@ impl Scripts {
         script.is_resumed = resumed.is_some();
         script.admit(&steps).await?;
         script.warn_of_old_semantics(events).await?;
+        script.warn_of_location(events).await?;
         if request.detached {
             let submission = resumed.map_or_else(|| unique_id().to_string(), |it| it.submission);
             script.submission = script.named.then_some(submission);
@@ -162,6 +165,8 @@ pub(crate) struct ScriptRun {
     /// The latest checkpoints of the run that this one replaces, by step. They are kept until this
     /// run has its own.
     pub(crate) abandoned: BTreeMap<usize, CheckpointRef>,
+    /// Where its checkpoints are.
+    location: Location,
     /// Prevents other scripts from using the name.
     pub(crate) claim: Option<NameClaim>,
 }
@@ -183,6 +188,7 @@ impl ScriptRun {
         });
         Ok(Self {
             scripts,
+            location: Location::new(&name, &planned.checkpoint_storage),
             name,
             named,
             given_name,
@@ -424,7 +430,7 @@ impl ScriptRun {
     }
 
     pub(crate) fn directory(&self, number: usize) -> Path {
-        Path::from("jobs").join(self.name.as_str()).join("steps").join(number.to_string())
+        self.location.steps.clone().join(number.to_string())
     }
 }
 
