@@ -12,6 +12,7 @@ mod debezium;
 mod decimal_text;
 mod decoder;
 mod encoder;
+mod encoding;
 mod envelope;
 mod field;
 mod json;
@@ -26,12 +27,15 @@ mod registry;
 #[cfg(test)]
 pub(crate) mod testing;
 mod time_text;
+mod transform;
 
 use arrow::datatypes::Field;
 
-pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, names};
+pub(crate) use self::csv::beginning::{Beginning, Expected};
+pub(crate) use self::csv::header::{first_record, hint, is_header, names, unique_names};
 pub(crate) use self::csv::options::csv_options;
 pub(crate) use self::csv::reader::CsvDecoder;
+pub(crate) use self::csv::separator_rows::SeparatorRows;
 pub use self::csv::writer::write_csv;
 pub(crate) use self::parquet::predicate::Predicate;
 pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};
@@ -40,6 +44,7 @@ pub(crate) use compression::{Compressor, Decompressor};
 pub(crate) use decoder::{Decoded, Malformed, RowDecoder, RowOrigins, without_line_break};
 pub use encoder::json_text;
 pub(crate) use encoder::{Encoder, without_views};
+pub(crate) use encoding::{ENCODING_HINT, Encoding};
 pub(crate) use field::{check_type, parse_value};
 pub(crate) use json::options::{fails_on_missing_field, written_values};
 pub(crate) use json::reader::JsonDecoder;
@@ -51,6 +56,7 @@ pub(crate) use protobuf::{decode_varint, encode_varint};
 pub(crate) use record_ends::RecordEnds;
 pub use registry::{message_format, message_formats};
 pub(crate) use time_text::{TimestampFormatter, column_as_text};
+pub(crate) use transform::{CarriageReturns, Transform};
 
 use crate::Result;
 
@@ -117,11 +123,16 @@ impl Default for CsvStyle {
 
 /// The switches of a CSV dialect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the switches are independent")]
 pub(crate) struct CsvSyntax {
     /// Whether the quote is an ordinary character.
     pub(crate) is_unquoted: bool,
     /// Whether a line that begins with [`COMMENT`] is ignored.
     pub(crate) has_comments: bool,
+    /// Whether the spaces after a delimiter are ignored.
+    pub(crate) skips_blanks: bool,
+    /// Whether a carriage return without a line feed counts in line numbers.
+    pub(crate) counts_returns: bool,
 }
 
 /// Begins a comment in CSV.
@@ -129,6 +140,7 @@ const COMMENT: u8 = b'#';
 
 /// How the fields of a text file become values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the rules are independent")]
 pub(crate) struct ValueRules {
     /// Whether an invalid or missing field is NULL, instead of making its row malformed.
     pub(crate) nulls_misfits: bool,
@@ -140,6 +152,11 @@ pub(crate) struct ValueRules {
     pub(crate) has_scientific_decimals: bool,
     /// How CSV deviates from RFC 4180, beyond its [`CsvStyle`].
     pub(crate) syntax: CsvSyntax,
+    /// Whether irregular values are accepted, such as `1.0` for an integer. It is false for
+    /// messages, and for files that a commit log names.
+    pub(crate) repairs: bool,
+    /// The decimal separator in CSV, if the table declares it.
+    pub(crate) decimal_separator: Option<u8>,
 }
 
 impl Default for ValueRules {
@@ -150,6 +167,8 @@ impl Default for ValueRules {
             element_delimiter: None,
             has_scientific_decimals: false,
             syntax: CsvSyntax::default(),
+            repairs: false,
+            decimal_separator: None,
         }
     }
 }

@@ -14,6 +14,8 @@ pub(crate) struct RecordEnds {
     state: State,
     /// Whether a quote would open a field if it came next.
     at_begin: bool,
+    /// Whether the current field follows a delimiter.
+    after_delimiter: bool,
     /// Whether a comment could begin next.
     at_line: bool,
     syntax: CsvSyntax,
@@ -53,6 +55,7 @@ impl RecordEnds {
             style: None,
             state: State::Plain,
             at_begin: true,
+            after_delimiter: false,
             at_line: true,
             syntax: CsvSyntax::default(),
         }
@@ -116,9 +119,13 @@ impl RecordEnds {
         let special = memchr2(style.quote, style.escape.unwrap_or(style.quote), text);
         let plain = &text[..special.unwrap_or(text.len())];
         let end = memrchr(b'\n', plain).map(|end| end + 1);
-        if let Some(last) = plain.last() {
+        let is_skipped = |byte: &&u8| self.syntax.skips_blanks && **byte == b' ';
+        let blanks = plain.iter().rev().take_while(is_skipped).count();
+        if let Some(last) = plain[..plain.len() - blanks].last() {
             self.at_begin = [style.delimiter, b'\n', b'\r'].contains(last);
+            self.after_delimiter = *last == style.delimiter;
         }
+        self.at_begin &= blanks == 0 || self.after_delimiter;
         let Some(special) = special else { return (text.len(), end) };
         if text[special] == style.quote && self.at_begin && !self.syntax.is_unquoted {
             self.state = State::Quoted;

@@ -72,6 +72,21 @@ const SPECS: &[OptionSpec] = &[
     )
     .or("auto"),
     OptionSpec::new(
+        "csv.skip-rows",
+        OptionType::Integer,
+        "How many lines to ignore at the beginning of each CSV file, such as a title.",
+    )
+    .or("0"),
+    OptionSpec::new(
+        "csv.trim-blanks",
+        Choice(&["auto", "true", "false"]),
+        "Whether spaces after a delimiter are ignored. With `auto` they are if the header has one \
+         after every delimiter.",
+    )
+    .or("auto"),
+    string("csv.decimal-separator", "The decimal separator in CSV files that are read: `.` or `,`.")
+        .or("."),
+    OptionSpec::new(
         "csv.write-header",
         Boolean,
         "Whether CSV files are written with a header. By default `csv.header` decides.",

@@ -15,8 +15,8 @@ use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialec
 use crate::connector::{ConnectorContext, ErrorPolicy};
 use crate::format::message::CodecSpec;
 use crate::format::{
-    Compression, CsvStyle, Format, JsonValues, ValueRules, csv_options, fails_on_missing_field,
-    written_values,
+    Compression, CsvStyle, Encoding, Format, JsonValues, ValueRules, csv_options,
+    fails_on_missing_field, written_values,
 };
 use crate::option;
 use crate::semantics::Dialect;
@@ -73,6 +73,9 @@ pub const OPTIONS: &[&str] = &[
 const FIXED: &[(&str, &str)] = &[("partition.default-name", "__DEFAULT_PARTITION__")];
 
 const WRITE_HEADER: &str = "csv.write-header";
+const ENCODING: &str = "encoding";
+const SKIP_ROWS: &str = "csv.skip-rows";
+const DECIMAL_SEPARATOR: &str = "csv.decimal-separator";
 
 /// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -134,6 +137,55 @@ pub(super) struct Options {
     pub(super) json: JsonValues,
     /// `json.fail-on-missing-field`.
     pub(super) requires_fields: bool,
+    /// The options that describe the text files of other programs.
+    pub(super) text: TextOptions,
+    /// `added-columns`: the columns that `ALTER TABLE` added, which older files lack.
+    pub(super) added_columns: Vec<String>,
+}
+
+/// How the text files of other programs deviate from those that the sink writes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct TextOptions {
+    /// `encoding`. `None` detects UTF-8 and UTF-16.
+    pub(super) encoding: Option<Encoding>,
+    /// `csv.skip-rows`.
+    pub(super) skipped_lines: u64,
+    /// `csv.trim-blanks`. `None` lets the header decide.
+    pub(super) skips_blanks: Option<bool>,
+    /// `csv.decimal-separator`.
+    pub(super) decimal_separator: Option<u8>,
+}
+
+impl TextOptions {
+    fn parse(options: &BTreeMap<String, String>, format: FileFormat) -> OptionResult<Self> {
+        let invalid = |key, expected| OptionError::invalid_value(key, &options[key], expected);
+        let encoding = options.get(ENCODING).filter(|name| !name.eq_ignore_ascii_case("auto"));
+        let expected = "auto, or an encoding such as utf-8, utf-16 or windows-1252";
+        let encoding =
+            encoding.map(|name| Encoding::named(name).ok_or_else(|| invalid(ENCODING, expected)));
+        let encoding = encoding.transpose()?;
+        if encoding.is_some() && !format.has_lines() {
+            let problem = format!("cannot be used with 'format' = '{}'", format.name());
+            return Err(OptionError::about(ENCODING, problem));
+        }
+        if encoding.is_some_and(|it| !it.is_utf_8())
+            && boolean(options, "source.follow")? == Some(true)
+        {
+            let problem = "cannot be used with 'source.follow', which reads only UTF-8";
+            return Err(OptionError::about(ENCODING, problem));
+        }
+        let skipped_lines = options.get(SKIP_ROWS).map_or(Ok(0), |text| text.trim().parse());
+        Ok(Self {
+            encoding,
+            skipped_lines: skipped_lines.map_err(|_| invalid(SKIP_ROWS, "a number of lines"))?,
+            skips_blanks: boolean_or_auto(options, "csv.trim-blanks")?,
+            decimal_separator: match options.get(DECIMAL_SEPARATOR).map(String::as_bytes) {
+                None => None,
+                Some(&[separator @ (b'.' | b',')]) => Some(separator),
+                Some(_) => return Err(invalid(DECIMAL_SEPARATOR, "'.' or ','")),
+            },
+        })
+    }
 }
 
 impl Options {
@@ -188,6 +240,10 @@ impl Options {
             values: ValueRules { nulls_misfits: policy.nulls_invalid_fields(), ..values },
             json: written_values(&all.under("json."))?,
             requires_fields: fails_on_missing_field(&all.under("json."))?,
+            text: TextOptions::parse(options, format)?,
+            added_columns: get("added-columns")
+                .map(|names| names.split(';').map(str::to_owned).collect())
+                .unwrap_or_default(),
             policy,
         })
     }
@@ -304,11 +360,14 @@ fn file_bytes(options: &BTreeMap<String, String>) -> OptionResult<u64> {
 }
 
 fn csv_header(options: &BTreeMap<String, String>) -> OptionResult<Option<bool>> {
-    const KEY: &str = "csv.header";
-    match options.get(KEY) {
+    boolean_or_auto(options, "csv.header")
+}
+
+fn boolean_or_auto(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<bool>> {
+    match options.get(key) {
         Some(text) if text.eq_ignore_ascii_case("auto") => Ok(None),
-        Some(other) => boolean(options, KEY)
-            .map_err(|_| OptionError::invalid_value(KEY, other, "auto, true or false")),
+        Some(other) => boolean(options, key)
+            .map_err(|_| OptionError::invalid_value(key, other, "auto, true or false")),
         None => Ok(None),
     }
 }

@@ -1,7 +1,7 @@
 //! Detects whether the first line of a CSV file is a header, and suggests fixes if it does not
 //! match the table.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::records::Records;
 use crate::format::{CsvStyle, CsvSyntax, ExceededLimit, RECORD_BYTES_MAX, bom_length};
@@ -56,6 +56,29 @@ pub(crate) fn first_record(
     })
 }
 
+/// Returns whether a record has delimiters, and a space after each of them.
+pub(crate) fn has_blank_after_delimiters(
+    record: &[u8],
+    style: &CsvStyle,
+    syntax: CsvSyntax,
+) -> bool {
+    let (mut is_quoted, mut has_delimiter) = (false, false);
+    let mut bytes = record.iter().copied();
+    while let Some(byte) = bytes.next() {
+        if Some(byte) == style.escape {
+            bytes.next();
+        } else if byte == style.quote && !syntax.is_unquoted {
+            is_quoted = !is_quoted;
+        } else if byte == style.delimiter && !is_quoted {
+            if bytes.next() != Some(b' ') {
+                return false;
+            }
+            has_delimiter = true;
+        }
+    }
+    has_delimiter && style.delimiter != b' '
+}
+
 /// Maps the fields of a header to column names. A field that differs from a column only in case
 /// stands for it, unless another field matches that column exactly.
 pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
@@ -67,6 +90,44 @@ pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
         meant.unwrap_or(field).clone()
     };
     fields.iter().map(name).collect()
+}
+
+/// Maps each remaining name in words, such as `Order ID`, to the only unnamed column with the same
+/// letters and digits.
+pub(crate) fn names_in_words(mut names: Vec<String>, columns: &[String]) -> Vec<String> {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        name.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase)
+    }
+    let unnamed: Vec<_> = columns.iter().filter(|column| !names.contains(column)).collect();
+    for name in names.iter_mut().filter(|name| name.starts_with(char::is_alphabetic)) {
+        let mut meant = unnamed.iter().filter(|column| letters(column).eq(letters(name)));
+        if let (Some(column), None) = (meant.next(), meant.next())
+            && !columns.contains(name)
+        {
+            name.clone_from(column);
+        }
+    }
+    names
+}
+
+/// Names the fields of a header uniquely. An empty field becomes `column` and its index, and a
+/// repeated name gets the suffix `_1`, `_2` and so on.
+pub(crate) fn unique_names(fields: &[String]) -> Vec<String> {
+    let written: BTreeSet<_> = fields.iter().collect();
+    // The last suffix that each name was tried with.
+    let mut suffixes: BTreeMap<String, usize> = BTreeMap::new();
+    let name = |(index, field): (usize, &String)| {
+        let base = if field.is_empty() { format!("column{index}") } else { field.clone() };
+        let mut name = base.clone();
+        while suffixes.contains_key(&name) || (name != *field && written.contains(&name)) {
+            let suffix = suffixes.entry(base.clone()).or_default();
+            *suffix += 1;
+            name = format!("{base}_{suffix}");
+        }
+        suffixes.insert(name.clone(), 0);
+        name
+    };
+    fields.iter().enumerate().map(name).collect()
 }
 
 /// Returns whether a first line is a header: every field names a column, or every column of
@@ -92,11 +153,12 @@ pub(crate) fn hint(
     let others = *b",;\t|";
     let others = others.iter().filter(|other| **other != style.delimiter && parts(other) > 1);
     let other = others.min_by_key(|other| (parts(other).abs_diff(columns.len()), **other));
+    let is_alone = fields.iter().filter(|field| !field.is_empty()).count() <= 1;
     let names_some = fields.iter().any(|field| columns.contains(field));
     match other {
-        Some(other) if columns.len() > 1 => {
-            let other = if *other == b'\t' { "\\t".to_owned() } else { char::from(*other).into() };
-            format!("if fields are separated by '{other}', set 'csv.field-delimiter' = '{other}'")
+        Some(other) if columns.len() > 1 => delimiter_hint(*other),
+        _ if is_alone && columns.len() > 1 && !names_some => {
+            "if this line is a title, set 'csv.skip-rows'".to_owned()
         }
         _ if taken_for_data && !names_some => {
             let columns = columns.join(", ");
@@ -113,6 +175,12 @@ pub(crate) fn hint(
         _ if names_some => "name the table's columns as the first line does".to_owned(),
         _ => "if the first line is not a header, set 'csv.header' = 'false'".to_owned(),
     }
+}
+
+/// Suggests a delimiter.
+pub(super) fn delimiter_hint(delimiter: u8) -> String {
+    let text = if delimiter == b'\t' { "\\t".to_owned() } else { char::from(delimiter).into() };
+    format!("if fields are separated by '{text}', set 'csv.field-delimiter' = '{text}'")
 }
 
 #[cfg(test)]

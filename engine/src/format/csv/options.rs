@@ -3,11 +3,11 @@
 use arrow::datatypes::Field;
 
 use super::nested::{is_flat, is_scalar};
-use crate::Result;
 use crate::format::message::{IGNORE_PARSE_ERRORS, nulls_misfits};
 use crate::format::{COMMENT, CsvStyle, CsvSyntax, ValueRules, check_type};
 use crate::option::{OptionError, OptionResult, OptionSpec, OptionType, Options, dialect_of};
 use crate::semantics::Dialect;
+use crate::{Error, Result};
 
 const FIELD_DELIMITER: OptionSpec = OptionSpec::new(
     "field-delimiter",
@@ -92,6 +92,7 @@ pub(crate) fn csv_options(options: &Options) -> OptionResult<(CsvStyle, ValueRul
     let syntax = CsvSyntax {
         is_unquoted: options.boolean(&DISABLE_QUOTE)?,
         has_comments: options.boolean(&ALLOW_COMMENTS)?,
+        ..CsvSyntax::default()
     };
     if syntax.is_unquoted && options.is_set(&QUOTE) {
         let other = options.whole_key(DISABLE_QUOTE.key);
@@ -116,6 +117,7 @@ pub(crate) fn csv_options(options: &Options) -> OptionResult<(CsvStyle, ValueRul
         element_delimiter: character(options, &ELEMENT_DELIMITER)?.or(is_flink.then_some(b';')),
         has_scientific_decimals: options.boolean(&SCIENTIFIC_DECIMALS)?,
         syntax,
+        ..ValueRules::default()
     };
     Ok((style, rules))
 }
@@ -126,7 +128,12 @@ pub(crate) fn check_column(field: &Field, rules: ValueRules) -> Result<()> {
     if is_scalar(data_type) || (rules.element_delimiter.is_some() && is_flat(data_type)) {
         return Ok(());
     }
-    check_type("csv", field)
+    check_type("csv", field).map_err(|error| match error {
+        Error::Invalid(reason) if is_flat(data_type) => Error::Invalid(format!(
+            "{reason} unless 'csv.array-element-delimiter' is set, for example to ';'"
+        )),
+        other => other,
+    })
 }
 
 fn character(options: &Options, option: &OptionSpec) -> OptionResult<Option<u8>> {

@@ -11,9 +11,12 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use super::nested::{Elements, is_flat, is_scalar};
 use super::records::{KeptInput, Records};
+use super::values::{advice, parse_scalars};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::format::field::{check_type, parse_column, type_name};
-use crate::format::{CsvStyle, Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, shortened};
+use crate::format::field::{check_type, type_name};
+use crate::format::{
+    CsvStyle, Decoded, ENCODING_HINT, Malformed, RowDecoder, RowOrigins, ValueRules, shortened,
+};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
@@ -25,6 +28,8 @@ pub(crate) struct CsvDecoder {
     places: Vec<usize>,
     /// The number of fields of a record.
     width: usize,
+    /// The number of fields of a record that was written before columns were added.
+    width_min: usize,
     null_literal: String,
     rules: ValueRules,
     malformed: Vec<Malformed>,
@@ -42,12 +47,24 @@ impl CsvDecoder {
         schema: &SchemaRef,
         line: u64,
     ) -> Result<Self> {
+        Self::with_added_columns(style, names, schema, line, &[])
+    }
+
+    /// Like [`new`](Self::new), but the `added` columns are NULL if `names` lacks them.
+    pub(crate) fn with_added_columns(
+        style: &CsvStyle,
+        names: &[String],
+        schema: &SchemaRef,
+        line: u64,
+        added: &[String],
+    ) -> Result<Self> {
         let place = |field: &Arc<Field>| {
             if !is_flat(field.data_type()) && !is_scalar(field.data_type()) {
                 check_type("csv", field)?;
             }
             let mut places = (0..names.len()).filter(|place| names[*place] == *field.name());
-            let place = places.next().ok_or_else(|| {
+            let lacking = || added.contains(field.name()).then_some(names.len());
+            let place = places.next().or_else(lacking).ok_or_else(|| {
                 let names = shortened(&names.join(", "));
                 Error::Invalid(format!("there is no column '{}' among {names}", field.name()))
             })?;
@@ -65,6 +82,7 @@ impl CsvDecoder {
             places: schema.fields().iter().map(place).collect::<Result<_>>()?,
             schema: Arc::clone(schema),
             width: names.len(),
+            width_min: names.len(),
             null_literal: style.null_literal.clone(),
             rules: ValueRules::default(),
             malformed: Vec::new(),
@@ -77,6 +95,17 @@ impl CsvDecoder {
     pub(crate) fn with_rules(mut self, rules: ValueRules) -> Self {
         self.records.syntax = rules.syntax;
         Self { rules, ..self }
+    }
+
+    /// Accepts records with only the first `width` fields, and reads the others as NULL.
+    pub(crate) fn with_width_min(self, width: usize) -> Self {
+        Self { width_min: width, ..self }
+    }
+
+    /// Reads an empty line as a record of one field.
+    pub(crate) fn with_empty_records(mut self) -> Self {
+        self.records.has_empty = true;
+        self
     }
 
     /// Consumes a text that ends its last record, even if the batch is full. It begins on `line`.
@@ -102,6 +131,16 @@ impl CsvDecoder {
     fn check_record(&mut self) {
         let Some(&width) = self.records.widths.last() else { return };
         let flaw = self.records.flaw.take();
+        if flaw.is_none() && width < self.width {
+            if self.rules.repairs && !self.records.has_empty && self.records.is_last_blank() {
+                self.records.pop();
+                return;
+            }
+            if width >= self.width_min {
+                self.records.pad(self.width);
+                return;
+            }
+        }
         let is_padded = self.rules.nulls_misfits && width < self.width && flaw.is_none();
         let flaw = flaw.or_else(|| {
             (width != self.width).then(|| format!("expected {} fields, found {width}", self.width))
@@ -127,9 +166,11 @@ impl CsvDecoder {
     ) -> Result<ArrayRef> {
         let (records, place) = (&self.records, self.places[column]);
         let field = self.schema.field(column);
-        let mut misfit = |row: usize, reason: String| {
-            let reason = shortened(&reason);
-            misfits.push((row, format!("field {} '{}': {reason}", place + 1, field.name())));
+        let mut misfit = |row: usize, reason: String, advice: Option<String>| {
+            let (name, reason) = (field.name(), shortened(&reason));
+            let advice = advice.filter(|_| self.rules.repairs);
+            let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+            misfits.push((row, format!("field {} '{name}': {reason}{advice}", place + 1)));
         };
         // Quoting affects only strings: a quoted number is a number, and a quoted null literal is
         // NULL.
@@ -147,27 +188,29 @@ impl CsvDecoder {
                 None => std::str::from_utf8(&records.data[records.range(index)]).ok(),
             };
             if value.is_none() {
-                misfit(row, format!("'{}' is not UTF-8", records.lossy(index)));
+                let reason = format!("'{}' is not UTF-8", records.lossy(index));
+                misfit(row, reason, Some(ENCODING_HINT.to_owned()));
             }
             let is_text = can_be_empty
                 && (records.fields[index].quoted
                     || (!self.rules.empty_is_null && value == Some("")));
             let value = value.filter(|value| is_text || *value != self.null_literal);
             if value.is_none() && !field.is_nullable() {
-                misfit(row, "it is null, but the column is NOT NULL".to_owned());
+                misfit(row, "it is null, but the column is NOT NULL".to_owned(), None);
             }
             values.push(value);
         }
         let data_type = field.data_type();
         let type_name = type_name(data_type).unwrap_or_else(|| type_sql(data_type));
         let mut wrong = |row: usize, text: &str| {
-            misfit(row, format!("expected {type_name}, found '{text}'"));
+            let reason = format!("expected {type_name}, found '{text}'");
+            misfit(row, reason, advice(data_type, text, self.rules));
         };
         let parsed = match Elements::new(self.rules, &self.null_literal) {
             Some(elements) if data_type.is_nested() => {
                 elements.parse(data_type, &values, &mut wrong)
             }
-            _ => parse_column(data_type, values.into_iter(), &mut wrong),
+            _ => parse_scalars(data_type, &values, self.rules, &mut wrong),
         };
         parsed.ok_or_else(|| {
             Error::Internal(format!("column '{}' has a type that csv cannot hold", field.name()))

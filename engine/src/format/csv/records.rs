@@ -155,7 +155,7 @@ impl Records {
         while at < input.len() && (self.count() < limit || self.after_return) {
             if std::mem::take(&mut self.after_return) {
                 let line_feed = input[at] == b'\n';
-                self.line += u64::from(line_feed);
+                self.line += u64::from(line_feed || self.syntax.counts_returns);
                 at += usize::from(line_feed);
             } else if self.state == State::Comment
                 || (self.syntax.has_comments && self.is_outside() && input[at] == COMMENT)
@@ -219,6 +219,7 @@ impl Records {
                     self.state = State::Quoted;
                     rest = after;
                 }
+                State::Begin if *byte == b' ' && self.skips_blank() => rest = after,
                 State::Begin => self.state = State::Plain,
                 State::Plain => rest = self.read_plain(rest),
                 State::Quoted => rest = self.read_quoted(rest),
@@ -234,6 +235,11 @@ impl Records {
             kept.bytes.extend_from_slice(&input[..taken]);
         }
         taken
+    }
+
+    /// Returns whether a space at the beginning of the current field is ignored.
+    fn skips_blank(&self) -> bool {
+        self.syntax.skips_blanks && self.fields.len() > self.record.0
     }
 
     /// Consumes unquoted input up to the end of its field, and returns the rest.
@@ -346,6 +352,13 @@ impl Records {
     pub(crate) fn range(&self, field: usize) -> Range<usize> {
         let begin = if field == 0 { 0 } else { self.fields[field - 1].end };
         begin..self.fields[field].end
+    }
+
+    /// Returns whether the last record is a line of only spaces and tabs.
+    pub(crate) fn is_last_blank(&self) -> bool {
+        self.widths.last() == Some(&1)
+            && self.fields.last().is_some_and(|field| !field.quoted)
+            && self.data[self.range(self.fields.len() - 1)].iter().all(|it| b" \t".contains(it))
     }
 
     pub(crate) fn lossy(&self, field: usize) -> String {

@@ -88,7 +88,7 @@ struct Quoting<'a> {
 
 impl<'a> Quoting<'a> {
     fn new(style: &'a CsvStyle, syntax: CsvSyntax, index: usize, field: &'a Field) -> Self {
-        let CsvSyntax { is_unquoted, has_comments } = syntax;
+        let CsvSyntax { is_unquoted, has_comments, .. } = syntax;
         Self { style, column: field.name(), is_unquoted, begins_line: has_comments && index == 0 }
     }
 

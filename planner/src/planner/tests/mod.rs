@@ -228,7 +228,8 @@ fn options_are_checked_by_the_connector() {
         &mut session,
         "CREATE TABLE t (a INT, r ROW<x INT>)
          WITH ('connector' = 'filesystem', 'path' = 'x', 'format' = 'csv')",
-        &["invalid_option 1:24: column 'r' of type ROW<`x` INT> cannot be stored in csv"],
+        &["invalid_option 1:24: column 'r' of type ROW<`x` INT> cannot be stored in csv \
+           unless 'csv.array-element-delimiter' is set, for example to ';'"],
     );
 }
 

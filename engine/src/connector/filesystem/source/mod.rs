@@ -14,7 +14,9 @@ pub(crate) mod tail;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod text_blocks;
 mod text_content;
+mod text_file;
 mod text_pieces;
 mod text_reader;
 
@@ -29,7 +31,7 @@ use self::pieces::{EndedPiece, FilePieces};
 use self::position::Position;
 use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
-use self::text_reader::{TextFile, TextOrigin};
+use self::text_file::{TextFile, TextOrigin};
 use super::commit::log::CommitLog;
 use super::options::Options;
 use super::table_root::TableRoot;

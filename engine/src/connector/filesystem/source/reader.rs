@@ -14,7 +14,8 @@ use super::messages::MessageRows;
 use super::position::Position;
 use super::pushdown::{InFile, Predicates};
 use super::text_content::TextContent;
-use super::text_reader::{CsvLayout, TextFile, TextLayout, TextOrigin, TextRows};
+use super::text_file::{TextFile, TextOrigin};
+use super::text_reader::{CsvLayout, TextLayout, TextRows};
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::table_root::TableRoot;
@@ -161,6 +162,7 @@ impl FileReader {
             FormatReader::Text(rows) => {
                 let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
                 rows.locate(&mut self.position);
+                self.skipped_rows += rows.dropped_rows();
                 decoded
             }
             FormatReader::Messages(rows) => {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 use futures::FutureExt;
 
-use super::blocks::Blocks;
+use super::text_blocks::TextBlocks;
 use crate::Result;
 
 /// The buffered blocks of a text file, and the source of the remaining ones.
@@ -14,22 +14,24 @@ pub(crate) struct TextContent {
     blocks: VecDeque<Bytes>,
     /// The number of bytes consumed from the first block.
     taken: usize,
-    rest: Option<Box<Blocks>>,
+    rest: Option<Box<TextBlocks>>,
     /// The offset of the next byte in the content.
     byte: u64,
     /// The number of lines before the initial position.
     lines: u64,
+    /// The number of rows that were dropped after the last piece of a file.
+    dropped_rows: u64,
 }
 
 impl TextContent {
     /// Starts at offset `byte`, after `lines` lines, with `blocks` followed by `rest`.
     pub(crate) fn new(
         blocks: VecDeque<Bytes>,
-        rest: Option<Box<Blocks>>,
+        rest: Option<Box<TextBlocks>>,
         byte: u64,
         lines: u64,
     ) -> Self {
-        Self { blocks, taken: 0, rest, byte, lines }
+        Self { blocks, taken: 0, rest, byte, lines, dropped_rows: 0 }
     }
 
     /// Returns the offset of the next byte.
@@ -40,6 +42,16 @@ impl TextContent {
     /// Returns the number of lines before the initial position.
     pub(crate) fn lines(&self) -> u64 {
         self.lines
+    }
+
+    /// Returns the number of separator-only rows that were dropped at the end, once it is reached.
+    pub(crate) fn dropped_rows(&self) -> u64 {
+        self.dropped_rows + self.rest.as_ref().map_or(0, |rest| rest.dropped_rows())
+    }
+
+    /// Makes a piece count the rows that were dropped after it.
+    pub(crate) fn before_dropped_rows(self, dropped_rows: u64) -> Self {
+        Self { dropped_rows, ..self }
     }
 
     /// Returns the next bytes without consuming them, or `None` at the end. Cancel safe.

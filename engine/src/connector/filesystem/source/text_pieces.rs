@@ -168,7 +168,7 @@ impl TextPieces {
         if end > 0 {
             self.tail = Some(Tail::of(&piece));
         }
-        TextContent::new(piece, None, byte, lines)
+        TextContent::new(piece, None, byte, lines).before_dropped_rows(self.content.dropped_rows())
     }
 }
 

@@ -1,62 +1,44 @@
 //! Opens a file that is read as a stream of bytes, and reads the rows of CSV and JSON.
 
-use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::datatypes::{Fields, Schema, SchemaRef};
-use bytes::Bytes;
-use object_store::ObjectMeta;
 
-use super::blocks::Blocks;
 use super::context::FileContext;
 use super::messages::MessageLayout;
 use super::position::Position;
+use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::table_root::TableRoot;
+use super::text_file::{Provenance, TextFile};
+use crate::connector::filesystem::options::TextOptions;
 use crate::format::message::{CodecSpec, MessageFormat};
 use crate::format::{
-    CsvDecoder, CsvStyle, Decoded, ExceededLimit, FirstRecord, Format, JSON_LINE_BYTES_MAX,
+    Beginning, CsvDecoder, CsvStyle, Decoded, ExceededLimit, Expected, JSON_LINE_BYTES_MAX,
     JsonDecoder, MESSAGE_BYTES_MAX, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
-    ValueRules, bom_length, first_record, hint, is_header, names,
+    SeparatorRows, ValueRules, bom_length, hint,
 };
-use crate::storage::{Input, Storage};
 use crate::{Error, Result};
 
-/// A file in any format but Parquet, or a pipe.
-pub(crate) struct TextFile<'a> {
-    pub(crate) origin: TextOrigin<'a>,
-    pub(crate) options: &'a Options,
-}
-
-/// The source of a [`TextFile`].
-pub(crate) enum TextOrigin<'a> {
-    File(&'a TableRoot, ObjectMeta),
-    Input(&'a Storage, &'a Input),
-}
-
-/// The fields of a CSV file. They depend only on its first line, so every reader gets the same
+/// The fields of a CSV file. They depend only on its first lines, so every reader gets the same
 /// layout.
 pub(crate) struct CsvLayout {
     /// The names of the fields.
     pub(crate) names: Vec<String>,
     /// Whether the header was auto-detected, in which case columns that it lacks are NULL.
     pub(crate) lets_columns_lack: bool,
-    first: FirstRecord,
-    is_header: bool,
-    begin: Begin,
+    beginning: Beginning,
+    rules: ValueRules,
+    /// The line of a header that was not recognized, and what to do about it.
+    missed_header: Option<(u64, String)>,
+    blocks: TextBlocks,
 }
-
-/// The beginning of a file that has already been read, and the rest.
-type Begin = (Bytes, Blocks);
 
 /// How the records of a text file are decoded, from any position.
 pub(crate) struct TextLayout {
     format: TextFormat,
     schema: SchemaRef,
     rules: ValueRules,
-    /// A line number, and the hint to add if that line is malformed.
+    /// A line number, and the hint to add if that line or an earlier one is malformed.
     hint: Option<(u64, String)>,
 }
 
@@ -64,6 +46,12 @@ enum TextFormat {
     Csv {
         style: CsvStyle,
         names: Vec<String>,
+        /// The columns that the file may lack.
+        added: Vec<String>,
+        /// The fewest fields that a record may have.
+        width_min: usize,
+        /// Whether an empty line is a row.
+        has_one_column: bool,
     },
     /// With the fields that each object must have.
     Json(Option<Fields>),
@@ -73,8 +61,12 @@ enum TextFormat {
 impl TextLayout {
     fn decoder(&self, line: u64) -> Result<Box<dyn RowDecoder>> {
         Ok(match &self.format {
-            TextFormat::Csv { style, names } => {
-                Box::new(CsvDecoder::new(style, names, &self.schema, line)?.with_rules(self.rules))
+            TextFormat::Csv { style, names, added, width_min, has_one_column } => {
+                let decoder =
+                    CsvDecoder::with_added_columns(style, names, &self.schema, line, added)?
+                        .with_rules(self.rules)
+                        .with_width_min(*width_min);
+                Box::new(if *has_one_column { decoder.with_empty_records() } else { decoder })
             }
             TextFormat::Json(required) => {
                 let decoder = JsonDecoder::new(&self.schema, line).with_rules(self.rules);
@@ -114,55 +106,6 @@ impl TextLayout {
 }
 
 impl TextFile<'_> {
-    /// Returns the file's name for messages.
-    pub(crate) fn name(&self) -> String {
-        match &self.origin {
-            TextOrigin::File(root, meta) => root.display(&meta.location),
-            TextOrigin::Input(_, input) => input.to_string(),
-        }
-    }
-
-    fn blocks(&self, content: Range<u64>) -> Result<Blocks> {
-        match &self.origin {
-            TextOrigin::File(root, meta) => {
-                Blocks::of_file(root, meta.clone(), self.options, content)
-            }
-            TextOrigin::Input(storage, input) => {
-                let compression = self.options.compression_of(&input.to_string());
-                let Options { format, csv, values, .. } = self.options;
-                let ends = if *format == Format::Csv {
-                    Some(RecordEnds::csv(csv).with_syntax(values.syntax))
-                } else {
-                    format.has_lines().then(RecordEnds::lines)
-                };
-                Blocks::of_input(storage.take_input(input)?, compression, ends)
-            }
-        }
-    }
-
-    /// Reads until `find` returns a value. Its second argument is true at the end of the input, or
-    /// once the content exceeds the record size limit.
-    async fn look<T>(
-        &self,
-        range: Range<u64>,
-        find: impl Fn(&[u8], bool) -> Option<T>,
-    ) -> Result<(T, Begin)> {
-        let mut blocks = self.blocks(range)?;
-        let mut content = Vec::new();
-        loop {
-            let block = blocks.next().await?;
-            let (is_first, text) = (content.is_empty(), block.as_deref().unwrap_or_default());
-            content.extend_from_slice(text);
-            let ended = block.is_none() || content.len() > RECORD_BYTES_MAX;
-            // A long first line is not parsed again for each of its blocks.
-            if (is_first || ended || memchr::memchr2(b'\n', b'\r', text).is_some())
-                && let Some(found) = find(&content, ended)
-            {
-                return Ok((found, (content.into(), blocks)));
-            }
-        }
-    }
-
     /// Determines the layout of a CSV file. `columns` are the table's columns, and `in_file` are
     /// those that are not partition values.
     pub(crate) async fn csv_layout(
@@ -171,25 +114,58 @@ impl TextFile<'_> {
         in_file: Vec<String>,
         position: &Position,
     ) -> Result<CsvLayout> {
-        let style = &self.options.csv;
-        // The first line may lie before the piece that is read.
-        let until = if position.byte == 0 { position.end() } else { u64::MAX };
-        let find =
-            |content: &[u8], ended| first_record(content, ended, style, self.options.values.syntax);
-        let (first, begin) = self.look(position.start()..until, find).await?;
-        if let Some(excess) = first.excess.filter(|_| self.options.csv_header == Some(true)) {
-            let location = format!("{}:{}", self.name(), first.line);
-            return Err(Error::MalformedRow { location, reason: excess.to_string() });
+        let (options, provenance) = (self.options, self.provenance().await?);
+        let repairs = provenance == Provenance::Foreign;
+        let text =
+            if provenance == Provenance::Sink { TextOptions::default() } else { options.text };
+        let mut required = in_file.clone();
+        required.retain(|column| !options.added_columns.contains(column));
+        let expected = Expected {
+            style: &options.csv,
+            syntax: options.values.syntax,
+            has_header: options.csv_header,
+            skipped_lines: text.skipped_lines,
+            skips_blanks: text.skips_blanks.or((!repairs).then_some(false)),
+            repairs,
+            columns,
+            required: &required,
+        };
+        let mut blocks = self.begin(provenance, position).await?;
+        let beginning = blocks.look(|head, ended| expected.beginning(head, ended)).await?;
+        let Beginning { first, header, syntax, .. } = &beginning;
+        let malformed = |line, reason| Error::MalformedRow {
+            location: format!("{}:{line}", self.name()),
+            reason,
+        };
+        if let Some(excess) = first.excess.filter(|_| options.csv_header == Some(true)) {
+            return Err(malformed(first.line, excess.to_string()));
         }
-        let names = names(&first.fields, columns);
-        let found = || is_header(&names, columns, &in_file);
-        let is_header = self.options.csv_header.unwrap_or_else(found);
+        if text.skipped_lines > 0 && blocks.head().len() > RECORD_BYTES_MAX {
+            let reason = "the lines of 'csv.skip-rows' and the next one exceed 16 MiB";
+            return Err(malformed(first.line, reason.to_owned()));
+        }
+        let missed = repairs.then(|| expected.missed_header(blocks.head(), &beginning)).flatten();
+        // The decoder reports a first row of the wrong width, with the advice.
+        let is_reported = header.is_none() && first.fields.len() != in_file.len();
+        if let Some(missed) = missed.as_ref().filter(|it| it.is_certain && position.byte == 0) {
+            let is_left_to_decoder = if options.policy.fails() {
+                is_reported && options.added_columns.is_empty()
+            } else {
+                // A table that tolerates malformed rows may rely on that to skip its titles.
+                missed.is_after_title
+            };
+            if !is_left_to_decoder {
+                return Err(malformed(first.line, missed.advice.clone()));
+            }
+        }
+        let decimal_separator = text.decimal_separator;
         Ok(CsvLayout {
-            names: if is_header { names } else { in_file },
-            lets_columns_lack: is_header && self.options.csv_header.is_none(),
-            first,
-            is_header,
-            begin,
+            names: header.clone().unwrap_or(in_file),
+            lets_columns_lack: header.is_some() && options.csv_header.is_none(),
+            rules: ValueRules { syntax: *syntax, repairs, decimal_separator, ..options.values },
+            missed_header: missed.map(|missed| (missed.line, missed.advice)),
+            beginning,
+            blocks,
         })
     }
 
@@ -200,28 +176,37 @@ impl TextFile<'_> {
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
-        let CsvLayout { names, first, is_header, begin, .. } = layout;
-        let style = &self.options.csv;
+        let CsvLayout { names, beginning, rules, missed_header, blocks, .. } = layout;
+        let Beginning { first, header, skipped_lines, .. } = beginning;
+        let (style, is_header) = (self.options.csv.clone(), header.is_some());
+        let added = self.options.added_columns.clone();
         // An empty file has no header and no rows, so no column can be missing.
         let schema = if names.is_empty() { &Arc::new(Schema::empty()) } else { schema };
         let wanted: Vec<_> = schema.fields().iter().map(|field| field.name().clone()).collect();
         let columns = if is_header { &wanted } else { &names };
-        let hint = hint(&first.fields, columns, style, !is_header);
-        CsvDecoder::new(style, &names, schema, 1).map_err(|error| match error {
-            Error::Invalid(reason) => {
-                Error::Invalid(format!("'{}': {reason}; {hint}", self.name()))
+        let (line, hint) = missed_header
+            .unwrap_or_else(|| (first.line, hint(&first.fields, columns, &style, !is_header)));
+        CsvDecoder::with_added_columns(&style, &names, schema, 1, &added).map_err(|error| {
+            match error {
+                Error::Invalid(reason) => {
+                    Error::Invalid(format!("'{}': {reason}; {hint}", self.name()))
+                }
+                other => other,
             }
-            other => other,
         })?;
-        let (byte, lines) =
-            if is_header { (first.end, first.next_line - 1) } else { (first.begin, 0) };
+        let lacking = names.iter().rev().take_while(|name| !is_header && added.contains(name));
+        let width_min = names.len() - lacking.count();
+        let has_one_column = names.len() == 1 || (width_min == 1 && first.fields.len() <= 1);
+        let dropped = (rules.repairs && !has_one_column).then(|| SeparatorRows::new(&style));
+        let start =
+            if is_header { (first.end, first.next_line - 1) } else { (first.begin, skipped_lines) };
         let layout = TextLayout {
-            format: TextFormat::Csv { style: style.clone(), names },
+            format: TextFormat::Csv { style, names, added, width_min, has_one_column },
             schema: Arc::clone(schema),
-            rules: self.options.values,
-            hint: (!is_header && first.excess.is_none()).then_some((first.line, hint)),
+            rules,
+            hint: (!is_header && first.excess.is_none()).then_some((line, hint)),
         };
-        Ok((layout, self.content(begin, byte, lines, position)?))
+        Ok((layout, self.content(blocks, start, position, dropped)?))
     }
 
     /// Opens a file of a message format.
@@ -232,19 +217,21 @@ impl TextFile<'_> {
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
         let schema = Arc::clone(&spec.output);
+        // Lines of bytes, or in a charset of their own, are read as they are.
+        let is_binary = format.name() == "raw"
+            && (spec.options.of_table().contains_key("raw.charset")
+                || !spec.columns.fields().iter().all(|field| field.data_type().is_string()));
         let mut layout = MessageLayout::new(format, spec);
-        let content = if layout.has_header() {
-            let (header, begin) = self.look(0..u64::MAX, MessageLayout::header).await?;
-            let (container, length) =
+        let is_text = layout.has_lines() && !is_binary;
+        let provenance = if is_text { self.provenance().await? } else { Provenance::Sink };
+        let mut blocks = self.begin(provenance, position).await?;
+        let mut start = 0;
+        if layout.has_header() {
+            let header = blocks.look(MessageLayout::header).await?;
+            (layout.container, start) =
                 header.map_err(|reason| Error::MalformedRow { location: self.name(), reason })?;
-            layout.container = container;
-            self.content(begin, length as u64, 0, position)?
-        } else {
-            self.content_at(&Position {
-                byte: position.byte.max(position.start()),
-                ..position.clone()
-            })?
-        };
+        }
+        let content = self.content(blocks, (start as u64, 0), position, None)?;
         let (format, rules) = (TextFormat::Messages(layout), self.options.values);
         Ok((TextLayout { format, schema, rules, hint: None }, content))
     }
@@ -256,40 +243,16 @@ impl TextFile<'_> {
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
+        let provenance = self.provenance().await?;
         let layout = TextLayout {
             format: TextFormat::Json(self.options.requires_fields.then(|| stored.fields().clone())),
             schema: Arc::clone(schema),
-            rules: self.options.values,
+            rules: ValueRules { repairs: provenance == Provenance::Foreign, ..self.options.values },
             hint: None,
         };
-        if position.byte > 0 {
-            return Ok((layout, self.content_at(position)?));
-        }
-        let (mark, begin) = self.look(position.start()..position.end(), bom_length).await?;
-        Ok((layout, self.content(begin, mark as u64, 0, position)?))
-    }
-
-    /// Returns the content from `position` on. An unread file starts after the first `byte` bytes
-    /// and `lines` lines of the beginning that was already read.
-    fn content(
-        &self,
-        (looked_at, rest): Begin,
-        byte: u64,
-        lines: u64,
-        position: &Position,
-    ) -> Result<TextContent> {
-        if position.byte > 0 {
-            return self.content_at(position);
-        }
-        let rest = Some(Box::new(rest));
-        let mut content = TextContent::new([looked_at].into(), rest, position.start(), lines);
-        content.advance(byte as usize);
-        Ok(content)
-    }
-
-    fn content_at(&self, position: &Position) -> Result<TextContent> {
-        let blocks = self.blocks(position.byte..position.end())?;
-        Ok(TextContent::new(VecDeque::new(), Some(Box::new(blocks)), position.byte, position.lines))
+        let mut blocks = self.begin(provenance, position).await?;
+        let mark = if position.byte > 0 { 0 } else { blocks.look(bom_length).await? };
+        Ok((layout, self.content(blocks, (mark as u64, 0), position, None)?))
     }
 }
 
@@ -326,6 +289,11 @@ impl TextRows {
         self.content.memory_bytes() + self.decoder.memory_bytes()
     }
 
+    /// Returns the number of separator-only rows at the end of the file, after the last rows.
+    pub(crate) fn dropped_rows(&self) -> u64 {
+        if self.ended { self.content.dropped_rows() } else { 0 }
+    }
+
     /// Returns the next rows, or `None` at the end. Cancel safe.
     pub(crate) async fn read(&mut self, file: &FileContext) -> Result<Option<Decoded>> {
         if self.ended {
@@ -353,7 +321,7 @@ impl TextRows {
         let mut decoded = self.decoder.take()?;
         if let Some((line, hint)) = &self.layout.hint
             && let Some(malformed) = decoded.malformed.first_mut()
-            && malformed.line == *line
+            && malformed.line <= *line
         {
             malformed.reason = format!("{}; {hint}", malformed.reason);
         }

@@ -1,6 +1,7 @@
 //! Tests of reading tables.
 
 mod details;
+mod irregular;
 mod layout;
 mod messages;
 mod parquet_times;

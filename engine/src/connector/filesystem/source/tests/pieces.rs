@@ -41,7 +41,10 @@ async fn pieces(source: &FilesystemSource, bytes: usize) -> Result<Vec<(Split, V
 }
 
 /// Reads the only file of a table in pieces, reopening them at their positions after each batch.
-async fn read_with_restores(source: &FilesystemSource, bytes: usize) -> Result<Vec<String>> {
+pub(super) async fn read_with_restores(
+    source: &FilesystemSource,
+    bytes: usize,
+) -> Result<Vec<String>> {
     let mut left = VecDeque::from(source.splits(1).await?);
     let mut rows = Vec::new();
     while let Some(split) = left.pop_front() {

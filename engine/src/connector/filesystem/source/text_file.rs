@@ -1,0 +1,197 @@
+//! Opens a text file or a pipe as UTF-8, and decides whether its irregularities are repaired.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use futures::TryStreamExt;
+use object_store::ObjectMeta;
+
+use super::blocks::Blocks;
+use super::position::Position;
+use super::text_blocks::TextBlocks;
+use super::text_content::TextContent;
+use crate::connector::filesystem::commit::packs::FOLDER;
+use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::sink::writer::join;
+use crate::connector::filesystem::table_root::TableRoot;
+use crate::format::{CarriageReturns, Encoding, Format, RecordEnds, SeparatorRows};
+use crate::storage::{Input, Storage};
+use crate::{Error, Result};
+
+/// Begins the names of the files that the sink writes.
+const PART: &str = "part-";
+/// Begin the names of the files that compaction writes. 32 hexadecimal digits follow.
+const REWRITTEN: [&str; 3] = ["compacted-", "base-", "deleted-"];
+
+/// The byte order marks of UTF-32.
+const UTF_32_MARKS: [&[u8]; 2] = [b"\xff\xfe\0\0", b"\0\0\xfe\xff"];
+
+/// A file in any format but Parquet, or a pipe.
+pub(crate) struct TextFile<'a> {
+    pub(crate) origin: TextOrigin<'a>,
+    pub(crate) options: &'a Options,
+}
+
+/// The source of a [`TextFile`].
+pub(crate) enum TextOrigin<'a> {
+    File(&'a TableRoot, ObjectMeta),
+    Input(&'a Storage, &'a Input),
+}
+
+/// Who wrote a file, which decides how literally it is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Provenance {
+    /// The sink. The options that describe irregular files do not apply, since it ignores them.
+    Sink,
+    /// Another program, but a commit log names the file. Only those options apply.
+    Adopted,
+    /// Another program. Irregularities are also detected and repaired.
+    Foreign,
+}
+
+impl TextFile<'_> {
+    /// Returns the file's name for messages.
+    pub(crate) fn name(&self) -> String {
+        match &self.origin {
+            TextOrigin::File(root, meta) => root.display(&meta.location),
+            TextOrigin::Input(_, input) => input.to_string(),
+        }
+    }
+
+    pub(super) async fn provenance(&self) -> Result<Provenance> {
+        let TextOrigin::File(root, meta) = &self.origin else { return Ok(Provenance::Foreign) };
+        let name = meta.location.filename().unwrap_or_default();
+        // The name also identifies a file that is read through a pattern, without its commit log.
+        if is_named_by_sink(name) {
+            return Ok(Provenance::Sink);
+        }
+        if root.is_pattern() || root.path == meta.location {
+            return Ok(Provenance::Foreign);
+        }
+        let log = join(&root.path, FOLDER)?;
+        let failed = |error| Error::storage(format!("list '{}'", root.display(&log)), error);
+        let commit = root.store.list(Some(&log)).try_next().await.map_err(failed)?;
+        Ok(match commit {
+            None => Provenance::Foreign,
+            Some(_) if name.starts_with(PART) => Provenance::Sink,
+            Some(_) => Provenance::Adopted,
+        })
+    }
+
+    fn blocks(&self, content: Range<u64>) -> Result<TextBlocks> {
+        let stored = match &self.origin {
+            TextOrigin::File(root, meta) => {
+                Blocks::of_file(root, meta.clone(), self.options, content)?
+            }
+            TextOrigin::Input(storage, input) => {
+                let compression = self.options.compression_of(&input.to_string());
+                let Options { format, csv, values, .. } = self.options;
+                let ends = if *format == Format::Csv {
+                    Some(RecordEnds::csv(csv).with_syntax(values.syntax))
+                } else {
+                    format.has_lines().then(RecordEnds::lines)
+                };
+                Blocks::of_input(storage.take_input(input)?, compression, ends)?
+            }
+        };
+        Ok(TextBlocks::new(stored, self.name()))
+    }
+
+    /// Opens the content at its beginning, in UTF-8 and with line ends that its decoder knows.
+    pub(super) async fn begin(
+        &self,
+        provenance: Provenance,
+        position: &Position,
+    ) -> Result<TextBlocks> {
+        let is_followed = position.log.is_some();
+        // The first line may lie before the piece that is read.
+        let until = if is_followed && position.byte == 0 { position.end() } else { u64::MAX };
+        let mut blocks = self.blocks(position.start()..until)?;
+        if provenance == Provenance::Sink || (is_followed && position.byte > 0) {
+            return Ok(blocks);
+        }
+        let (is_live, repairs) = (blocks.is_live(), provenance == Provenance::Foreign);
+        let unfollowable = |property: &str| {
+            Error::Invalid(format!(
+                "file '{}' {property}, which 'source.follow' cannot read: use \
+                 'source.monitor-interval' without it",
+                self.name()
+            ))
+        };
+        if repairs || self.options.text.encoding.is_some() {
+            let encoding = self.encoding(&mut blocks).await?;
+            if let Some(decoder) = encoding.decoder() {
+                if is_followed {
+                    return Err(unfollowable(&format!("is in {}", encoding.name())));
+                }
+                blocks.transform(decoder)?;
+            }
+        }
+        // CSV knows all line ends, and a carriage return in quotes is data.
+        if repairs
+            && self.options.format != Format::Csv
+            && blocks
+                .look(|head, ended| CarriageReturns::end_lines_of(head, ended || is_live))
+                .await?
+        {
+            // The line feed that ends the first line of a log may still come.
+            if !is_followed {
+                blocks.transform(Box::<CarriageReturns>::default())?;
+            } else if self.options.format == Format::Json {
+                return Err(unfollowable("has CR line ends"));
+            }
+        }
+        Ok(blocks)
+    }
+
+    async fn encoding(&self, blocks: &mut TextBlocks) -> Result<Encoding> {
+        let is_live = blocks.is_live();
+        let has_sample = |head: &[u8], ended| {
+            (ended || is_live || head.len() >= Encoding::SAMPLE_BYTES).then_some(())
+        };
+        blocks.look(has_sample).await?;
+        let head = blocks.head();
+        if UTF_32_MARKS.iter().any(|mark| head.starts_with(mark)) {
+            let reason = "the encoding UTF-32 is not supported: save the file as UTF-8".to_owned();
+            return Err(Error::MalformedRow { location: self.name(), reason });
+        }
+        Ok(self.options.text.encoding.map_or_else(|| Encoding::detect(head), |it| it.of_file(head)))
+    }
+
+    /// Returns the content from `position` on. An unread file starts after the first `byte` bytes
+    /// and `lines` lines of `blocks`, which come from [`begin`](Self::begin).
+    pub(super) fn content(
+        &self,
+        mut blocks: TextBlocks,
+        (byte, lines): (u64, u64),
+        position: &Position,
+        dropped: Option<SeparatorRows>,
+    ) -> Result<TextContent> {
+        let start = position.start();
+        let (byte, lines) =
+            if position.byte > 0 { (position.byte, position.lines) } else { (start + byte, lines) };
+        if position.byte == 0 || blocks.is_transformed() {
+            blocks.restrict(byte - start..position.end().saturating_sub(start));
+        } else {
+            blocks = self.blocks(byte..position.end())?;
+        }
+        // A followed file has no end, and only the last piece of another file reaches it.
+        if let Some(rows) = dropped.filter(|_| position.log.is_none() && position.until.is_none()) {
+            blocks.drop_last(rows);
+        }
+        Ok(TextContent::new(VecDeque::new(), Some(Box::new(blocks)), byte, lines))
+    }
+}
+
+/// Returns whether a name is `part-JOB-GENERATION-ATTEMPT-OPERATOR-SUBTASK-NUMBER.EXTENSION`, or
+/// one that compaction gives.
+fn is_named_by_sink(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or_default();
+    if let Some(id) = REWRITTEN.iter().find_map(|prefix| stem.strip_prefix(*prefix)) {
+        return id.bytes().take_while(u8::is_ascii_hexdigit).count() == 32;
+    }
+    let parts: Vec<_> = stem.strip_prefix(PART).unwrap_or_default().rsplit('-').collect();
+    let [number, subtask, operator, attempt, generation, _, ..] = parts[..] else { return false };
+    [number, subtask, attempt, generation].iter().all(|part| part.parse::<u64>().is_ok())
+        && (operator.len() == 16 || operator.parse::<u64>().is_ok())
+}
