@@ -32,11 +32,15 @@ mod transform;
 use arrow::datatypes::Field;
 
 pub(crate) use self::csv::beginning::{Beginning, Expected};
-pub(crate) use self::csv::header::{first_record, hint, is_header, names, unique_names};
+pub(crate) use self::csv::header::{
+    first_record, has_blank_after_delimiters, hint, is_header, names, unique_names,
+};
 pub(crate) use self::csv::options::csv_options;
 pub(crate) use self::csv::reader::CsvDecoder;
+pub(crate) use self::csv::records::Records;
 pub(crate) use self::csv::separator_rows::SeparatorRows;
 pub use self::csv::writer::write_csv;
+pub(crate) use self::parquet::fetch::ParquetBytes;
 pub(crate) use self::parquet::predicate::Predicate;
 pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};
 pub use compression::Compression;

@@ -1,7 +1,7 @@
 //! Reading Apache Parquet, with projection and predicate pushdown.
 
 pub(super) mod columns;
-mod fetch;
+pub(super) mod fetch;
 pub(crate) mod predicate;
 mod pruning;
 pub(crate) mod reader;

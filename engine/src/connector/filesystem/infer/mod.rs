@@ -1,1 +1,134 @@
 //! Infers the columns and options of a table from its files.
+//!
+//! Inference only proposes a definition. The ordinary source then reads the table with it, so a
+//! value outside the sample that does not fit its column makes a malformed row.
+//!
+//! - `sample` chooses the files, and reads and decodes their beginnings.
+//! - `csv`, `json` and `footer` (Parquet) derive the columns, and `csv_layout` finds the header.
+//! - `kind` derives the type of scalar values from their text.
+//! - `record` keeps the results, so that a job is planned again with the same columns.
+
+mod csv;
+mod csv_layout;
+mod footer;
+mod json;
+mod kind;
+mod record;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use object_store::ObjectMeta;
+use serde::{Deserialize, Serialize};
+
+use self::kind::Kind;
+pub use self::record::InferredTables;
+use self::sample::{Sampler, Values, refused};
+use super::options::is_read_once;
+use super::partition;
+use super::table_root::TableRoot;
+use crate::format::Format;
+use crate::storage::Storage;
+use crate::{Error, Result};
+
+/// The maximum number of inferred columns.
+const COLUMNS_MAX: usize = 10_000;
+
+/// What the files of a table say about its definition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct InferredTable {
+    /// The name and the SQL type of each column. Those that only directories supply come last.
+    pub columns: Vec<(String, String)>,
+    /// The columns of the `column=value` directories below the table's path.
+    pub partitioned_by: Vec<String>,
+    /// The options that were detected. It has none that was given.
+    pub options: BTreeMap<String, String>,
+}
+
+/// Infers a table from a sample of its files. `options` has at least the `path`, as a URL.
+///
+/// # Errors
+/// `Invalid` if there are no files, or if their content is ambiguous or contradictory. `Storage` if
+/// they cannot be read.
+pub async fn infer(storage: &Storage, options: &BTreeMap<String, String>) -> Result<InferredTable> {
+    // Compaction may replace a file between the listing and the read.
+    const ATTEMPTS: usize = 4;
+    let path = options.get("path").ok_or_else(|| Error::Invalid("there is no 'path'".into()))?;
+    if is_read_once(options) {
+        return Err(refused(path, "it can be read only once; declare the columns in CREATE TABLE"));
+    }
+    let root = TableRoot::resolve(path, &storage.for_table(options))?;
+    let mut files = root.files().await?;
+    for _ in 1..ATTEMPTS {
+        let error = match of_files(&root, &files, options).await {
+            Ok(table) => return Ok(table),
+            Err(error) => error,
+        };
+        let before = std::mem::replace(&mut files, root.files().await?);
+        if before == files {
+            return Err(error);
+        }
+    }
+    of_files(&root, &files, options).await
+}
+
+async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Result<InferredTable> {
+    let mut sampler = Sampler::new(root, files, given)?;
+    let mut columns = match sampler.format().await? {
+        Format::Parquet => footer::columns(root, sampler.files()).await?,
+        Format::Json => json::columns(&sampler.texts().await?),
+        Format::Csv => csv::columns(&sampler.texts().await?, &mut sampler.options)?,
+    };
+    let problem = if columns.is_empty() {
+        Some("no column was found in the sample".to_owned())
+    } else if columns.len() > COLUMNS_MAX {
+        Some(format!("it has more than {COLUMNS_MAX} columns"))
+    } else {
+        columns.iter().any(|(name, _)| name.is_empty()).then(|| "a column has no name".to_owned())
+    };
+    if let Some(problem) = problem {
+        return Err(refused(
+            root.url(),
+            &format!("{problem}; declare the columns in CREATE TABLE"),
+        ));
+    }
+    for (name, kind) in folder_columns(root, files) {
+        if columns.iter().all(|(known, _)| *known != name) {
+            columns.push((name, kind.sql().to_owned()));
+        }
+    }
+    let mut options = sampler.options;
+    options.retain(|key, _| !given.contains_key(key));
+    Ok(InferredTable { columns, partitioned_by: partitioned_by(root, files), options })
+}
+
+/// Returns the columns that directories supply, with the kinds of all their values.
+fn folder_columns(root: &TableRoot, files: &[ObjectMeta]) -> Vec<(String, Kind)> {
+    let mut columns: Vec<(String, Kind)> = Vec::new();
+    // As in the source, a pattern also takes values from the directories above its first wildcard.
+    let paths = files.iter().map(|file| &file.location);
+    let paths =
+        paths.map(|path| if root.is_pattern() { path.as_ref() } else { root.relative(path) });
+    for (name, value) in paths.flat_map(partition::values) {
+        let kind = value.map_or(Kind::Null, |value| Kind::of_field(&value, '.'));
+        match columns.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, known)) => *known = known.merge(kind),
+            None if name.is_empty() => {}
+            None => columns.push((name, kind)),
+        }
+    }
+    columns
+}
+
+/// Returns the partition columns below the root, if all files have the same ones.
+fn partitioned_by(root: &TableRoot, files: &[ObjectMeta]) -> Vec<String> {
+    let mut each = files.iter().map(|file| {
+        let names = partition::values(root.relative(&file.location)).map(|(name, _)| name);
+        names.filter(|name| !name.is_empty()).collect::<Vec<_>>()
+    });
+    let first = each.next().unwrap_or_default();
+    if each.all(|other| other == first) { first } else { Vec::new() }
+}

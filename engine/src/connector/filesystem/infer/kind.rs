@@ -1,0 +1,214 @@
+//! Derives the type of scalar values from their text.
+//!
+//! A value gets a type other than STRING only if that type keeps it: `007`, `+49` and an integer
+//! beyond 64 bits are strings.
+
+use std::sync::LazyLock;
+
+use arrow::datatypes::{DataType, TimeUnit};
+use regex::Regex;
+
+use crate::format::parse_value;
+
+/// The number of significant digits that identify a DOUBLE.
+const DOUBLE_DIGITS: usize = 17;
+/// A DOUBLE holds every integer with this many digits.
+const EXACT_DIGITS: usize = 15;
+
+/// A date, perhaps with a time and an offset.
+static DATE_TIME: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern =
+        r"(?-u)^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:[0-5]\d(\.\d{1,9})?)?(Z| ?[+-]\d\d(:?\d\d)?)?)?$";
+    Regex::new(pattern).expect("the pattern is valid")
+});
+/// A time of day. The type TIME has milliseconds.
+static TIME: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"(?-u)^([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,3}0{0,6})?)?$";
+    Regex::new(pattern).expect("the pattern is valid")
+});
+
+/// The narrowest type that holds some values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// There is no value.
+    Null,
+    Boolean,
+    Integer,
+    /// An integer that a DOUBLE would round.
+    LongInteger,
+    Double,
+    /// NaN or infinity, which are numbers only among other numbers.
+    NotFinite,
+    Date,
+    Time,
+    Timestamp {
+        has_nanos: bool,
+        has_offset: bool,
+    },
+    Text,
+}
+
+impl Kind {
+    /// Returns the kind of a CSV field or a partition value. `point` is the decimal separator.
+    pub(super) fn of_field(field: &str, point: char) -> Self {
+        let text = field.trim();
+        if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
+            return Self::Boolean;
+        }
+        if ["nan", "inf", "-inf"].contains(&text) {
+            return Self::NotFinite;
+        }
+        Self::of_number(text, point).unwrap_or_else(|| Self::of_string(text))
+    }
+
+    /// Returns the kind of a JSON string, which is never taken for a finite number or a boolean.
+    pub(super) fn of_string(text: &str) -> Self {
+        if ["NaN", "Infinity", "-Infinity"].contains(&text) {
+            return Self::NotFinite;
+        }
+        match text.as_bytes() {
+            [_, _, b':', ..] if TIME.is_match(text) => Self::Time,
+            [_, _, _, _, b'-', ..] if DATE_TIME.is_match(text) => Self::of_date_time(text),
+            _ => Self::Text,
+        }
+    }
+
+    /// Returns the kind of a text that matches [`DATE_TIME`].
+    fn of_date_time(text: &str) -> Self {
+        let (date, time) = text.split_at("2000-01-01".len());
+        let zone = time.find(['Z', '+', '-']);
+        let clock = time[..zone.unwrap_or(time.len())].trim_end();
+        let fraction = clock.split_once('.').map_or("", |(_, fraction)| fraction);
+        let has_nanos = fraction.trim_end_matches('0').len() > 6;
+        let unit = if has_nanos { TimeUnit::Nanosecond } else { TimeUnit::Microsecond };
+        let is_valid = |text| parse_value(&DataType::Timestamp(unit, None), Some(text)).is_some();
+        let with_seconds = (clock.len() == "T00:00".len())
+            .then(|| format!("{date}{clock}:00{}", &time[clock.len()..]));
+        match (is_valid(with_seconds.as_deref().unwrap_or(text)), time) {
+            (false, _) => Self::Text,
+            (true, "") => Self::Date,
+            (true, _) => Self::Timestamp { has_nanos, has_offset: zone.is_some() },
+        }
+    }
+
+    /// Returns the kind of a number, or `None` if the text is not one.
+    pub(super) fn of_number(text: &str, point: char) -> Option<Self> {
+        let unsigned = text.strip_prefix('-').unwrap_or(text);
+        let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
+            Some((mantissa, exponent)) => (mantissa, Some(exponent.parse::<i32>().ok()?)),
+            None => (unsigned, None),
+        };
+        let (whole, fraction) = mantissa.split_once(point).unwrap_or((mantissa, ""));
+        let digits = || whole.bytes().chain(fraction.bytes());
+        if digits().next().is_none()
+            || !digits().all(|byte| byte.is_ascii_digit())
+            || mantissa.ends_with(point)
+        {
+            return None;
+        }
+        if whole.len() > 1 && whole.starts_with('0') {
+            return Some(Self::Text);
+        }
+        if fraction.is_empty() && exponent.is_none() {
+            return Some(match text.parse::<i64>() {
+                Ok(value) if value.unsigned_abs() <= 1 << 53 => Self::Integer,
+                Ok(_) => Self::LongInteger,
+                Err(_) => Self::Text,
+            });
+        }
+        let count = digits().skip_while(|digit| *digit == b'0').count();
+        let is_short = whole.len() <= EXACT_DIGITS && count <= DOUBLE_DIGITS;
+        let is_kept = (is_short && exponent.is_none_or(|it| it.unsigned_abs() < 280))
+            || survives_as_double(&text.replace(point, "."), &format!("{whole}{fraction}"));
+        Some(if is_kept { Self::Double } else { Self::Text })
+    }
+
+    /// Returns the narrowest kind that holds the values of both.
+    pub(super) fn merge(self, other: Self) -> Self {
+        use Kind::{Date, Double, Integer, LongInteger, NotFinite, Null, Text, Timestamp};
+        match (self, other) {
+            _ if self == other => self,
+            (Null, kind) | (kind, Null) => kind,
+            (Integer | LongInteger, Integer | LongInteger) => LongInteger,
+            (Integer | Double | NotFinite, Integer | Double | NotFinite) => Double,
+            (Date, kind @ Timestamp { has_offset: false, .. })
+            | (kind @ Timestamp { has_offset: false, .. }, Date) => kind,
+            (Timestamp { has_offset, .. }, Timestamp { has_offset: other, .. })
+                if has_offset == other =>
+            {
+                Timestamp { has_nanos: true, has_offset }
+            }
+            _ => Text,
+        }
+    }
+
+    /// Returns whether a column of this kind is not a STRING.
+    pub(super) fn is_typed(self) -> bool {
+        !matches!(self, Self::Null | Self::NotFinite | Self::Text)
+    }
+
+    /// Returns the SQL type. Timestamps have at least microseconds, because a finer value outside
+    /// the sample would be rounded.
+    pub(super) fn sql(self) -> &'static str {
+        match self {
+            Self::Null | Self::NotFinite | Self::Text => "STRING",
+            Self::Boolean => "BOOLEAN",
+            Self::Integer | Self::LongInteger => "BIGINT",
+            Self::Double => "DOUBLE",
+            Self::Date => "DATE",
+            Self::Time => "TIME",
+            Self::Timestamp { has_nanos: false, has_offset: false } => "TIMESTAMP(6)",
+            Self::Timestamp { has_nanos: true, has_offset: false } => "TIMESTAMP(9)",
+            Self::Timestamp { has_nanos: false, has_offset: true } => "TIMESTAMP_LTZ(6)",
+            Self::Timestamp { has_nanos: true, has_offset: true } => "TIMESTAMP_LTZ(9)",
+        }
+    }
+}
+
+/// Returns whether the nearest DOUBLE of a number is printed with the number's `digits` again.
+fn survives_as_double(text: &str, digits: &str) -> bool {
+    let Ok(value) = text.parse::<f64>() else { return false };
+    let digits = digits.trim_matches('0');
+    let has_digits = |printed: String| {
+        let mantissa = printed.split('e').next().unwrap_or_default();
+        mantissa.replace(['.', '-'], "").trim_matches('0') == digits
+    };
+    // The decimal expansion of a DOUBLE has fewer digits than this.
+    let precision = digits.len().saturating_sub(1).min(800);
+    has_digits(format!("{value:e}")) || has_digits(format!("{value:.precision$e}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_type_keeps_all_its_values() {
+        let cases: &[(&[&str], &str)] = &[
+            (&["1", " -2 ", "9223372036854775807"], "BIGINT"),
+            (&["1", "007"], "STRING"),
+            (&["+49"], "STRING"),
+            (&["1,234"], "STRING"),
+            (&["9223372036854775808"], "STRING"),
+            (&["1", ".5", "1e3", "NaN", "0.30000000000000004"], "DOUBLE"),
+            (&["1.000000000000000056e-01", "2.50000000000000000000"], "DOUBLE"),
+            (&["0.5", "9007199254740993"], "STRING"),
+            (&["12345678901234567.89"], "STRING"),
+            (&["1e999"], "STRING"),
+            (&["1e-999"], "STRING"),
+            (&["NaN"], "STRING"),
+            (&["true", "FALSE"], "BOOLEAN"),
+            (&["2024-02-29"], "DATE"),
+            (&["2023-02-29"], "STRING"),
+            (&["12:30", "23:59:59.123"], "TIME"),
+            (&["12:30:00.123456"], "STRING"),
+            (&["2024-01-01", "2024-01-01 12:30", "2024-01-01T12:30:00.5"], "TIMESTAMP(6)"),
+            (&["2024-01-01T12:30Z", "2024-01-01 12:30:00.123456789+02:00"], "TIMESTAMP_LTZ(9)"),
+            (&["2024-01-01 12:30:00", "2024-01-01 12:30:00Z"], "STRING"),
+        ];
+        for (fields, expected) in cases {
+            let kinds = fields.iter().map(|field| Kind::of_field(field, '.'));
+            assert_eq!(kinds.fold(Kind::Null, Kind::merge).sql(), *expected, "{fields:?}");
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The results of inference for one script.
+//!
+//! A job is planned again when it is resumed or rescaled. Its files may have changed by then, but
+//! its columns must not.
+
+use rainstorm_base::format::Format;
+use serde::{Deserialize, Serialize};
+
+use super::InferredTable;
+use super::sample::Values;
+use crate::{Error, Result};
+
+const VERSION: u32 = 1;
+const FORMAT: Format = Format::new("inferred tables", VERSION);
+
+/// Inferred tables by the options that they were inferred from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct InferredTables(Vec<Entry>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    request: Values,
+    table: InferredTable,
+}
+
+/// The tables are parsed only after their format has been checked.
+#[derive(Deserialize)]
+struct Stored {
+    format: u32,
+    #[serde(default)]
+    tables: serde_json::Value,
+}
+
+impl InferredTables {
+    /// Returns the table that was inferred from these options.
+    #[must_use]
+    pub fn get(&self, options: &Values) -> Option<&InferredTable> {
+        self.0.iter().find(|entry| entry.request == *options).map(|entry| &entry.table)
+    }
+
+    /// Records a table, unless these options already have one.
+    pub fn insert(&mut self, options: &Values, table: &InferredTable) {
+        if self.get(options).is_none() {
+            self.0.push(Entry { request: options.clone(), table: table.clone() });
+        }
+    }
+
+    /// Returns the tables as versioned JSON, or the empty string if there are none.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        if self.0.is_empty() {
+            return String::new();
+        }
+        serde_json::json!({ "format": VERSION, "tables": self.0 }).to_string()
+    }
+
+    /// Parses the output of [`to_json`](Self::to_json).
+    ///
+    /// # Errors
+    /// `Restore` if it is malformed or has a newer format.
+    pub fn from_json(json: &str) -> Result<Self> {
+        if json.is_empty() {
+            return Ok(Self::default());
+        }
+        let refused = |reason| Error::Restore { what: "the inferred tables".to_owned(), reason };
+        let malformed = |error| refused(format!("they are malformed: {error}"));
+        let stored: Stored = serde_json::from_str(json).map_err(malformed)?;
+        FORMAT.check(stored.format).map_err(|newer| refused(newer.to_string()))?;
+        serde_json::from_value(stored.tables).map(Self).map_err(malformed)
+    }
+}

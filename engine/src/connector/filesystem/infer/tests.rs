@@ -1,0 +1,81 @@
+use std::sync::Arc;
+
+use object_store::memory::InMemory;
+use object_store::{ObjectStore, ObjectStoreExt};
+
+use super::*;
+
+async fn inferred(files: &[(&str, &[u8])]) -> Result<InferredTable> {
+    let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+    for (name, content) in files {
+        store.put(&format!("t/{name}").into(), content.to_vec().into()).await.unwrap();
+    }
+    let options = Values::from([("path".to_owned(), "sdfs:///t".to_owned())]);
+    infer(&Storage::new([("sdfs".to_owned(), store)]), &options).await
+}
+
+/// Returns the columns and then the options other than the format, or the error.
+async fn described(files: &[(&str, &[u8])]) -> String {
+    let table = match inferred(files).await {
+        Ok(table) => table,
+        Err(error) => return error.to_string(),
+    };
+    let columns = table.columns.iter().map(|(name, sql)| format!("{name} {sql}"));
+    let options = table.options.iter().filter(|(key, _)| *key != "format");
+    let options = options.map(|(key, value)| format!("{}={value}", key.replace("csv.", "")));
+    columns.chain(options).collect::<Vec<_>>().join(", ")
+}
+
+#[tokio::test]
+async fn the_layout_of_csv_is_detected() {
+    let cases: &[(&[u8], &str)] = &[
+        (b"a,b\n1,x\n", "a BIGINT, b STRING, header=true"),
+        (b"1,x\n2,y", "column0 BIGINT, column1 STRING, header=false"),
+        (b"007,x\n2,y", "column0 STRING, column1 STRING, header=false"),
+        (b",a,a\n0,x,y\n", "column0 BIGINT, a STRING, a_1 STRING, header=true"),
+        (b"a\tb\r1\t1,234\r", "a BIGINT, b STRING, field-delimiter=\\t, header=true"),
+        (
+            b"a;b\n1,5;1.234\n",
+            "a DOUBLE, b STRING, decimal-separator=,, field-delimiter=;, header=true",
+        ),
+        (b"Sales\nof May\n\na,b\n1,2\n", "a BIGINT, b BIGINT, header=true, skip-rows=3"),
+        (b"Sales,\n,\na,b\nx,y\n", "a STRING, b STRING, header=true, skip-rows=2"),
+        (b"caf\xe9\n1\n", "café BIGINT, header=true, encoding=windows-1252"),
+    ];
+    for (content, expected) in cases {
+        assert_eq!(described(&[("a.csv", content)]).await, *expected);
+    }
+}
+
+#[tokio::test]
+async fn ambiguous_files_are_refused_with_the_option_that_decides() {
+    let message = described(&[("a.csv", b"name\nDoe, Jane\nRoe, John\n")]).await;
+    assert!(message.contains("'csv.skip-rows' = '1'"), "{message}");
+    let message = described(&[("a.csv", b"a,b\n1,2\n"), ("b.csv", b"3,4\n")]).await;
+    assert!(message.contains("set 'csv.header'"), "{message}");
+}
+
+#[tokio::test]
+async fn json_is_merged_over_records_and_files() {
+    let lines = br#"{"z":1,"r":{"a":[]},"m":1}
+{"broken
+{"z":2.5,"r":{"a":[true],"d":"2024-01-01"},"m":{}}"#;
+    let array = b"[\n  {\"big\": 18446744073709551616},\n  {\"cut\": 1";
+    assert_eq!(
+        described(&[("k=1/a", lines), ("k=2/b", array)]).await,
+        "z DOUBLE, r ROW<`a` ARRAY<BOOLEAN>, `d` DATE>, m STRING, big STRING, k BIGINT"
+    );
+}
+
+#[tokio::test]
+async fn recorded_tables_are_versioned() {
+    let table = inferred(&[("a.json", b"{\"a\":1}")]).await.unwrap();
+    let mut tables = InferredTables::default();
+    tables.insert(&Values::from([("path".to_owned(), "sdfs:///t".to_owned())]), &table);
+    let stored = r#"{"format":1,"tables":[{"request":{"path":"sdfs:///t"},"table":
+        {"columns":[["a","BIGINT"]],"partitioned_by":[],"options":{"format":"json"}}}]}"#;
+    assert_eq!(InferredTables::from_json(stored).unwrap(), tables);
+    assert_eq!(InferredTables::from_json(&tables.to_json()).unwrap(), tables);
+    let newer = InferredTables::from_json(r#"{"format":2}"#).unwrap_err().to_string();
+    assert!(newer.contains("inferred tables"), "{newer}");
+}
