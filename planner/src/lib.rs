@@ -1,7 +1,8 @@
 //! Rainstorm's planner, which turns streaming SQL into job graphs.
 //!
 //! The planner runs nothing, and a script is planned completely before any of it starts. Its only
-//! I/O is a connector's check of whether a path is a pipe. A query passes through these modules:
+//! I/O is a connector's check of whether a path is a pipe: the caller reads the files whose columns
+//! it must [`infer`]. A query passes through these modules:
 //!
 //! | Module | Job |
 //! | --- | --- |
@@ -47,6 +48,7 @@ mod explain;
 mod expression;
 pub mod finding;
 mod hint;
+pub mod infer;
 mod inspect;
 mod interval;
 mod lower;

@@ -10,6 +10,7 @@ use super::like::{overwrites, template};
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::expression::expression_type;
+use crate::infer;
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy};
@@ -23,6 +24,9 @@ impl Definer<'_> {
         create: &CreateTable,
     ) -> Result<TableDefinition, SqlErrors> {
         let mut table = template(context, create)?;
+        if self.checked {
+            self.infer_columns(context, &mut table, create)?;
+        }
         add_columns(context, &mut table, create)?;
         check_copied(context, &mut table, create)?;
         let schema = table.schema();
@@ -39,12 +43,7 @@ impl Definer<'_> {
             table.watermark = Some((time, expr.into()));
         }
         self.set_options(&mut table, create)?;
-        match context.semantics().dialect {
-            Dialect::Default => table.options.remove(DIALECT),
-            Dialect::Flink => {
-                table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned())
-            }
-        };
+        set_dialect(context, &mut table);
         if table.physical_columns().next().is_none() {
             let message = format!("table '{}' has no physical columns", table.name);
             let code = SqlErrorCode::InvalidStatement;
@@ -55,6 +54,33 @@ impl Definer<'_> {
             check_options(&table, options, columns, name.span)?;
         }
         Ok(table)
+    }
+
+    /// Gives a table of files that has no physical columns those of its files.
+    fn infer_columns(
+        &self,
+        context: QueryContext<'_>,
+        table: &mut TableDefinition,
+        create: &CreateTable,
+    ) -> Result<(), SqlErrors> {
+        let is_physical = |it: &ColumnClause| matches!(it.kind, ColumnClauseKind::Physical { .. });
+        if create.columns.iter().any(is_physical) || table.physical_columns().next().is_some() {
+            return Ok(());
+        }
+        infer::implied_connector(&create.options)
+            .unwrap_or_default()
+            .clone_into(&mut table.connector);
+        self.set_options(table, create)?;
+        set_dialect(context, table);
+        if !infer::can_infer(table) {
+            return Ok(());
+        }
+        let path = create.options.iter().find(|option| option.key == "path");
+        infer::add_columns(
+            table,
+            &create.options,
+            path.map_or(create.name.span, |it| it.value_span),
+        )
     }
 
     fn set_options(
@@ -89,6 +115,15 @@ impl Definer<'_> {
         }
         Ok(())
     }
+}
+
+fn set_dialect(context: QueryContext<'_>, table: &mut TableDefinition) {
+    match context.semantics().dialect {
+        Dialect::Default => table.options.remove(DIALECT),
+        Dialect::Flink => {
+            table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned())
+        }
+    };
 }
 
 fn add_columns(

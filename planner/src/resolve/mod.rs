@@ -29,6 +29,7 @@ pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS
 pub(crate) use self::desugar::json::{JSON_CONSTRUCTORS, rewrite_json};
 use self::desugar::{frame, using, window};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
+use crate::infer;
 use crate::session::QueryContext;
 use crate::statement::{Insert, ObjectKind};
 use crate::table_options::check_hint;
@@ -62,6 +63,9 @@ pub(crate) fn resolve_insert(
     let mut node = insert.clone();
     resolver.insert_target(&mut node);
     resolver.query(&mut node.source, None);
+    if let Some(table) = context.session.table(&node.table.value) {
+        infer::note_written(&table.with_options(&node.options));
+    }
     resolver.finish(node)
 }
 
@@ -383,10 +387,7 @@ impl<'a> Resolver<'a> {
         let error = SqlError::at(SqlErrorCode::UnknownTable, name.span, message);
         let unreadable = self.context.session.unreadable(ObjectKind::Table, &name.value);
         let error = if name.quote_style == Some('\'') {
-            error.with_help(
-                "files are read through tables: CREATE TABLE … WITH \
-                ('connector' = 'filesystem', 'path' = …, 'format' = …)",
-            )
+            error.with_help("INSERT writes to a table; to write a file, use COPY (query) TO 'file'")
         } else {
             error.with_suggestion(suggest(&name.value, known))
         };

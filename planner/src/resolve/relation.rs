@@ -16,9 +16,9 @@ use super::star::{self, StarColumn};
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
-use crate::hint;
 use crate::parse::PARTITION;
 use crate::table_options::check_hint;
+use crate::{hint, infer};
 
 /// Columns that windowing table functions add.
 const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -80,6 +80,7 @@ impl Resolver<'_> {
                     self.expressions(expr, scope);
                 }
                 system::name_relation(name, alias);
+                self.name_path(name, alias);
                 let (qualifier, columns) = self.named_relation(name, with_hints);
                 (qualifier, columns, alias)
             }
@@ -181,6 +182,36 @@ impl Resolver<'_> {
         (name.0.last().and_then(ObjectNamePart::as_ident).map(|i| i.value.clone()), Columns::open())
     }
 
+    /// Gives a path its default alias.
+    fn name_path(&self, name: &ObjectName, alias: &mut Option<TableAlias>) {
+        if let [ObjectNamePart::Identifier(path)] = name.0.as_slice()
+            && infer::is_path(self.context.session, path)
+            && self.common(&path.value, None).is_none()
+        {
+            let name =
+                Ident::with_quote_and_span('`', path.span, infer::default_alias(&path.value));
+            alias.get_or_insert(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+        }
+    }
+
+    /// Resolves a name that the catalog does not have. A path becomes the name of its table.
+    fn path(&mut self, name: &mut Ident, hints: &mut [Expr]) -> Columns {
+        let table = match infer::file_table(self.context, name, &hint::options(hints)) {
+            Ok(table) => table.or_else(|| infer::registered(&name.value)),
+            Err(errors) => {
+                self.errors.extend(errors.0);
+                return Columns::open();
+            }
+        };
+        let Some(table) = table else {
+            self.unknown_table(name);
+            return Columns::open();
+        };
+        *name = Ident::with_quote_and_span('`', name.span, &table.name);
+        self.table_hints(&table, hints);
+        Columns::of_schema(&table.schema())
+    }
+
     fn no_relation(&mut self, name: &str, span: Span) {
         let message = format!("there is no table or view '{name}'");
         self.errors.push(SqlError::at(SqlErrorCode::UnknownTable, span, message));
@@ -195,10 +226,7 @@ impl Resolver<'_> {
             self.no_hints(hints, &format!("'{}' is a WITH query", name.value));
             return columns;
         }
-        let Some(relation) = found else {
-            self.unknown_table(name);
-            return Columns::open();
-        };
+        let Some(relation) = found else { return self.path(name, hints) };
         relation.name().clone_into(&mut name.value);
         match relation {
             Relation::Table(table) => self.table_hints(table, hints),

@@ -10,8 +10,8 @@ use rainstorm_engine::secret::MASK;
 use sqlparser::tokenizer::Span;
 
 use self::metadata::check_metadata;
-pub(crate) use self::path::absolute_url;
 use self::path::wrong_scheme;
+pub(crate) use self::path::{absolute_url, is_relative};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::is_secret_key;
@@ -56,7 +56,7 @@ pub(crate) fn check_hint(
             );
         }
         if is_path(&hinted, &option.key) {
-            if path::is_relative(&option.value) && context.base_directory.is_none() {
+            if is_relative(&option.value) && context.base_directory.is_none() {
                 let message =
                     "a view cannot have a relative path, because it may be used from any directory";
                 return refused(option.value_span, message, "use an absolute path");

@@ -38,7 +38,7 @@ pub(crate) fn absolute_url(path: &str, base: &str) -> String {
 }
 
 /// Returns whether a path depends on the current directory.
-pub(super) fn is_relative(path: &str) -> bool {
+pub(crate) fn is_relative(path: &str) -> bool {
     match scheme(path) {
         Some(("file", rest)) => !rest.starts_with('/'),
         Some(_) => false,

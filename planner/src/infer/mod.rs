@@ -1,0 +1,165 @@
+//! Tables whose columns come from their files: `FROM 'path'`, and CREATE TABLE without columns.
+//!
+//! The planner reads no files. It asks the [`Inference`] that an [`InferenceScope`] has set for its
+//! thread. Without one, such a statement is an error.
+
+mod scope;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
+use rainstorm_engine::connector::{DIALECT, OptionSubject, capabilities};
+use rainstorm_engine::semantics::Dialect;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+pub use self::scope::{Inference, InferenceScope};
+pub(crate) use self::scope::{note_written, registered};
+pub(crate) use self::view::with_absolute_paths;
+use crate::catalog::{Column, ColumnKind, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::parse::type_from_text;
+use crate::session::{QueryContext, Session};
+use crate::statement::TableOption;
+use crate::table_options::{absolute_url, check_options, is_relative};
+
+/// The connector whose tables are inferred.
+const FILESYSTEM: &str = "filesystem";
+/// The option that names the files.
+const PATH: &str = "path";
+/// The column by which other tools order the rows in the files of an upsert table.
+const SEQUENCE: &str = "_sequence";
+
+/// Returns whether a name in FROM is a path: it is in single quotes, and no relation has it.
+pub(crate) fn is_path(session: &Session, name: &Ident) -> bool {
+    name.quote_style == Some('\'') && session.relation(&name.value).is_none()
+}
+
+/// Returns the name by which a query refers to a path without an alias: the file's name up to its
+/// first dot. A pattern keeps its whole text.
+pub(crate) fn default_alias(path: &str) -> &str {
+    let file = path.trim_end_matches('/').rsplit('/').next().unwrap_or(path);
+    let stem = file.split('.').next().unwrap_or(file);
+    if stem.is_empty() || stem.contains(['*', '?', '[']) { path } else { stem }
+}
+
+/// Returns the table that a name stands for if it [is a path](is_path). The binder finds the table
+/// with [`registered`].
+///
+/// # Errors
+/// If its columns cannot be inferred, or the options of its hint are invalid.
+pub(crate) fn file_table(
+    context: QueryContext<'_>,
+    name: &Ident,
+    hint: &[TableOption],
+) -> Result<Option<Arc<TableDefinition>>, SqlErrors> {
+    if !is_path(context.session, name) {
+        return Ok(None);
+    }
+    if name.value.is_empty() || (is_relative(&name.value) && context.base_directory.is_none()) {
+        let message = format!("there is no table or view '{}'", name.value);
+        return Err(SqlError::at(SqlErrorCode::UnknownTable, name.span, message).into());
+    }
+    if let Some(option) = hint.iter().find(|option| option.key == PATH) {
+        let message = "a hint cannot change a path in FROM";
+        return Err(SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message).into());
+    }
+    let url = absolute_url(&name.value, context.base_directory.unwrap_or_default());
+    let mut table = TableDefinition {
+        name: url.strip_prefix("file://").unwrap_or(&url).to_owned(),
+        columns: Vec::new(),
+        watermark: None,
+        primary_key: Vec::new(),
+        partitioned_by: Vec::new(),
+        connector: FILESYSTEM.to_owned(),
+        options: BTreeMap::from([(PATH.to_owned(), url)]),
+        temporary: true,
+        comment: None,
+    };
+    if context.semantics().dialect == Dialect::Flink {
+        table.options.insert(DIALECT.to_owned(), Dialect::Flink.name().to_owned());
+    }
+    table = table.with_options(hint);
+    add_columns(&mut table, hint, name.span)?;
+    check_options(&table, hint, &[], name.span)?;
+    Ok(Some(scope::register(table)))
+}
+
+/// Returns whether a table without physical columns can get them from its files.
+pub(crate) fn can_infer(table: &TableDefinition) -> bool {
+    table.connector == FILESYSTEM && table.options.contains_key(PATH)
+}
+
+/// Returns the connector of a table that has these options and names none.
+pub(crate) fn implied_connector(options: &[TableOption]) -> Option<&'static str> {
+    options.iter().any(|option| option.key == PATH).then_some(FILESYSTEM)
+}
+
+/// Puts the columns of a table's files before its own, and adds the options that were detected.
+/// `written` supplies the positions of options for errors.
+///
+/// # Errors
+/// If an option is unknown, or the columns cannot be inferred.
+pub(crate) fn add_columns(
+    table: &mut TableDefinition,
+    written: &[TableOption],
+    span: Span,
+) -> Result<(), SqlErrors> {
+    check_keys(table, written, span)?;
+    let path = table.options.get(PATH).map_or("", String::as_str);
+    let (mut columns, partitioned_by, options) = match scope::written(path) {
+        Some(own) => {
+            table.primary_key.clone_from(&own.primary_key);
+            (own.physical_columns().cloned().collect(), own.partitioned_by, own.options)
+        }
+        None => {
+            let found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
+            let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
+            (columns.collect::<Result<Vec<_>, _>>()?, found.partitioned_by, found.options)
+        }
+    };
+    for (key, value) in options.into_iter().filter(|(key, _)| key != DIALECT) {
+        table.options.entry(key).or_insert(value);
+    }
+    if let Some(kind) = table.options.get(CHANGELOG_COLUMN) {
+        columns.retain(|column| column.name != *kind);
+        if table.has_upserts() {
+            columns.retain(|column| column.name != SEQUENCE);
+        }
+    }
+    table.columns.splice(..0, columns);
+    if table.partitioned_by.is_empty() {
+        table.partitioned_by = partitioned_by;
+    }
+    Ok(())
+}
+
+/// Reports a misspelled option before the files are read without it.
+fn check_keys(
+    table: &TableDefinition,
+    written: &[TableOption],
+    span: Span,
+) -> Result<(), SqlErrors> {
+    let mut probe = table.clone();
+    let is_json = table.options.keys().any(|key| key.starts_with("json."));
+    let format = if is_json { "json" } else { "csv" };
+    probe.options.entry("format".to_owned()).or_insert_with(|| format.to_owned());
+    match capabilities(&probe.connector, &probe.connector_options()) {
+        Err(error) if matches!(error.subject, OptionSubject::UnknownKey(_)) => {
+            check_options(&probe, written, &[], span)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn column(name: String, declared: String, span: Span) -> Result<Column, SqlError> {
+    let Some(data_type) = type_from_text(&declared) else {
+        let message = format!("column '{name}' has the type {declared}, which is not supported");
+        let error = SqlError::at(SqlErrorCode::Unsupported, span, message);
+        return Err(error.with_help("declare the other columns in CREATE TABLE"));
+    };
+    let (kind, comment) = (ColumnKind::Physical, None);
+    Ok(Column { name, data_type, declared, nullable: true, kind, comment })
+}

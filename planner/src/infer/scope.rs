@@ -1,0 +1,126 @@
+//! The state of inference while one script is planned.
+//!
+//! It is thread-local, because a script is planned on one thread, mostly in callbacks of DataFusion
+//! that carry no context of ours.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::DEAD_LETTER_TABLE;
+use rainstorm_engine::connector::filesystem::infer::InferredTable;
+use sqlparser::tokenizer::Span;
+
+use crate::catalog::TableDefinition;
+use crate::error::{SqlError, SqlErrorCode};
+use crate::visit::check_cancelled;
+
+/// Infers tables from their files for the planner.
+pub trait Inference {
+    /// Returns the table that the files of these options hold. The `path` is an absolute URL.
+    ///
+    /// It is called several times with the same options, and must give the same answer each time.
+    /// It may block, but should fail soon after planning is cancelled.
+    ///
+    /// # Errors
+    /// If the files are missing, unreadable or ambiguous.
+    fn infer(&self, options: &BTreeMap<String, String>) -> rainstorm_engine::Result<InferredTable>;
+}
+
+struct State {
+    inference: Rc<dyn Inference>,
+    /// The tables of the paths in FROM, by name.
+    files: BTreeMap<String, Arc<TableDefinition>>,
+    /// The tables that earlier statements write, by path.
+    written: BTreeMap<String, TableDefinition>,
+}
+
+thread_local! {
+    static STATE: RefCell<Option<State>> = const { RefCell::new(None) };
+}
+
+/// Lets the planner use an [`Inference`] on this thread, until it is dropped. Each script needs a
+/// scope of its own.
+#[must_use]
+pub struct InferenceScope {
+    outer: Option<State>,
+    on_thread: PhantomData<Rc<()>>,
+}
+
+impl InferenceScope {
+    /// Sets the inference of this thread.
+    pub fn enter(inference: impl Inference + 'static) -> Self {
+        let (files, written) = Default::default();
+        let state = State { inference: Rc::new(inference), files, written };
+        Self { outer: STATE.replace(Some(state)), on_thread: PhantomData }
+    }
+}
+
+impl Drop for InferenceScope {
+    fn drop(&mut self) {
+        STATE.set(self.outer.take());
+    }
+}
+
+impl std::fmt::Debug for InferenceScope {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("InferenceScope").finish_non_exhaustive()
+    }
+}
+
+fn with_state<T>(function: impl FnOnce(&mut State) -> Option<T>) -> Option<T> {
+    STATE.with_borrow_mut(|state| function(state.as_mut()?))
+}
+
+/// Infers a table. The error has no position.
+pub(super) fn infer(options: &BTreeMap<String, String>) -> Result<InferredTable, SqlError> {
+    let Some(inference) = with_state(|state| Some(Rc::clone(&state.inference))) else {
+        let message = "columns cannot be inferred here, because no files are read";
+        let error = SqlError::at(SqlErrorCode::Unsupported, Span::empty(), message);
+        return Err(error.with_help("declare the columns in CREATE TABLE"));
+    };
+    let inferred = inference.infer(options);
+    check_cancelled()?;
+    inferred.map_err(|error| {
+        let message = [vec![error.to_string()], error.causes()].concat().join(": ");
+        SqlError::at(SqlErrorCode::UnknownTable, Span::empty(), message)
+    })
+}
+
+/// Makes a table known to the binder. If other options were used with its path, it is renamed.
+pub(super) fn register(mut table: TableDefinition) -> Arc<TableDefinition> {
+    let path = table.name.clone();
+    let mut uses = 1;
+    while registered(&table.name).is_some_and(|known| *known != table) {
+        uses += 1;
+        table.name = format!("{path} ({uses})");
+    }
+    let table = Arc::new(table);
+    with_state(|state| state.files.insert(table.name.clone(), Arc::clone(&table)));
+    table
+}
+
+/// Finds the table of a path in FROM by the name that resolution gave it.
+pub(crate) fn registered(name: &str) -> Option<Arc<TableDefinition>> {
+    with_state(|state| state.files.get(name).cloned())
+}
+
+/// Records that a statement writes a table. A script is planned before it runs, so later statements
+/// take the columns of that path from the definition, and not from the files.
+pub(crate) fn note_written(table: &TableDefinition) {
+    if let Some(path) = table.options.get("path") {
+        let path = path.trim_end_matches('/').to_owned();
+        let mut table = table.clone();
+        // These say how to read the table, and not how its files are written.
+        table.options.retain(|key, _| !key.starts_with("source.") && key != "on-error");
+        table.options.remove(DEAD_LETTER_TABLE.key);
+        with_state(|state| state.written.insert(path, table));
+    }
+}
+
+/// Returns the table that an earlier statement writes to this path.
+pub(super) fn written(path: &str) -> Option<TableDefinition> {
+    with_state(|state| state.written.get(path.trim_end_matches('/')).cloned())
+}
