@@ -9,6 +9,7 @@
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
 //! - `planning_threads`: the threads that the planner runs on
+//! - `inference`: reads the files whose columns the planner infers
 //! - `statements`: limits, lists and cancels planning and batch queries
 //! - `job_names`: the names and ids of jobs
 //! - `events`: what a client is sent while its script runs
@@ -17,6 +18,7 @@ mod batch;
 mod compat;
 mod events;
 mod grpc;
+mod inference;
 mod job_names;
 mod master;
 mod planning;
@@ -31,4 +33,5 @@ mod statements;
 mod testing;
 
 pub use self::grpc::{Current, alignment_service, client_service, session_service, worker_service};
+pub use self::inference::FileInference;
 pub use self::master::Master;

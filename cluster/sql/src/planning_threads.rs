@@ -13,9 +13,12 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, TimedStep};
 use rainstorm_planner::session::Session;
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 use crate::events::Stop;
+use crate::inference::FileInference;
 use crate::statements::timed_out;
 
 /// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
@@ -47,12 +50,17 @@ pub(crate) async fn plan(
     planner: Planner,
     mut session: Session,
     script: Script,
+    inference: FileInference,
     clock: Option<ClockRef>,
 ) -> Result<(Session, Vec<TimedStep>), Stop> {
+    let (runtime, stopped) = (Handle::current(), CancellationToken::new());
+    // Declared first, so that it is dropped last: a read that stops finds the flag set.
+    let _stop = stopped.clone().drop_guard();
     let cancel = CancelOnDrop::default();
     let cancelled = Arc::clone(&cancel.0);
     let (timeouts, current) = watch::channel(None);
     let planned = on_thread(move || {
+        let _scope = inference.enter(runtime, stopped);
         let begin = |timeout| {
             timeouts.send_replace(timeout);
         };

@@ -10,8 +10,10 @@ use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
+use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
+use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::location::Locations;
@@ -26,6 +28,7 @@ use rainstorm_planner::session::Session;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 
 use crate::events::Stop;
+use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
@@ -68,6 +71,7 @@ pub(crate) struct ReplanInputs {
     session: Session,
     request: ExecuteRequest,
     saved: BTreeMap<String, String>,
+    inferred: InferredTables,
     /// The number of slots when it was planned.
     pub(crate) slots: usize,
     /// Whether its parallelism defaulted to the number of slots.
@@ -111,10 +115,11 @@ impl Replan for Replanner {
                 Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
             }
         };
-        let ReplanInputs { session, request, saved, .. } = &*self.script;
+        let ReplanInputs { session, request, saved, inferred, .. } = &*self.script;
         let mut session = session.clone();
         session.settings.fix_parallelism(parallelism);
-        let planned = self.planner.plan_in(session, request, saved, false).await.map_err(failed)?;
+        let planned = self.planner.plan_in(session, request, saved, inferred.clone(), false);
+        let planned = planned.await.map_err(failed)?;
         let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
@@ -133,6 +138,8 @@ pub(crate) struct ScriptPlanner {
     pub(crate) locations: Locations,
     workers: Workers,
     files: Arc<dyn ObjectStore>,
+    /// The stores of the tables whose columns are inferred.
+    storage: Storage,
     /// The name under which this master opens checkpoint stores.
     writer: String,
 }
@@ -146,6 +153,7 @@ impl ScriptPlanner {
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
+            storage: node.connectors.storage.clone(),
             writer: node.writer.clone(),
             planner,
             files,
@@ -216,10 +224,10 @@ impl ScriptPlanner {
         mut session: Session,
         request: &ExecuteRequest,
         saved: &BTreeMap<String, String>,
+        inferred: InferredTables,
         times_out: bool,
     ) -> Result<Planned, Stop> {
         let before = session.clone();
-        let script = script_of(request);
         apply_settings(&mut session, request)?;
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
@@ -236,7 +244,9 @@ impl ScriptPlanner {
                 .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
         }
         let clock = times_out.then(|| Arc::clone(&self.clock));
-        let planned = planning_threads::plan(self.planner.clone(), session, script, clock);
+        let (planner, script) = (self.planner.clone(), script_of(request));
+        let inference = FileInference::new(self.storage.clone(), inferred);
+        let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, steps) = planned.await?;
         // An earlier version belongs to the restored job, not to the session.
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
@@ -258,19 +268,18 @@ impl ScriptPlanner {
             // The number of slots is this script's default, not the session's choice.
             let _ = session.settings.reset(PARALLELISM);
         }
-        let adapts = session.settings.adapts();
-        let replan_inputs = ReplanInputs {
+        let replan_inputs = Arc::new(ReplanInputs {
             session: before,
             request: request.clone(),
             saved: saved.clone(),
+            inferred: inference.tables(),
             slots,
             by_slots,
-            adapts,
-        };
-        let replan_inputs = Arc::new(replan_inputs);
+            adapts: session.settings.adapts(),
+        });
         let catalog = session.catalog.inherited_in_use().to_script();
         Ok(Planned {
-            definitions: Definitions { catalog, inferred: String::new() },
+            definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,
             base: None,
             steps,

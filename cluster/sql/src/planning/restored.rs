@@ -10,6 +10,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use rainstorm_base::format::Format;
 use rainstorm_engine::Error;
+use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};
@@ -87,7 +88,9 @@ impl ScriptPlanner {
         if request.session.is_empty() && !kept.is_empty() {
             session.catalog.inherit(&self.catalog.parse(kept.clone()).await?);
         }
-        Box::pin(self.plan_in(session, request, &started.settings, !request.detached)).await
+        let inferred = InferredTables::from_json(&started.definitions.inferred)?;
+        Box::pin(self.plan_in(session, request, &started.settings, inferred, !request.detached))
+            .await
     }
 
     /// Reads what is stored about the run that a request continues. `first` is its plan without

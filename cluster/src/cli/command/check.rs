@@ -1,17 +1,23 @@
 //! `rainstorm check`: plans a script in this process, without a cluster or a data directory.
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use rainstorm_base::time::{ClockRef, SystemClock};
+use rainstorm_engine::connector::filesystem::infer::InferredTables;
+use rainstorm_engine::storage::Storage;
 use rainstorm_planner::error::SqlError;
 use rainstorm_planner::finding::Finding;
 use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
 use rainstorm_planner::{Planner, STACK_BYTES};
 use rainstorm_proto::client::{self as proto, ExecuteRequest};
+use rainstorm_sql::FileInference;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::run::request;
 use crate::cli::args::{Check, JobOptions};
@@ -45,9 +51,15 @@ pub(crate) async fn check(check: Check, context: &Context) -> Result<()> {
 /// Plans on a thread with a stack for deep plans.
 async fn findings(request: ExecuteRequest) -> Result<Vec<Finding>> {
     let (sender, result) = oneshot::channel();
+    let storage = Storage::local(Path::new("/")).map_err(|it| CliError::new(it.to_string()))?;
+    let inference = FileInference::new(storage, InferredTables::default());
+    let runtime = Handle::current();
     let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
     // Sending fails only if the command was interrupted.
-    let started = thread.spawn(move || drop(sender.send(plan(request))));
+    let started = thread.spawn(move || {
+        let _scope = inference.enter(runtime, CancellationToken::new());
+        drop(sender.send(plan(request)));
+    });
     started.map_err(|error| CliError::io("cannot start a planning thread", error))?;
     result.await.map_err(|_| CliError::new("the planner failed; this is a bug"))
 }

@@ -1,0 +1,61 @@
+//! Infers tables from their files for the planner, and records the results.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
+use rainstorm_engine::storage::Storage;
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::infer::{Inference, InferenceScope};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+/// The inference of one script. It examines the files of each table once. Clones share the results.
+#[derive(Debug, Clone)]
+pub struct FileInference {
+    storage: Storage,
+    tables: Arc<Mutex<InferredTables>>,
+}
+
+impl FileInference {
+    /// Creates an inference that answers from `known`, and reads `storage` for other tables.
+    #[must_use]
+    pub fn new(storage: Storage, known: InferredTables) -> Self {
+        Self { storage, tables: Arc::new(Mutex::new(known)) }
+    }
+
+    /// Returns the known tables and those that have been inferred since.
+    #[must_use]
+    pub fn tables(&self) -> InferredTables {
+        self.lock().clone()
+    }
+
+    /// Sets it for the planner on this thread, which must not be a thread of `runtime`.
+    pub fn enter(self, runtime: Handle, cancelled: CancellationToken) -> InferenceScope {
+        InferenceScope::enter(Blocking { inference: self, runtime, cancelled })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, InferredTables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Blocks the planning thread while the files are read.
+struct Blocking {
+    inference: FileInference,
+    runtime: Handle,
+    cancelled: CancellationToken,
+}
+
+impl Inference for Blocking {
+    fn infer(&self, options: &BTreeMap<String, String>) -> Result<InferredTable> {
+        if let Some(known) = self.inference.lock().get(options) {
+            return Ok(known.clone());
+        }
+        let inferred = self.cancelled.run_until_cancelled(infer(&self.inference.storage, options));
+        let cancelled = || Error::Invalid("planning was cancelled".to_owned());
+        let table = self.runtime.block_on(inferred).ok_or_else(cancelled)??;
+        self.inference.lock().insert(options, &table);
+        Ok(table)
+    }
+}
