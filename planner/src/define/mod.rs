@@ -71,6 +71,8 @@ impl Definer<'_> {
         if let Some(message) = relation_exists(session, &create.name, create.mode, "view")? {
             return Ok(message);
         }
+        let base = self.checked.then_some(self.base_directory);
+        let create = &crate::infer::with_absolute_paths(session, create, base);
         let own = self.session_of(session, Pin::of_query(&create.query).unwrap_or_default());
         let mut query = Query { settings: None, ..(*create.query).clone() };
         if self.checked {

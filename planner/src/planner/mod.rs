@@ -364,6 +364,10 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
+        if let Some(table) = crate::infer::file_table(self.context(), name, &[])? {
+            self.push(Step::Rows(show::describe_table(&table)));
+            return Ok(());
+        }
         let rows = match self.relation(name)? {
             Relation::Table(table) => show::describe_table(table),
             Relation::View(view) => {
