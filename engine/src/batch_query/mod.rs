@@ -11,6 +11,7 @@ mod memory;
 mod order;
 mod over;
 mod queue;
+mod read_ahead;
 mod source;
 mod table;
 mod table_counts;

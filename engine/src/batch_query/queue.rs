@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
+use super::read_ahead::{ReadAhead, join};
 use crate::Result;
 use crate::connector::filesystem::FilesystemSource;
 use crate::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
@@ -14,6 +15,8 @@ pub(super) struct Queue {
     /// The source that cuts splits into pieces, and their size.
     divisible: Option<(Arc<dyn Divisible>, PieceSize)>,
     rest: Mutex<Rest>,
+    /// If it is set, it has all splits.
+    ahead: Option<Mutex<ReadAhead>>,
 }
 
 struct Rest {
@@ -40,7 +43,18 @@ impl Queue {
             source: Arc::clone(source),
             divisible: divisible.map(|divisible| (divisible, size)),
             rest: Mutex::new(Rest { splits: splits.into_iter(), pieces: None }),
+            ahead: None,
         }
+    }
+
+    /// Creates a queue that starts reading pieces before they are taken, if the source has pieces.
+    pub(super) fn reading_ahead(source: &SourceRef, splits: Vec<Split>, readers: usize) -> Self {
+        let Some(divisible) = Arc::clone(source).divisible() else {
+            return Self::new(source, splits, readers, false);
+        };
+        let size = PieceSize { readers, bytes: PieceSize::BYTES };
+        let ahead = Some(Mutex::new(ReadAhead::new(divisible, size, splits)));
+        Self { ahead, ..Self::new(source, Vec::new(), readers, false) }
     }
 
     /// Returns whether there may be more parts than splits.
@@ -50,6 +64,10 @@ impl Queue {
 
     /// Returns a reader for the next part, or `None` if all have been taken.
     pub(super) async fn next(&self) -> Result<Option<Box<dyn SplitReader>>> {
+        if let Some(ahead) = &self.ahead {
+            let Some(reader) = ahead.lock().await.next().await? else { return Ok(None) };
+            return join(reader).await.map(Some);
+        }
         let mut rest = self.rest.lock().await;
         loop {
             if let Some(pieces) = rest.pieces.as_mut().filter(|pieces| pieces.has_more()) {

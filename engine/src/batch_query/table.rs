@@ -23,6 +23,7 @@ use tracing::{Instrument as _, Span};
 
 use super::TableCounts;
 use super::queue::Queue;
+use super::read_ahead;
 use crate::batch::Batch;
 use crate::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
 use crate::graph::{RowCheck, SourceSpec};
@@ -129,7 +130,11 @@ impl TableProvider for BatchTable {
             Some(columns) => Arc::new(self.schema().project(columns)?),
         };
         let splits_max = splits.len().max(1);
-        let queue = Arc::new(Queue::new(&source, splits, parallelism, self.in_order));
+        let queue = Arc::new(if !self.in_order && read_ahead::applies_to(&spec) {
+            Queue::reading_ahead(&source, splits, parallelism)
+        } else {
+            Queue::new(&source, splits, parallelism, self.in_order)
+        });
         let readers = if queue.has_pieces() { parallelism } else { parallelism.min(splits_max) };
         let spec = Arc::new(spec);
         let partition = |_| -> Arc<dyn PartitionStream> {
