@@ -79,8 +79,7 @@ impl Resolver<'_> {
                 if let Some(TableVersion::ForSystemTimeAsOf(expr)) = version {
                     self.expressions(expr, scope);
                 }
-                system::name_relation(name, alias);
-                self.name_path(name, alias);
+                self.default_alias(name, alias);
                 let (qualifier, columns) = self.named_relation(name, with_hints);
                 (qualifier, columns, alias)
             }
@@ -182,8 +181,9 @@ impl Resolver<'_> {
         (name.0.last().and_then(ObjectNamePart::as_ident).map(|i| i.value.clone()), Columns::open())
     }
 
-    /// Gives a path its default alias.
-    fn name_path(&self, name: &ObjectName, alias: &mut Option<TableAlias>) {
+    /// Gives a system table or a path its default alias.
+    fn default_alias(&self, name: &mut ObjectName, alias: &mut Option<TableAlias>) {
+        system::name_relation(name, alias);
         if let [ObjectNamePart::Identifier(path)] = name.0.as_slice()
             && infer::is_path(self.context.session, path)
             && self.common(&path.value, None).is_none()

@@ -238,10 +238,8 @@ impl ScriptPlanner {
         let given = session.settings.parallelism().is_some();
         let slots = self.workers.total_slots().max(1);
         if !given {
-            session
-                .settings
-                .set(PARALLELISM, &slots.to_string())
-                .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
+            let set = session.settings.set(PARALLELISM, &slots.to_string());
+            set.map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
         }
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
@@ -257,12 +255,7 @@ impl ScriptPlanner {
             steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
         let checkpoint_storage = session.settings.checkpoint_storage();
-        for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
-            if session.settings.get(key).is_ok_and(|now| now == value) {
-                // The setting belongs to the restored job, not to the session.
-                let _ = session.settings.reset(key);
-            }
-        }
+        reset_restored(&mut session, saved.iter().filter(|(key, _)| !own.contains_key(*key)));
         let by_slots = !given && session.settings.parallelism() == Some(slots);
         if by_slots {
             // The number of slots is this script's default, not the session's choice.
@@ -291,6 +284,18 @@ impl ScriptPlanner {
             checkpoint_storage,
             replan_inputs,
         })
+    }
+}
+
+/// Resets the settings that belong to a restored job, and not to the session.
+fn reset_restored<'a>(
+    session: &mut Session,
+    saved: impl Iterator<Item = (&'a String, &'a String)>,
+) {
+    for (key, value) in saved {
+        if session.settings.get(key).is_ok_and(|now| now == value) {
+            let _ = session.settings.reset(key);
+        }
     }
 }
 
