@@ -1,12 +1,13 @@
 //! Batch queries, which the master answers itself.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::time::{Zone, with_shown_zone};
@@ -76,12 +77,17 @@ impl BatchQueries {
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<(), Stop> {
-        let skipped_rows = Arc::new(AtomicU64::new(0));
-        let rows = batch_query::run(query, &self.connectors, &skipped_rows, memory).await;
+        let (skipped_rows, notes) = (Arc::new(AtomicU64::new(0)), Arc::default());
+        let rows =
+            batch_query::run_noting(query, &self.connectors, &skipped_rows, &notes, memory).await;
         let mut rows = rows.map_err(Error::of_query)?;
         let schema = with_shown_zone(&rows.schema(), zone);
         send(events, rows_started(&schema, None, true)?).await?;
-        while let Some(batch) = rows.try_next().await.map_err(Error::of_query)? {
+        loop {
+            let batch = rows.try_next().await;
+            // A warning comes first, because it may explain an error.
+            send_warnings(&notes, matches!(batch, Ok(None)), events).await?;
+            let Some(batch) = batch.map_err(Error::of_query)? else { break };
             send_rows(events, &batch).await?;
             rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
         }
@@ -94,4 +100,17 @@ impl BatchQueries {
         }
         send(events, Event::RowsFinished(RowsFinished {})).await
     }
+}
+
+/// Sends the new warnings about the input of a query.
+async fn send_warnings(
+    notes: &Mutex<InputNotes>,
+    is_finished: bool,
+    events: &Events,
+) -> Result<(), Stop> {
+    let warnings = notes.lock().unwrap_or_else(PoisonError::into_inner).take_warnings(is_finished);
+    for warning in warnings {
+        send(events, Event::Warning(warning)).await?;
+    }
+    Ok(())
 }

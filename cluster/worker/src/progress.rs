@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use rainstorm_engine::format::notes::Note;
 use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::task::{self, Activity, Meter, TaskId, TaskMetrics};
-use rainstorm_proto::master::Progress;
+use rainstorm_proto::master::{InputNote, Progress, input_note};
 use rainstorm_proto::monitor::{
     OperatorMeasures, SourceCounts, SplitWatermark, TableWatermark, TaskMeasures,
 };
@@ -33,7 +34,18 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
         }
     }
     let watermark_ms = watermark.filter(|mark| *mark > i64::MIN);
-    Progress { watermark_ms, sources, ..to_wire(counts) }
+    let notes = metrics.values().flat_map(|counters| counters.input_notes());
+    let input_notes = notes.map(note_to_wire).collect();
+    Progress { watermark_ms, sources, input_notes, ..to_wire(counts) }
+}
+
+fn note_to_wire((topic, note): (String, Note)) -> InputNote {
+    let text = match note {
+        Note::Warning(text) => Some(input_note::Text::Warning(text)),
+        Note::Suspicion(text) => Some(input_note::Text::Suspicion(text)),
+        Note::Settled => None,
+    };
+    InputNote { topic, text }
 }
 
 /// Returns a task's contribution to the counts of its job. Input rows count only at sources, and

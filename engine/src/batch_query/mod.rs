@@ -20,8 +20,8 @@ mod window_memory;
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{Field, SchemaRef};
 use async_trait::async_trait;
@@ -56,6 +56,7 @@ pub use self::table_counts::TableRows;
 use self::threads::QueryThreads;
 use crate::Error;
 use crate::connector::ConnectorContext;
+use crate::format::notes::InputNotes;
 use crate::function::{is_current_time, with_current_time};
 use crate::graph::{BatchQuery, SourceSpec};
 use crate::memory::MemoryBudget;
@@ -136,7 +137,22 @@ pub async fn run(
     skipped_rows: &Arc<AtomicU64>,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SendableRecordBatchStream> {
-    run_counting(query, connectors, TableCounts::adding_to(Arc::clone(skipped_rows)), memory).await
+    run_noting(query, connectors, skipped_rows, &Arc::default(), memory).await
+}
+
+/// Like [`run`], and adds the warnings about the input to `notes`.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_noting(
+    query: &BatchQuery,
+    connectors: &ConnectorContext,
+    skipped_rows: &Arc<AtomicU64>,
+    notes: &Arc<Mutex<InputNotes>>,
+    memory: &Arc<MemoryBudget>,
+) -> Result<SendableRecordBatchStream> {
+    let counts = TableCounts::adding_to(Arc::clone(skipped_rows)).noting_in(Arc::clone(notes));
+    run_counting(query, connectors, counts, memory).await
 }
 
 async fn run_counting(

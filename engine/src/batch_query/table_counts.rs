@@ -5,6 +5,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::format::notes::InputNotes;
+
 /// The rows that a query has read from one table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -21,12 +23,31 @@ pub(crate) struct TableCounts {
     /// The rejected rows of all tables.
     skipped_rows: Arc<AtomicU64>,
     tables: Arc<Mutex<BTreeMap<String, TableRows>>>,
+    /// The warnings about the input of all tables.
+    notes: Arc<Mutex<InputNotes>>,
 }
 
 impl TableCounts {
     /// Creates counters that add all rejected rows to `skipped_rows`.
     pub(super) fn adding_to(skipped_rows: Arc<AtomicU64>) -> Self {
-        Self { skipped_rows, tables: Arc::default() }
+        Self { skipped_rows, ..Self::default() }
+    }
+
+    /// Makes the counters add the warnings about their tables to `notes`.
+    pub(super) fn noting_in(self, notes: Arc<Mutex<InputNotes>>) -> Self {
+        Self { notes, ..self }
+    }
+
+    /// Records the warnings of one read.
+    pub(crate) fn note(&self, table: &str, notes: InputNotes) {
+        if !notes.is_empty() {
+            self.notes.lock().unwrap_or_else(PoisonError::into_inner).add_of_table(table, notes);
+        }
+    }
+
+    /// Returns the warnings about all tables.
+    pub(crate) fn notes(&self) -> InputNotes {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Counts the rows of one read.

@@ -87,6 +87,7 @@ use self::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::comes_once;
+use crate::format::notes::InputNotes;
 pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
@@ -272,6 +273,12 @@ pub trait SplitReader: Send {
     /// also after the last.
     fn take_details(&mut self) -> RowDetails {
         RowDetails::default()
+    }
+
+    /// Returns the warnings about the input that was read since the last call. It is called after
+    /// each read.
+    fn take_notes(&mut self) -> InputNotes {
+        InputNotes::default()
     }
 
     /// Returns the position after the rows returned so far, in the format of [`Split::position`].

@@ -19,6 +19,7 @@ mod json;
 mod limits;
 mod maxwell;
 pub mod message;
+pub mod notes;
 mod parquet;
 mod protobuf;
 mod raw;

@@ -17,6 +17,8 @@ use crate::events::{Events, Stop, send};
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a job waits for workers before its client is warned.
 const NO_WORKERS_WARNING_DELAY: Duration = Duration::from_secs(1);
+/// For how many progress intervals an unbounded job may dismiss a suspicion about its input.
+const SUSPICION_INTERVALS: u32 = 10;
 
 impl ScriptRun {
     /// Forwards rows and progress to the client until the job has ended.
@@ -27,7 +29,7 @@ impl ScriptRun {
         mut results: mpsc::Receiver<Bytes>,
         events: &Events,
     ) -> Result<(JobState, Option<Failure>), Stop> {
-        let mut rows_end = false;
+        let (mut rows_end, mut suspected_intervals) = (false, 0);
         let (mut reported_restarts, mut was_waiting) = (0, false);
         let mut next_progress = self.scripts.node.clock.instant();
         let mut warning_due = Some(next_progress + NO_WORKERS_WARNING_DELAY);
@@ -51,6 +53,12 @@ impl ScriptRun {
                 step = step => step,
                 () = events.closed() => Err(Stop::Disconnected),
             };
+            suspected_intervals = if job.suspects_input() { suspected_intervals + 1 } else { 0 };
+            let has_read_enough = matches!(step, Ok(Some((JobState::Finished, _))))
+                || !plan.bounded && suspected_intervals > SUSPICION_INTERVALS;
+            for warning in job.take_input_warnings(has_read_enough) {
+                send(events, Event::Warning(warning)).await?;
+            }
             match step {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::batch_query::{TableCounts, TableRows};
+use crate::format::notes::InputNotes;
 use crate::graph::Stage;
 use crate::state::Counts;
 
@@ -35,7 +36,7 @@ pub struct TaskMetrics {
     /// The meter of its sink or output channels.
     pub outlet: Meter,
     watermark_splits: Mutex<WatermarkSplits>,
-    /// The counts of the tables, if its source is a batch query.
+    /// The counts of the tables, if its source is a batch query, and the warnings of any source.
     pub(super) batch_tables: TableCounts,
     /// The lag plus one, or 0 if it is unknown.
     lag: AtomicU64,
@@ -56,6 +57,12 @@ impl TaskMetrics {
     #[must_use]
     pub fn batch_tables(&self) -> BTreeMap<String, TableRows> {
         self.batch_tables.by_table()
+    }
+
+    /// Returns the warnings about the input of the task's source.
+    #[must_use]
+    pub fn input_notes(&self) -> InputNotes {
+        self.batch_tables.notes()
     }
 
     /// Returns the splits that determine the watermark of the task's source.

@@ -56,6 +56,8 @@ pub(crate) enum SourceEvent {
 /// files of one stream do not make each other's rows late.
 pub(crate) struct SourceDriver {
     source: SourceRef,
+    /// The name of its table.
+    table: String,
     clock: ClockRef,
     metrics: Arc<TaskMetrics>,
     splits: Indexed<OpenSplit, SplitIndex>,
@@ -142,6 +144,7 @@ impl SourceDriver {
         };
         Self {
             source,
+            table: spec.table.clone(),
             clock,
             metrics: Arc::default(),
             splits: splits.into_iter().map(OpenSplit::new).collect(),
@@ -330,6 +333,7 @@ impl SourceDriver {
     fn take(&mut self, index: Option<usize>, found: Found) -> Result<Option<SourceEvent>> {
         let (Some(index), Found::Read(mut reader, read)) = (index, found) else { return Ok(None) };
         let (details, skipped) = (reader.take_details(), self.skipped_rows());
+        self.metrics.batch_tables.note(&self.table, reader.take_notes());
         self.splits.update(index, |split| {
             split.reader_bytes = reader.memory_bytes();
             split.reader = Some(reader);

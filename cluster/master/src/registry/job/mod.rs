@@ -1,12 +1,14 @@
 //! The status of one job: its state, progress, checkpoints and restarts.
 
 mod description;
+mod input_warnings;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Instant, TimestampMs};
+use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
@@ -80,6 +82,8 @@ struct JobStatus {
     lacks_workers: bool,
     /// Warnings of its commits that the client has not been sent.
     commit_warnings: Vec<String>,
+    /// What the workers have found out about its input.
+    input_notes: InputNotes,
     /// The number of restarts.
     restarts: usize,
     /// The causes of the last restarts, oldest first.
@@ -387,7 +391,8 @@ impl Job {
     }
 
     /// Records the latest progress of a worker.
-    pub fn record_progress(&self, worker: WorkerId, progress: Progress) {
+    pub fn record_progress(&self, worker: WorkerId, mut progress: Progress) {
+        self.record_input_notes(std::mem::take(&mut progress.input_notes));
         self.status().progress.insert(worker, progress);
     }
 
