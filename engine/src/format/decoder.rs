@@ -2,6 +2,7 @@
 
 use arrow::array::{BinaryArray, Int8Array, RecordBatch};
 
+use super::notes::InputNotes;
 use crate::Result;
 
 /// Buffers the records of a text file and decodes them into batches.
@@ -32,6 +33,11 @@ pub(crate) trait RowDecoder: Send {
 
     /// Decodes and removes the buffered records.
     fn take(&mut self) -> Result<Decoded>;
+
+    /// Returns the warnings about the records taken since the last call.
+    fn take_notes(&mut self) -> InputNotes {
+        InputNotes::default()
+    }
 
     /// Returns the estimated memory use in bytes.
     fn memory_bytes(&self) -> usize;

@@ -51,9 +51,12 @@ pub use encoder::json_text;
 pub(crate) use encoder::{Encoder, without_views};
 pub(crate) use encoding::{ENCODING_HINT, Encoding};
 pub(crate) use field::{check_type, parse_value};
-pub(crate) use json::options::{fails_on_missing_field, written_values};
-pub(crate) use json::reader::JsonDecoder;
+pub(crate) use json::options::{
+    JsonFileOptions, JsonLayout, fails_on_missing_field, written_values,
+};
+pub(crate) use json::reader::{Extent, JsonDecoder};
 pub(crate) use json::values::JsonValues;
+pub(crate) use json::{Detection, JsonFile, JsonHead};
 pub(crate) use limits::{
     ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
 };

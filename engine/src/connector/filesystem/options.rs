@@ -15,7 +15,7 @@ use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialec
 use crate::connector::{ConnectorContext, ErrorPolicy};
 use crate::format::message::CodecSpec;
 use crate::format::{
-    Compression, CsvStyle, Encoding, Format, JsonValues, ValueRules, csv_options,
+    Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
     fails_on_missing_field, written_values,
 };
 use crate::option;
@@ -135,6 +135,8 @@ pub(super) struct Options {
     pub(super) values: ValueRules,
     /// How values are written in JSON.
     pub(super) json: JsonValues,
+    /// How JSON files are read.
+    pub(super) json_files: JsonFileOptions,
     /// `json.fail-on-missing-field`.
     pub(super) requires_fields: bool,
     /// The options that describe the text files of other programs.
@@ -239,6 +241,7 @@ impl Options {
             csv: CsvStyle { header: writes_header(options)?, ..csv },
             values: ValueRules { nulls_misfits: policy.nulls_invalid_fields(), ..values },
             json: written_values(&all.under("json."))?,
+            json_files: JsonFileOptions::parse(&all.under("json."), follow)?,
             requires_fields: fails_on_missing_field(&all.under("json."))?,
             text: TextOptions::parse(options, format)?,
             added_columns: get("added-columns")

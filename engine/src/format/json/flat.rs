@@ -8,18 +8,29 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, SchemaRef};
 
+use super::edit::has_same_letters;
 use crate::format::field::parse_column;
 use crate::json::scan::skip_value;
 
+/// How the keys of some objects refer to a column.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct KeyUse {
+    /// Whether a key is its name.
+    pub(super) is_exact: bool,
+    /// Whether a key is its name in another letter case, and is not the name of a column.
+    pub(super) has_other_case: bool,
+}
+
 /// Decodes objects. Returns `None` if a column is nested, a requested string has escapes, or a
 /// value is invalid.
-pub(crate) fn decode(schema: &SchemaRef, objects: &[&[u8]]) -> Option<RecordBatch> {
+pub(super) fn decode(schema: &SchemaRef, objects: &[&[u8]]) -> Option<(RecordBatch, Vec<KeyUse>)> {
     let count = objects.len();
     let columns = schema.fields().iter().map(|field| {
         Some(Column {
             name: field.name(),
             kinds: kinds_of(field.data_type())?,
             values: vec![None; count],
+            keys: KeyUse::default(),
         })
     });
     let mut columns: Vec<Column<'_>> = columns.collect::<Option<_>>()?;
@@ -32,13 +43,14 @@ pub(crate) fn decode(schema: &SchemaRef, objects: &[&[u8]]) -> Option<RecordBatc
         }
         line.peek().is_none().then_some(())?;
     }
+    let keys = columns.iter().map(|column| column.keys).collect();
     let mut fits = true;
     let arrays = schema.fields().iter().zip(columns).map(|(field, column)| {
         parse_column(field.data_type(), column.values.into_iter(), &mut |_, _| fits = false)
     });
     let arrays = arrays.collect::<Option<_>>().filter(|_| fits)?;
     let options = RecordBatchOptions::new().with_row_count(Some(count));
-    RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options).ok()
+    Some((RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options).ok()?, keys))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,6 +84,7 @@ struct Column<'a> {
     name: &'a str,
     kinds: &'static [Kind],
     values: Vec<Option<&'a str>>,
+    keys: KeyUse,
 }
 
 impl<'a> Column<'a> {
@@ -79,6 +92,21 @@ impl<'a> Column<'a> {
         self.values[row] = (kind != Kind::Null).then_some(value);
         (kind == Kind::Null || self.kinds.contains(&kind)).then_some(())
     }
+}
+
+/// Returns the column that has a key as its name, and records the use of the key.
+#[inline]
+fn column_of(key: &str, columns: &mut [Column<'_>]) -> Option<usize> {
+    let found = columns.iter().position(|column| column.name == key);
+    if let Some(column) = found {
+        columns[column].keys.is_exact = true;
+    } else {
+        let is_ascii = key.is_ascii();
+        for column in columns.iter_mut().filter(|it| !is_ascii || it.name.len() == key.len()) {
+            column.keys.has_other_case |= has_same_letters(column.name, key);
+        }
+    }
+    found
 }
 
 /// For each value of a line, the text since the previous value, and its column.
@@ -121,7 +149,7 @@ impl<'a> Scanner<'a> {
         let mut end = 0;
         self.list(*b"{}", |this| {
             let key = this.key()?;
-            let column = columns.iter().position(|column| column.name == key);
+            let column = column_of(key, columns);
             layout.push((this.text.get(end..this.at)?, column));
             let (kind, value) = this.value()?;
             end = this.at;

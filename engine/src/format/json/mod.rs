@@ -1,6 +1,9 @@
-//! The `json` format: one object per line of a file, or per message.
+//! The `json` format: objects in the lines or the documents of a file, or in messages.
 
+mod edit;
+mod epoch;
 mod flat;
+mod irregular;
 mod message;
 mod missing;
 mod nested_text;
@@ -13,4 +16,6 @@ mod text_first;
 pub(crate) mod values;
 pub(crate) mod writer;
 
+pub(crate) use self::irregular::JsonFile;
+pub(crate) use self::irregular::head::{Detection, JsonHead};
 pub(crate) use self::message::JsonFormat;

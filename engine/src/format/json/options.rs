@@ -2,6 +2,7 @@
 
 use arrow::datatypes::{DataType, Field, Schema};
 
+use super::epoch::EpochUnit;
 use super::values::JsonValues;
 pub(crate) use crate::format::message::IGNORE_PARSE_ERRORS;
 use crate::option::{OptionError, OptionResult, OptionSpec, OptionType, Options};
@@ -57,6 +58,28 @@ const JSON_PARSER: OptionSpec = OptionSpec::new(
 )
 .or("true");
 
+const EPOCH_UNIT: OptionSpec = OptionSpec::new(
+    "epoch-unit",
+    OptionType::Choice(&EpochUnit::NAMES),
+    "The unit of a number that is read as a timestamp, date or time. By default it is the unit that \
+     the column's type stores, such as milliseconds for `TIMESTAMP(3)` and days for `DATE`.",
+);
+
+const LAYOUT: OptionSpec = OptionSpec::new(
+    "layout",
+    OptionType::Choice(&["auto", "lines", "documents"]),
+    "For files: whether each line is an object, or objects may be indented, concatenated or in an \
+     array. With `auto`, the beginning of each file decides.",
+)
+.or("auto");
+
+const CASE_SENSITIVE_KEYS: OptionSpec = OptionSpec::new(
+    "case-sensitive-keys",
+    OptionType::Boolean,
+    "For files: whether a key must have the letter case of its column. In messages it always must.",
+)
+.or("false");
+
 /// The options of `json`.
 pub(super) const OPTIONS: &[OptionSpec] = &[
     FAIL_ON_MISSING_FIELD,
@@ -67,7 +90,56 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
     DECIMAL_AS_PLAIN_NUMBER,
     IGNORE_NULL_FIELDS,
     JSON_PARSER,
+    EPOCH_UNIT,
+    LAYOUT,
+    CASE_SENSITIVE_KEYS,
 ];
+
+/// How the records of a JSON file are delimited.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum JsonLayout {
+    /// One object per line.
+    #[default]
+    Lines,
+    /// Objects that may span or share lines, and arrays of objects.
+    Documents,
+}
+
+/// The options that describe the JSON files of a table.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JsonFileOptions {
+    /// `None` detects the layout.
+    pub(crate) layout: Option<JsonLayout>,
+    pub(crate) has_case_sensitive_keys: bool,
+    pub(crate) epoch_unit: Option<EpochUnit>,
+}
+
+impl JsonFileOptions {
+    /// Parses the options of a table, whose files may be followed.
+    pub(crate) fn parse(options: &Options, is_followed: bool) -> OptionResult<Self> {
+        let layout = match options.choice(&LAYOUT)? {
+            Some("documents") if is_followed => {
+                let problem = "cannot be 'documents' with 'source.follow', which reads lines";
+                return Err(options.error(&LAYOUT, problem));
+            }
+            Some("documents") => Some(JsonLayout::Documents),
+            Some("lines") => Some(JsonLayout::Lines),
+            _ => is_followed.then_some(JsonLayout::Lines),
+        };
+        let has_case_sensitive_keys = options.boolean(&CASE_SENSITIVE_KEYS)?;
+        Ok(Self { layout, has_case_sensitive_keys, epoch_unit: epoch_unit(options)? })
+    }
+}
+
+pub(super) fn epoch_unit(options: &Options) -> OptionResult<Option<EpochUnit>> {
+    Ok(options.choice(&EPOCH_UNIT)?.and_then(EpochUnit::named))
+}
+
+/// Rejects the options that have no meaning for messages.
+pub(super) fn refuse_file_options(options: &Options) -> OptionResult<()> {
+    let set = [LAYOUT, CASE_SENSITIVE_KEYS].into_iter().find(|option| options.is_set(option));
+    set.map_or(Ok(()), |option| Err(options.error(&option, "applies only to files")))
+}
 
 /// Validates all options, and returns whether a missing field makes an object malformed.
 pub(crate) fn fails_on_missing_field(options: &Options) -> OptionResult<bool> {

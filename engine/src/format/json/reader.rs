@@ -1,35 +1,66 @@
-//! Decodes JSON Lines into columns.
+//! Decodes the lines or the documents of a JSON file into columns.
 
 use arrow::array::BinaryArray;
-use arrow::datatypes::{Fields, SchemaRef};
+use arrow::datatypes::SchemaRef;
 
+use super::irregular::framer::{Framer, Start};
+use super::irregular::{FileRows, JsonFile, lines_before_error};
+use super::options::JsonLayout;
 use super::rows::{DecodedObjects, JsonRows};
 use crate::Result;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use crate::format::encoding::ENCODING_HINT;
 use crate::format::limits::{ExceededLimit, JSON_LINE_BYTES_MAX};
+use crate::format::notes::InputNotes;
 use crate::format::{Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, without_line_break};
 
-/// Decodes a file with one JSON object per line.
+/// The part of a file that a decoder reads.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Extent {
+    /// The 1-based line and the offset at which it begins.
+    pub(crate) line: u64,
+    pub(crate) byte: u64,
+    /// Whether it begins with the file's text.
+    pub(crate) is_first: bool,
+    /// Whether it ends with the file.
+    pub(crate) is_last: bool,
+}
+
+/// Decodes JSON objects. A record is a line, or else a document that a [`Framer`] finds.
 pub(crate) struct JsonDecoder {
     rows: JsonRows,
+    /// The repairs and warnings, if the input is a table's file.
+    file: Option<FileRows>,
+    documents: Option<Documents>,
     keeps_bytes: bool,
-    lines: Vec<u8>,
-    /// Where each complete line ends, and its number.
+    records: Vec<u8>,
+    /// Where each complete record ends, and the line on which it begins.
     ends: Vec<(usize, u64)>,
     line: u64,
-    /// Whether the current line exceeds the limit, so that the rest of it is dropped.
+    /// Whether the current record exceeds the limit, so that the rest of it is dropped.
     is_oversized: bool,
-    /// The complete lines that were dropped for their length.
+    /// What is malformed and not among the records, such as one that was dropped for its length.
     dropped: Vec<Malformed>,
 }
 
+struct Documents {
+    framer: Framer,
+    /// The start of each complete record.
+    starts: Vec<Start>,
+    /// Whether the input ends with the file.
+    is_last: bool,
+}
+
 impl JsonDecoder {
-    /// Creates a decoder for the columns of `schema`. The next row begins on `line`.
+    /// Creates a decoder of regular JSON Lines for the columns of `schema`. The next row begins on
+    /// `line`.
     pub(crate) fn new(schema: &SchemaRef, line: u64) -> Self {
         Self {
             rows: JsonRows::new(schema),
+            file: None,
+            documents: None,
             keeps_bytes: false,
-            lines: Vec::new(),
+            records: Vec::new(),
             ends: Vec::new(),
             line,
             is_oversized: false,
@@ -37,63 +68,122 @@ impl JsonDecoder {
         }
     }
 
-    /// Replaces the default rules for values.
-    pub(crate) fn with_rules(self, rules: ValueRules) -> Self {
-        Self { rows: self.rows.with_nulled_misfits(rules.nulls_misfits), ..self }
+    /// Creates a decoder for a part of a table's file.
+    pub(crate) fn of_file(
+        file: &JsonFile,
+        schema: &SchemaRef,
+        rules: ValueRules,
+        extent: Extent,
+    ) -> Self {
+        let Extent { line, byte, is_first, is_last } = extent;
+        let documents = (file.head.layout == JsonLayout::Documents).then(|| {
+            let resumed = || Framer::resumed(line, byte, file.head.has_array);
+            let framer = if is_first { Framer::new(byte) } else { resumed() };
+            Documents { framer, starts: Vec::new(), is_last }
+        });
+        let plain = Self::new(schema, line);
+        let rows = plain.rows.with_nulled_misfits(rules.nulls_misfits);
+        Self {
+            rows: rows.with_required(file.required()).with_epoch_unit(file.epoch_unit),
+            file: Some(FileRows::new(file, schema.fields(), rules.repairs)),
+            documents,
+            ..plain
+        }
     }
 
-    /// Sets the fields that each object must have.
-    pub(crate) fn with_required(self, fields: Option<Fields>) -> Self {
-        Self { rows: self.rows.with_required(fields), ..self }
-    }
-
-    /// Returns the size of the complete lines, which is where the current line begins.
+    /// Returns the size of the complete records, which is where the current one begins.
     fn complete_bytes(&self) -> usize {
         self.ends.last().map_or(0, |(end, _)| *end)
     }
 
-    /// Appends to the current line, unless that exceeds the limit.
-    fn extend_line(&mut self, text: &[u8]) {
+    /// Appends to the current record, unless that exceeds the limit.
+    fn extend_record(&mut self, text: &[u8]) {
         let begin = self.complete_bytes();
         let added = text.strip_suffix(b"\n").unwrap_or(text).len();
-        self.is_oversized |= self.lines.len() - begin + added > JSON_LINE_BYTES_MAX;
+        self.is_oversized |= self.records.len() - begin + added > JSON_LINE_BYTES_MAX;
         if self.is_oversized {
-            self.lines.truncate(begin);
+            self.records.truncate(begin);
             return;
         }
-        if self.lines.len() - begin > JSON_LINE_BYTES_MAX / 8 {
+        if self.records.len() - begin > JSON_LINE_BYTES_MAX / 8 {
             // Doubling the buffer would take twice the limit, and copy it several times.
-            self.lines.reserve_exact(begin + JSON_LINE_BYTES_MAX + 1 - self.lines.len());
+            self.records.reserve_exact(begin + JSON_LINE_BYTES_MAX + 1 - self.records.len());
         }
-        self.lines.extend_from_slice(text);
+        self.records.extend_from_slice(text);
     }
 
-    /// Ends the current line. A blank line is not a row.
-    fn end_line(&mut self) {
-        self.dropped.extend(self.oversized());
+    /// Ends the current record, which began on `line`. A blank line is not a row.
+    fn end_record(&mut self, line: u64) {
+        self.dropped.extend(self.oversized().map(|it| Malformed { line, ..it }));
         self.is_oversized = false;
         let begin = self.complete_bytes();
-        if self.lines[begin..].iter().all(u8::is_ascii_whitespace) {
-            self.lines.truncate(begin);
+        if self.records[begin..].iter().all(u8::is_ascii_whitespace) {
+            self.records.truncate(begin);
         } else {
-            self.ends.push((self.lines.len(), self.line));
+            self.ends.push((self.records.len(), line));
         }
     }
+
+    fn end_document(&mut self, start: Start) {
+        self.end_record(start.line);
+        if let Some(documents) = &mut self.documents {
+            documents.starts.resize(self.ends.len(), start);
+        }
+    }
+
+    /// Consumes input up to the end of a record, and returns its length.
+    fn push_record(&mut self, input: &[u8]) -> usize {
+        if let Some(Documents { framer, .. }) = &mut self.documents {
+            let (range, ended) = framer.scan(input);
+            self.line = framer.line();
+            self.extend_record(&input[range.clone()]);
+            if let Some(start) = ended {
+                self.end_document(start);
+            }
+            return range.end;
+        }
+        let end = memchr::memchr(b'\n', input);
+        let taken = end.map_or(input.len(), |end| end + 1);
+        self.extend_record(&input[..taken]);
+        if end.is_some() {
+            self.end_record(self.line);
+            self.line += 1;
+        }
+        taken
+    }
+
+    /// Adds to the reason of a malformed record where the fault is, or which option may help.
+    fn explain(&self, index: usize, record: &[u8], reason: &mut String) {
+        let Some(file) = &self.file else { return };
+        if let Some(documents) = &self.documents {
+            let start = documents.starts[index];
+            *reason = reason.replace("the line ends", "the document ends");
+            if let Some(lines) = lines_before_error(record).filter(|lines| *lines > 0) {
+                *reason = format!("{reason} (on line {})", start.line + lines);
+            } else if start.indent.is_none() {
+                *reason = format!("{reason} (in the value at byte {})", start.byte);
+            }
+        } else if file.repairs() && is_part_of_document(record, reason) {
+            reason
+                .push_str("; one object per line is expected, unless 'json.layout' is 'documents'");
+        }
+        if file.repairs() && std::str::from_utf8(record).is_err() {
+            *reason = format!("{reason}; {ENCODING_HINT}");
+        }
+    }
+}
+
+/// Returns whether a malformed line looks like a part of an array or of indented JSON.
+fn is_part_of_document(line: &[u8], reason: &str) -> bool {
+    matches!(line.trim_ascii(), [b'[', ..] | [.., b'{' | b'[' | b','])
+        || reason.starts_with("there is more than one object")
 }
 
 impl RowDecoder for JsonDecoder {
     fn push(&mut self, input: &[u8]) -> usize {
         let mut at = 0;
         while at < input.len() && !self.is_full() {
-            let rest = &input[at..];
-            let end = memchr::memchr(b'\n', rest);
-            let taken = end.map_or(rest.len(), |end| end + 1);
-            self.extend_line(&rest[..taken]);
-            at += taken;
-            if end.is_some() {
-                self.end_line();
-                self.line += 1;
-            }
+            at += self.push_record(&input[at..]);
         }
         at
     }
@@ -103,7 +193,15 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn finish(&mut self) {
-        self.end_line();
+        let Some(Documents { framer, is_last, .. }) = &self.documents else {
+            return self.end_record(self.line);
+        };
+        if let Some(start) = framer.open_record() {
+            self.end_document(start);
+        } else if framer.is_in_array() && *is_last {
+            let reason = "the file ends inside an array: it is cut off, or lacks a final ']'";
+            self.dropped.push(Malformed::new(self.line, reason.to_owned()));
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -112,12 +210,21 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn is_inside_record(&self) -> bool {
-        self.is_oversized || self.lines.len() > self.complete_bytes()
+        self.is_oversized || self.records.len() > self.complete_bytes()
     }
 
     fn oversized(&self) -> Option<Malformed> {
-        let reason = self.is_oversized.then(|| ExceededLimit::JsonBytes.to_string())?;
-        Some(Malformed::new(self.line, reason))
+        self.is_oversized.then(|| match &self.documents {
+            None => Malformed::new(self.line, ExceededLimit::JsonBytes.to_string()),
+            Some(Documents { framer, .. }) => Malformed::new(
+                framer.open_record().map_or(self.line, |start| start.line),
+                format!(
+                    "the object is longer than the limit of {} MiB: write the rows as a top-level \
+                     array, or one per line",
+                    JSON_LINE_BYTES_MAX >> 20
+                ),
+            ),
+        })
     }
 
     fn line(&self) -> u64 {
@@ -125,17 +232,25 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.lines.capacity() + self.ends.capacity() * size_of::<(usize, u64)>()
+        self.records.capacity() + self.ends.capacity() * size_of::<(usize, u64)>()
     }
 
     fn take(&mut self) -> Result<Decoded> {
         let mut begin = 0;
-        let line = |(end, _): &(usize, u64)| &self.lines[std::mem::replace(&mut begin, *end)..*end];
+        let line =
+            |(end, _): &(usize, u64)| &self.records[std::mem::replace(&mut begin, *end)..*end];
         let objects: Vec<_> = self.ends.iter().map(line).collect();
-        let DecodedObjects { rows, malformed, nulled } = self.rows.decode(&objects)?;
+        let lines: Vec<_> = self.ends.iter().map(|(_, line)| *line).collect();
+        let DecodedObjects { rows, mut malformed, nulled } = match &mut self.file {
+            Some(file) => file.decode(&self.rows, &objects, &lines)?,
+            None => self.rows.decode(&objects)?,
+        };
+        for (index, reason) in &mut malformed {
+            self.explain(*index, objects[*index], reason);
+        }
         let bytes = objects.iter().copied().map(without_line_break);
         let mut origins = RowOrigins {
-            lines: self.ends.iter().map(|(_, line)| *line).collect(),
+            lines,
             bytes: self.keeps_bytes.then(|| BinaryArray::from_iter_values(bytes)),
             records: None,
         };
@@ -143,9 +258,16 @@ impl RowDecoder for JsonDecoder {
         let mut malformed = origins.remove(malformed);
         malformed.append(&mut self.dropped);
         malformed.sort_by_key(|malformed| malformed.line);
-        self.lines.clear();
+        self.records.clear();
         self.ends.clear();
+        if let Some(documents) = &mut self.documents {
+            documents.starts.clear();
+        }
         Ok(Decoded { rows, weights: None, origins, malformed, nulled })
+    }
+
+    fn take_notes(&mut self) -> InputNotes {
+        self.file.as_mut().map(FileRows::take_notes).unwrap_or_default()
     }
 }
 

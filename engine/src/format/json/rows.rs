@@ -9,11 +9,13 @@ use arrow::error::ArrowError;
 use arrow::json::ReaderBuilder;
 use arrow::json::reader::Decoder;
 
-use super::flat;
+use super::edit::Edited;
+use super::epoch::{EpochUnit, converted};
+use super::flat::{self, KeyUse};
 use super::missing::missing_field;
 use super::nested_text::quote_nested;
 use super::null_fields::with_nulls;
-use super::options::{check_columns, fails_on_missing_field};
+use super::options::{check_columns, epoch_unit, fails_on_missing_field, refuse_file_options};
 use super::reason::reason;
 use super::text_first::{decoded_field, parse_numbers};
 use crate::batch::map_entries::{has_maps, last_entries};
@@ -41,6 +43,8 @@ pub(crate) struct JsonRows {
     has_loose_booleans: bool,
     /// The fields that each object must have.
     required: Option<Fields>,
+    /// The unit of numbers in date and time columns, unless it is the unit of their type.
+    epoch_unit: Option<EpochUnit>,
 }
 
 /// The rows of some objects.
@@ -64,7 +68,9 @@ impl JsonRows {
     pub(crate) fn of_spec(spec: &CodecSpec) -> OptionResult<Self> {
         check_columns(&spec.columns)?;
         let required = fails_on_missing_field(&spec.options)?;
+        refuse_file_options(&spec.options)?;
         Ok(Self {
+            epoch_unit: epoch_unit(&spec.options)?,
             output: spec.physical_output(),
             nulls_misfits: spec.nulls_misfits(),
             required: required.then(|| spec.columns.fields().clone()),
@@ -86,6 +92,7 @@ impl JsonRows {
             nulls_misfits: false,
             has_loose_booleans,
             required: None,
+            epoch_unit: None,
         }
     }
 
@@ -99,23 +106,53 @@ impl JsonRows {
         Self { required, ..self }
     }
 
+    /// Sets the unit of numbers in date and time columns.
+    pub(super) fn with_epoch_unit(self, epoch_unit: Option<EpochUnit>) -> Self {
+        Self { epoch_unit, ..self }
+    }
+
+    pub(super) fn nulls_misfits(&self) -> bool {
+        self.nulls_misfits
+    }
+
+    /// Returns the rows of objects, unless one is malformed. The fast path also
+    /// returns how each column occurred.
+    pub(super) fn decode_valid(
+        &self,
+        objects: &[&[u8]],
+    ) -> Option<(RecordBatch, Option<Vec<KeyUse>>)> {
+        if self.required.is_some() && objects.iter().any(|it| self.missing_field(it).is_some()) {
+            return None;
+        }
+        if let Some((rows, keys)) = flat::decode(&self.schema, objects) {
+            return Some((self.output_of(&rows).ok()?, Some(keys)));
+        }
+        let rows = self.in_stored_units(objects, |objects| self.decode_all(objects));
+        Some((self.output_of(&rows.ok()?).ok()?, None))
+    }
+
+    /// Calls `decode` with objects whose dates and times count the units of their types.
+    fn in_stored_units<T>(&self, objects: &[&[u8]], decode: impl FnOnce(&[&[u8]]) -> T) -> T {
+        let edited = self.epoch_unit.map(|unit| converted(objects, self.schema.fields(), unit));
+        decode(edited.as_ref().map(Edited::objects).as_deref().unwrap_or(objects))
+    }
+
     /// Decodes objects. A malformed one does not affect the others.
     pub(crate) fn decode(&self, objects: &[&[u8]]) -> Result<DecodedObjects> {
-        let failed = |error| Error::compute("read rows of json", error);
-        let is_complete = self.required.is_none()
-            || objects.iter().all(|object| self.missing_field(object).is_none());
-        let rows = is_complete
-            .then(|| flat::decode(&self.schema, objects).or_else(|| self.decode_all(objects).ok()));
-        let mut decoded = match rows.flatten() {
-            Some(rows) => DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() },
-            None => self.sort_out(objects).map_err(failed)?,
-        };
-        let columns = decoded.rows.columns()[..self.output.fields().len()].to_vec();
-        let options = RecordBatchOptions::new().with_row_count(Some(decoded.rows.num_rows()));
-        decoded.rows =
-            RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)
-                .map_err(failed)?;
-        Ok(decoded)
+        if let Some((rows, _)) = self.decode_valid(objects) {
+            return Ok(DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() });
+        }
+        let decoded = self.in_stored_units(objects, |objects| self.sort_out(objects));
+        let decoded = decoded.map_err(|error| Error::compute("read rows of json", error))?;
+        Ok(DecodedObjects { rows: self.output_of(&decoded.rows)?, ..decoded })
+    }
+
+    /// Removes the columns that are only validated.
+    fn output_of(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+        let columns = rows.columns()[..self.output.fields().len()].to_vec();
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
+        RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)
+            .map_err(|error| Error::compute("read rows of json", error))
     }
 
     fn missing_field(&self, object: &[u8]) -> Option<String> {
@@ -245,7 +282,7 @@ mod tests {
             for line in
                 values.split('|').flat_map(|value| lines.map(|line| line.replace('$', value)))
             {
-                if let Some(rows) = flat::decode(&schema, &[line.as_bytes()]) {
+                if let Some((rows, _)) = flat::decode(&schema, &[line.as_bytes()]) {
                     assert_eq!(
                         Some(rows),
                         JsonRows::new(&schema).decode_all(&[line.as_bytes()]).ok(),

@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, FieldRef, Fields};
 use arrow::error::ArrowError;
 
 use super::values::bytes_of;
-use crate::format::field::{parse_column, type_name};
+use crate::format::field::{parse_column, type_name, without_zero_fraction};
 
 /// Returns the field that Arrow decodes. `booleans` says whether booleans are strings in it too.
 pub(super) fn decoded_field(field: &FieldRef, booleans: bool) -> FieldRef {
@@ -100,6 +100,8 @@ fn without_points(texts: &StringViewArray) -> StringViewArray {
     if !texts.iter().flatten().any(has_point) {
         return texts.clone();
     }
+    // A DOUBLE would round these.
+    let is_long = |digits: &&str| digits.len() > 15;
     let whole = |text: &str| {
         // Above 2^53 a DOUBLE cannot represent every integer.
         let number = text.parse::<f64>().ok().filter(|number| number.abs() <= 2_f64.powi(53))?;
@@ -109,6 +111,9 @@ fn without_points(texts: &StringViewArray) -> StringViewArray {
         .iter()
         .map(|text| {
             let text = text?;
+            if let Some(digits) = without_zero_fraction(text).filter(is_long) {
+                return Some(Cow::Borrowed(digits));
+            }
             let number = if has_point(text) { whole(text) } else { None };
             Some(number.map_or(Cow::Borrowed(text), Cow::Owned))
         })

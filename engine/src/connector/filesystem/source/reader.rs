@@ -20,6 +20,7 @@ use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
+use crate::format::notes::InputNotes;
 use crate::format::{Format, ParquetFile, ParquetRows, parse_value, shortened};
 use crate::{Error, Result};
 
@@ -201,6 +202,13 @@ impl SplitReader for FileReader {
 
     fn take_details(&mut self) -> RowDetails {
         std::mem::take(&mut self.details)
+    }
+
+    fn take_notes(&mut self) -> InputNotes {
+        match &mut self.rows {
+            FormatReader::Text(rows) => rows.take_notes(),
+            FormatReader::Messages(_) | FormatReader::Parquet(_) => InputNotes::default(),
+        }
     }
 
     fn position(&self) -> String {

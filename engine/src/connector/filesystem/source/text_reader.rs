@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Fields, Schema, SchemaRef};
+use arrow::datatypes::{Schema, SchemaRef};
 
 use super::context::FileContext;
 use super::messages::MessageLayout;
@@ -12,10 +12,11 @@ use super::text_content::TextContent;
 use super::text_file::{Provenance, TextFile};
 use crate::connector::filesystem::options::TextOptions;
 use crate::format::message::{CodecSpec, MessageFormat};
+use crate::format::notes::InputNotes;
 use crate::format::{
-    Beginning, CsvDecoder, CsvStyle, Decoded, ExceededLimit, Expected, JSON_LINE_BYTES_MAX,
-    JsonDecoder, MESSAGE_BYTES_MAX, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
-    SeparatorRows, ValueRules, bom_length, hint,
+    Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
+    JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
+    RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length, hint,
 };
 use crate::{Error, Result};
 
@@ -53,8 +54,8 @@ enum TextFormat {
         /// Whether an empty line is a row.
         has_one_column: bool,
     },
-    /// With the fields that each object must have.
-    Json(Option<Fields>),
+    /// With the part of the file that was opened.
+    Json(JsonFile, Extent),
     Messages(MessageLayout),
 }
 
@@ -68,9 +69,10 @@ impl TextLayout {
                         .with_width_min(*width_min);
                 Box::new(if *has_one_column { decoder.with_empty_records() } else { decoder })
             }
-            TextFormat::Json(required) => {
-                let decoder = JsonDecoder::new(&self.schema, line).with_rules(self.rules);
-                Box::new(decoder.with_required(required.clone()))
+            TextFormat::Json(file, extent) => {
+                // Only JSON Lines are cut into pieces, and they need nothing but the line.
+                let extent = Extent { line, ..*extent };
+                Box::new(JsonDecoder::of_file(file, &self.schema, self.rules, extent))
             }
             TextFormat::Messages(_) => {
                 return Err(Error::Internal("messages are not read as text".to_owned()));
@@ -87,10 +89,15 @@ impl TextLayout {
     pub(crate) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
         let (limit, excess) = match self.format {
             TextFormat::Csv { .. } => (RECORD_BYTES_MAX, ExceededLimit::CsvBytes),
-            TextFormat::Json(_) => (JSON_LINE_BYTES_MAX, ExceededLimit::JsonBytes),
+            TextFormat::Json(..) => (JSON_LINE_BYTES_MAX, ExceededLimit::JsonBytes),
             TextFormat::Messages(_) => (MESSAGE_BYTES_MAX, ExceededLimit::MessageBytes),
         };
         (bytes > limit as u64).then(|| Malformed::new(line, excess.to_string()))
+    }
+
+    /// Returns whether the file is JSON whose records may span or share lines.
+    fn has_documents(&self) -> bool {
+        matches!(&self.format, TextFormat::Json(file, _) if file.head.layout == JsonLayout::Documents)
     }
 
     /// Returns the scanner for record boundaries, or `None` if the file has no lines.
@@ -99,7 +106,7 @@ impl TextLayout {
             TextFormat::Csv { style, .. } => {
                 Some(RecordEnds::csv(style).with_syntax(self.rules.syntax))
             }
-            TextFormat::Json(_) => Some(RecordEnds::lines()),
+            TextFormat::Json(..) => (!self.has_documents()).then(RecordEnds::lines),
             TextFormat::Messages(layout) => layout.has_lines().then(RecordEnds::lines),
         }
     }
@@ -243,16 +250,37 @@ impl TextFile<'_> {
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
-        let provenance = self.provenance().await?;
-        let layout = TextLayout {
-            format: TextFormat::Json(self.options.requires_fields.then(|| stored.fields().clone())),
-            schema: Arc::clone(schema),
-            rules: ValueRules { repairs: provenance == Provenance::Foreign, ..self.options.values },
-            hint: None,
-        };
+        let (options, provenance) = (self.options, self.provenance().await?);
+        let (json, repairs) = (options.json_files, provenance == Provenance::Foreign);
         let mut blocks = self.begin(provenance, position).await?;
-        let mark = if position.byte > 0 { 0 } else { blocks.look(bom_length).await? };
-        Ok((layout, self.content(blocks, (mark as u64, 0), position, None)?))
+        let is_first = position.byte == 0;
+        let is_examined = match provenance {
+            Provenance::Sink => false,
+            Provenance::Adopted => json.layout == Some(JsonLayout::Documents),
+            // The beginning of a growing file is not final.
+            Provenance::Foreign => !options.follow,
+        };
+        let mark = if is_first || is_examined { blocks.look(bom_length).await? } else { 0 };
+        let (skips_lines, is_live) = (!options.policy.fails(), blocks.is_live());
+        let detection = Detection { layout: json.layout, skips_lines, is_live };
+        let find = |head: &[u8], ended| JsonHead::of(&head[mark..], ended, detection);
+        let file = JsonFile {
+            head: if is_examined { blocks.look(find).await? } else { JsonHead::default() },
+            name: self.name(),
+            declared: stored.fields().clone(),
+            optional: options.added_columns.clone(),
+            requires_fields: options.requires_fields,
+            has_case_sensitive_keys: json.has_case_sensitive_keys,
+            epoch_unit: json.epoch_unit,
+        };
+        let content = self.content(blocks, (mark as u64, 0), position, None)?;
+        let (line, byte) = (content.lines() + 1, content.byte());
+        let extent = Extent { line, byte, is_first, is_last: position.until.is_none() };
+        let (schema, rules) = (Arc::clone(schema), ValueRules { repairs, ..options.values });
+        Ok((
+            TextLayout { format: TextFormat::Json(file, extent), schema, rules, hint: None },
+            content,
+        ))
     }
 }
 
@@ -261,6 +289,8 @@ pub(crate) struct TextRows {
     layout: Arc<TextLayout>,
     content: TextContent,
     decoder: Box<dyn RowDecoder>,
+    /// The number of JSON documents that were read and are not counted in a position yet.
+    documents: u64,
     ended: bool,
 }
 
@@ -274,11 +304,13 @@ impl TextRows {
         if file.keeps_bytes() {
             decoder.keep_bytes();
         }
-        Ok(Self { layout, content, decoder, ended: false })
+        Ok(Self { layout, content, decoder, documents: 0, ended: false })
     }
 
     /// Updates `position` to follow the rows returned so far.
-    pub(crate) fn locate(&self, position: &mut Position) {
+    pub(crate) fn locate(&mut self, position: &mut Position) {
+        // Rows are ordered by `lines + row`, and documents may share a line.
+        position.row += std::mem::take(&mut self.documents);
         position.byte = self.content.byte();
         position.lines = self.decoder.line() - 1;
         position.ended = self.ended;
@@ -292,6 +324,11 @@ impl TextRows {
     /// Returns the number of separator-only rows at the end of the file, after the last rows.
     pub(crate) fn dropped_rows(&self) -> u64 {
         if self.ended { self.content.dropped_rows() } else { 0 }
+    }
+
+    /// Returns the warnings about the rows that were read since the last call.
+    pub(crate) fn take_notes(&mut self) -> InputNotes {
+        self.decoder.take_notes()
     }
 
     /// Returns the next rows, or `None` at the end. Cancel safe.
@@ -319,6 +356,9 @@ impl TextRows {
             file.check_unfinished(self.decoder.oversized())?;
         }
         let mut decoded = self.decoder.take()?;
+        if self.layout.has_documents() {
+            self.documents += decoded.rows.num_rows() as u64;
+        }
         if let Some((line, hint)) = &self.layout.hint
             && let Some(malformed) = decoded.malformed.first_mut()
             && malformed.line <= *line
