@@ -6,10 +6,18 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph};
+use rainstorm_engine::connector::filesystem::export::ExportSpec;
+use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
 use rainstorm_engine::semantics::Semantics;
 
+use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::statement::SecretCommand;
+
+/// The variable that tells one run of a script from all others. It is part of the directories that
+/// CREATE TABLE AS chooses, so a run that is planned again must have the same value. An empty value
+/// means that the run continues one whose value is unknown. By default it is random.
+pub const RUN_ID: &str = "id of the run";
 
 /// A SQL script with the context that is needed to interpret it.
 #[derive(Debug, Clone, Default)]
@@ -69,6 +77,43 @@ pub enum Step {
     },
     /// A streaming job: the INSERTs of one step, or one SELECT.
     Job(Box<JobPlan>),
+    /// A statement about the stored data of a table, which its sink runs.
+    Maintain(Box<SinkSpec>, Maintenance),
+    /// COPY: the rows of the next step go into this file, and not to the client. That step is a
+    /// bounded query that only appends rows.
+    Copy(Box<ExportSpec>),
+    /// Confirms a CREATE TABLE AS, whose job is the previous step. If the script stops before this
+    /// step, the caller should [undo](CreatedTable::undo) the definition.
+    Created(CreatedTable),
+}
+
+/// A table that CREATE TABLE AS has defined.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct CreatedTable {
+    /// The definition.
+    pub table: Arc<TableDefinition>,
+    /// The definition that it has replaced.
+    pub replaced: Option<Relation>,
+    /// The confirmation to show to the user.
+    pub message: String,
+}
+
+impl CreatedTable {
+    /// Removes the table from a catalog, and brings back the definition that it has replaced.
+    /// Returns `false`, and changes nothing, if its name has come to mean other data.
+    pub fn undo(&self, catalog: &mut Catalog) -> bool {
+        let TableDefinition { name, connector, options, .. } = &*self.table;
+        let Some(Relation::Table(now)) = catalog.relation(name) else { return false };
+        let is_same = (&now.name, &now.connector, now.options.get("path"))
+            == (name, connector, options.get("path"));
+        match &self.replaced {
+            _ if !is_same => {}
+            Some(replaced) => catalog.put_relation(replaced.clone()),
+            None => catalog.remove_exact_relation(name),
+        }
+        is_same
+    }
 }
 
 /// A step, with the `statement-timeout` and the semantics that were set when it was planned.

@@ -58,6 +58,84 @@ pub enum Statement {
     Use,
     /// CREATE SECRET, DROP SECRET or SHOW SECRETS.
     Secret(SecretCommand),
+    /// A statement that fills, changes, maintains or exports a table.
+    Table(Box<TableCommand>),
+}
+
+/// A statement that fills, changes, maintains or exports a table.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum TableCommand {
+    /// CREATE TABLE … AS.
+    CreateAs {
+        /// The clauses before AS.
+        table: Box<CreateTable>,
+        /// A column list without types, which orders the query's columns.
+        order: Vec<Ident>,
+        /// The query.
+        query: Box<Query>,
+    },
+    /// An ALTER TABLE that changes the definition.
+    Alter(TableName, Box<Alteration>),
+    /// A statement about the stored data.
+    Maintain(TableName, MaintenanceClause),
+    /// COPY … TO.
+    Copy {
+        /// The query, which selects from the table in `COPY table TO`.
+        query: Box<Query>,
+        /// The file.
+        path: Ident,
+        /// The options. Keys without quotes, such as FORMAT, are in upper case.
+        options: Vec<TableOption>,
+    },
+}
+
+/// The table that a statement changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableName {
+    /// The name.
+    pub name: Ident,
+    /// IF EXISTS.
+    pub if_exists: bool,
+}
+
+/// A change to the definition of a table.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum Alteration {
+    /// ADD, of columns and perhaps a watermark.
+    Add(Vec<ColumnClause>, Option<(Ident, Expr)>),
+    /// MODIFY WATERMARK.
+    ModifyWatermark(Ident, Expr),
+    /// DROP WATERMARK.
+    DropWatermark,
+    /// SET, of options.
+    Set(Vec<TableOption>),
+    /// RESET, with the keys of options.
+    Reset(Vec<Ident>),
+    /// RENAME TO.
+    Rename(Ident),
+}
+
+/// An operation on the stored data of a table.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum MaintenanceClause {
+    /// ALTER TABLE … COMPACT.
+    Compact,
+    /// ALTER TABLE … DROP PARTITION.
+    DropPartitions {
+        /// The columns and values of each PARTITION clause.
+        partitions: Vec<Vec<(Ident, Expr)>>,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
+    /// SHOW PARTITIONS, with the columns and values of its PARTITION clause.
+    ShowPartitions(Vec<(Ident, Expr)>),
+    /// TRUNCATE TABLE.
+    Truncate,
+    /// ALTER TABLE … REPAIR.
+    Repair,
 }
 
 /// A statement about the cluster's secrets. Names are in lower case.

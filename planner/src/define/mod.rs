@@ -1,5 +1,8 @@
-//! Applies CREATE and DROP to a session's catalogs.
+//! Applies CREATE, ALTER and DROP to a session's catalogs.
 
+mod alter;
+mod file;
+mod from_query;
 mod function;
 mod like;
 mod table;
@@ -9,8 +12,9 @@ use std::sync::Arc;
 use rainstorm_engine::connector::DIALECT;
 use sqlparser::ast::{Ident, Query};
 
+pub(crate) use self::from_query::TableFromQuery;
 use self::function::is_reserved;
-use crate::catalog::{Catalog, Relation, ViewDefinition};
+use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::pin::Pin;
 use crate::query;
@@ -156,8 +160,29 @@ pub(crate) fn warnings(session: &Session, create: &CreateTable) -> Vec<String> {
     let Some(Relation::Table(table)) = layer.relation(&create.name.value) else {
         return Vec::new();
     };
+    warnings_of(table)
+}
+
+/// Returns the connector's warnings about a table.
+pub(crate) fn warnings_of(table: &TableDefinition) -> Vec<String> {
     let warnings = table.implementation().into_iter().flat_map(|it| it.warnings(&table.options));
     warnings.map(|warning| format!("table '{}': {warning}", table.name)).collect()
+}
+
+/// Returns a notice if the table's name is taken and IF NOT EXISTS makes the statement a no-op.
+///
+/// # Errors
+/// `Exists` if the name is taken and the statement does not allow that.
+pub(crate) fn is_taken(
+    session: &Session,
+    create: &CreateTable,
+) -> Result<Option<String>, SqlErrors> {
+    relation_exists(session, &create.name, create.mode, "table")
+}
+
+/// Returns whether the session has a table or view of this name that is not inherited.
+pub(crate) fn is_own(session: &Session, name: &str) -> bool {
+    [&session.temporary, &session.catalog].iter().any(|layer| layer.relation(name).is_some())
 }
 
 /// Drops a table, view or function.

@@ -14,7 +14,7 @@ use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, TABLE};
 use crate::settings::parse_duration;
-use crate::statement::{Statement, TableOption};
+use crate::statement::{Statement, TableCommand, TableOption};
 use crate::visit::visit_mut;
 
 const STATE_TTL: &str = "STATE_TTL";
@@ -180,6 +180,12 @@ impl Attachment {
             Statement::Explain(explained) | Statement::Analyze(explained) => {
                 self.statement(explained)
             }
+            Statement::Table(command) => match command.as_mut() {
+                TableCommand::CreateAs { query, .. } | TableCommand::Copy { query, .. } => {
+                    self.visit(query.as_mut())
+                }
+                TableCommand::Alter(..) | TableCommand::Maintain(..) => Ok(()),
+            },
             _ => Ok(()),
         }
     }

@@ -3,7 +3,9 @@
 //! Rainstorm parses DDL and session statements itself. Queries and expressions are parsed by
 //! sqlparser, with [`RainstormDialect`].
 
+mod alter;
 mod comparison;
+mod copy;
 mod create;
 mod depth;
 mod dialect;
@@ -36,7 +38,6 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::settings::PARALLELISM_MAX;
 use crate::statement::{Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement};
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
@@ -136,14 +137,14 @@ fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
 
 /// Statements whose first word is known but that are not supported.
 const UNSUPPORTED: &[&str] = &[
-    "ALTER", "ANALYZE", "CALL", "COMMIT", "COPY", "DELETE", "GRANT", "LOAD", "MERGE", "REVOKE",
-    "ROLLBACK", "START", "TRUNCATE", "UNLOAD", "UPDATE",
+    "ALTER", "ANALYZE", "CALL", "COMMIT", "DELETE", "GRANT", "LOAD", "MERGE", "REVOKE", "ROLLBACK",
+    "START", "UNLOAD", "UPDATE",
 ];
 
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &[&str] = &[
-    "ALTER", "BEGIN", "CREATE", "DESCRIBE", "DROP", "EXECUTE", "EXPLAIN", "INSERT", "RESET",
-    "SELECT", "SET", "SHOW", "VALUES", "WITH",
+    "ALTER", "BEGIN", "COPY", "CREATE", "DESCRIBE", "DROP", "EXECUTE", "EXPLAIN", "INSERT",
+    "RESET", "SELECT", "SET", "SHOW", "TRUNCATE", "VALUES", "WITH",
 ];
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
@@ -194,9 +195,13 @@ impl StatementParser<'_> {
                 Ok(Statement::Describe(self.parse_dotted_name()?))
             }
             "SHOW" if self.accept("SECRETS") => Ok(Statement::Secret(SecretCommand::Show)),
+            "SHOW" if self.accept("PARTITIONS") => self.parse_show_partitions(),
             "SHOW" => self.parse_show(),
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
+            "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
+            "TRUNCATE" => self.parse_truncate(),
+            "COPY" => self.parse_copy(),
             "SET" => self.parse_set(),
             "RESET" if self.at_end() => Ok(Statement::Reset(None)),
             "RESET" => Ok(Statement::Reset(Some(self.parse_key(self.end)?))),
@@ -232,32 +237,6 @@ impl StatementParser<'_> {
         } else {
             self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }
-    }
-
-    fn accept_text(&mut self, wanted: &str) -> bool {
-        let token = &self.parser.peek_token_ref().token;
-        let found = matches!(token, Token::SingleQuotedString(text) if text == wanted);
-        if found {
-            self.parser.next_token();
-        }
-        found
-    }
-
-    fn parse_alter_job(&mut self) -> Result<Statement, SqlError> {
-        let name = self.parse_job_name()?;
-        if !self.accept("SET") || !(self.accept("PARALLELISM") || self.accept_text("parallelism")) {
-            return self.unsupported_or_expected("SET PARALLELISM = a number");
-        }
-        self.parser.expect_token(&Token::Eq)?;
-        let token = self.parser.next_token();
-        let (Token::Number(digits, _) | Token::SingleQuotedString(digits)) = &token.token else {
-            return Ok(self.parser.expected("a number of tasks", token)?);
-        };
-        if let Ok(parallelism @ 1..=PARALLELISM_MAX) = digits.parse() {
-            return Ok(Statement::AlterJob { name, parallelism: parallelism as usize });
-        }
-        let message = format!("parallelism must be between 1 and {PARALLELISM_MAX}, not {digits}");
-        Err(SqlError::at(SqlErrorCode::InvalidStatement, token.span, message))
     }
 
     fn parse_set(&mut self) -> Result<Statement, SqlError> {

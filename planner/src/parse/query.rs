@@ -42,7 +42,7 @@ impl StatementParser<'_> {
         Ok(Insert { table, options, columns, partition, overwrite, source })
     }
 
-    fn parse_partition(&mut self) -> Result<Vec<(Ident, Expr)>, SqlError> {
+    pub(super) fn parse_partition(&mut self) -> Result<Vec<(Ident, Expr)>, SqlError> {
         self.parser.expect_token(&Token::LParen)?;
         let partition = self.parser.parse_comma_separated(|parser| {
             let name = parser.parse_identifier()?;

@@ -10,40 +10,29 @@ use super::tokens::is_word;
 use super::types::{parse_declared, parse_nullable};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{
-    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Metadata, Statement, TableOption,
+    ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Metadata, Statement, TableCommand,
+    TableOption,
 };
 
 /// The elements between the parentheses of CREATE TABLE.
 #[derive(Default)]
-struct Elements {
-    columns: Vec<ColumnClause>,
-    watermark: Option<(Ident, Expr)>,
-    primary_key: Vec<Ident>,
+pub(super) struct Elements {
+    pub(super) columns: Vec<ColumnClause>,
+    pub(super) watermark: Option<(Ident, Expr)>,
+    pub(super) primary_key: Vec<Ident>,
 }
 
 /// Column constraints of other databases.
 const UNSUPPORTED: &[&str] =
     &["AUTO_INCREMENT", "CHECK", "COLLATE", "DEFAULT", "GENERATED", "REFERENCES", "UNIQUE"];
 
-fn create_as(span: Span) -> SqlError {
-    SqlError::at(SqlErrorCode::Unsupported, span, "CREATE TABLE AS SELECT is not supported")
-        .with_help("create the table, then INSERT INTO it")
-}
-
 impl StatementParser<'_> {
     pub(super) fn parse_create_table(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
         let mode = self.parse_if_not_exists(mode);
         let name = self.parse_name()?;
-        if matches!(self.parser.peek_tokens(), [Token::LParen, _, Token::Comma | Token::RParen]) {
-            // Columns without types are valid only before AS.
-            let start = self.parser.index();
-            let rest = (start..).map(|index| self.parser.token_at(index));
-            let mut rest = rest.take_while(|token| token.token != Token::EOF);
-            if let Some(word) = rest.find(|token| is_word(token, "AS")) {
-                return Err(create_as(word.span));
-            }
-        }
-        let Elements { columns, watermark, primary_key } = self.parse_elements()?;
+        let order = self.parse_column_order()?;
+        let Elements { columns, watermark, primary_key } =
+            if order.is_empty() { self.parse_elements()? } else { Elements::default() };
         let comment = self.parse_comment()?;
         let partitioned_by = if self.accept("PARTITIONED") {
             self.expect("BY")?;
@@ -57,10 +46,7 @@ impl StatementParser<'_> {
             Vec::new()
         };
         let like = if self.accept("LIKE") { Some(self.parse_like(&mut options)?) } else { None };
-        if self.next_is("AS") {
-            return Err(create_as(self.parser.peek_token_ref().span));
-        }
-        Ok(Statement::CreateTable(CreateTable {
+        let table = CreateTable {
             name,
             mode,
             columns,
@@ -70,7 +56,29 @@ impl StatementParser<'_> {
             options,
             like,
             comment,
-        }))
+        };
+        if order.is_empty() && !self.next_is("AS") {
+            return Ok(Statement::CreateTable(table));
+        }
+        if table.like.is_some() {
+            let help = "create the table, then INSERT INTO it";
+            return Err(self.refusal("CREATE TABLE with both LIKE and AS", help));
+        }
+        self.expect("AS")?;
+        let (table, query) = (Box::new(table), self.parser.parse_query()?);
+        Ok(Statement::Table(Box::new(TableCommand::CreateAs { table, order, query })))
+    }
+
+    /// Parses a list of columns without types, which is valid only before AS.
+    fn parse_column_order(&mut self) -> Result<Vec<Ident>, SqlError> {
+        let rest = (self.parser.index()..).map(|index| self.parser.token_at(index));
+        let mut rest = rest.take_while(|token| token.token != Token::EOF);
+        let has_no_type =
+            matches!(self.parser.peek_tokens(), [Token::LParen, _, Token::Comma | Token::RParen]);
+        if has_no_type && rest.any(|token| is_word(token, "AS")) {
+            return self.parse_names_in_parentheses();
+        }
+        Ok(Vec::new())
     }
 
     fn parse_elements(&mut self) -> Result<Elements, SqlError> {
@@ -90,7 +98,7 @@ impl StatementParser<'_> {
         }
     }
 
-    fn parse_element(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
+    pub(super) fn parse_element(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
         let [_, second] = self.parser.peek_tokens();
         let second_is = |wanted: &str| matches!(&second, Token::Word(word) if word.value.eq_ignore_ascii_case(wanted));
         if self.next_is("WATERMARK") && second_is("FOR") {
@@ -115,7 +123,7 @@ impl StatementParser<'_> {
         self.parse_column(elements)
     }
 
-    fn parse_watermark(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
+    pub(super) fn parse_watermark(&mut self, elements: &mut Elements) -> Result<(), SqlError> {
         let span = self.parser.next_token().span;
         self.expect("FOR")?;
         let mut time = self.parser.parse_identifier()?;
@@ -204,7 +212,7 @@ impl StatementParser<'_> {
         Ok(Some(Metadata { from, is_virtual: self.accept("VIRTUAL") }))
     }
 
-    fn parse_names_in_parentheses(&mut self) -> Result<Vec<Ident>, SqlError> {
+    pub(super) fn parse_names_in_parentheses(&mut self) -> Result<Vec<Ident>, SqlError> {
         self.parser.expect_token(&Token::LParen)?;
         let names = self.parser.parse_comma_separated(Parser::parse_identifier)?;
         self.parser.expect_token(&Token::RParen)?;
@@ -232,7 +240,7 @@ impl StatementParser<'_> {
     }
 
     /// Parses an option's key: a string literal, or unquoted words, dots and hyphens.
-    fn parse_option_key(&mut self) -> Result<Ident, SqlError> {
+    pub(super) fn parse_option_key(&mut self) -> Result<Ident, SqlError> {
         let first = self.parser.peek_token();
         if let Token::Word(Word { value, quote_style: Some(_), .. }) = &first.token {
             self.parser.next_token();

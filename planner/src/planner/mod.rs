@@ -1,6 +1,7 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
 mod check;
+mod tables;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -19,7 +20,7 @@ use crate::passwords::Passwords;
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_query;
 use crate::restore;
-use crate::script::{Script, Step, TimedStep};
+use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
@@ -87,6 +88,7 @@ impl Planner {
         let plan = || {
             let statements = parse::parse_script(template.text())?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
+            run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             for statement in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
@@ -138,6 +140,8 @@ impl Planner {
 struct ScriptPlanner<'a> {
     planner: &'a Planner,
     base_directory: &'a str,
+    /// The value of [`RUN_ID`].
+    run_id: Option<&'a str>,
     session: Session,
     steps: Vec<TimedStep>,
     /// INSERTs that will be one job.
@@ -151,6 +155,7 @@ impl<'a> ScriptPlanner<'a> {
         Self {
             planner,
             base_directory,
+            run_id: None,
             session,
             steps: Vec::new(),
             pending: Vec::new(),
@@ -177,7 +182,8 @@ impl<'a> ScriptPlanner<'a> {
             | Statement::CreateView(_)
             | Statement::CreateFunction(_)
             | Statement::Drop(_) => self.define(&parsed.statement, true),
-            Statement::Insert(inserts) => self.insert(inserts),
+            Statement::Insert(inserts) => self.insert(self.bind(inserts)?),
+            Statement::Table(command) => self.table_command(command, parsed.span),
             Statement::Query(select) => {
                 self.flush()?;
                 self.check_reached(parsed.span)?;
@@ -247,13 +253,13 @@ impl<'a> ScriptPlanner<'a> {
         timeout.filter(|_| !is_setting || !self.pending.is_empty())
     }
 
+    fn definer(&self, checked: bool) -> Definer<'a> {
+        Definer { functions: &self.planner.functions, base_directory: self.base_directory, checked }
+    }
+
     /// Earlier INSERTs are already bound, so a new definition does not affect them.
     fn define(&mut self, statement: &Statement, checked: bool) -> Result<(), SqlErrors> {
-        let definer = Definer {
-            functions: &self.planner.functions,
-            base_directory: self.base_directory,
-            checked,
-        };
+        let definer = self.definer(checked);
         let session = &mut self.session;
         let mut warnings = Vec::new();
         let message = match statement {
@@ -302,8 +308,7 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    fn insert(&mut self, inserts: &[Insert]) -> Result<(), SqlErrors> {
-        let bound = self.bind(inserts)?;
+    fn insert(&mut self, bound: Vec<BoundInsert>) -> Result<(), SqlErrors> {
         check_set(&bound)?;
         let waits =
             |insert: &BoundInsert| self.pending.iter().any(|before| insert.waits_for(before));

@@ -13,7 +13,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility
 use rainstorm_engine::connector::filesystem::partition_folder;
 use rainstorm_engine::function::{ASSIGN, renamed};
 use rainstorm_engine::time::Zone;
-use sqlparser::ast::{Expr as SqlExpr, Query, Select, SelectItem, SetExpr, Spanned};
+use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::written::SourceExprs;
@@ -142,18 +142,9 @@ pub(super) fn overwritten_partition(
     for column in table.physical_columns().filter(|_| insert.overwrite) {
         let given = insert.partition.iter().find(|(name, _)| name.value == column.name);
         let Some((name, written)) = given else { continue };
-        let (value, from) = constant(context, written)?;
-        let varies = |part: &Expr| {
-            Ok(matches!(part, Expr::ScalarFunction(call)
-                if call.func.signature().volatility != Volatility::Immutable))
-        };
-        if value.exists(varies).unwrap_or(true) {
-            let message = format!("the value of '{}' in PARTITION must be a constant", column.name);
-            let help = "select the value in the query, and set the table's option \
-                        'sink.partition-overwrite-mode' = 'dynamic'";
-            let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
-            return Err(error.with_help(help).into());
-        }
+        let help = "select the value in the query, and set the table's option \
+                    'sink.partition-overwrite-mode' = 'dynamic'";
+        let (value, from) = partition_constant(context, name, written, help)?;
         let value = assigned(context, value, &from, column, table)
             .and_then(|value| evaluate(&value))
             .map_err(|error| from_datafusion(&error, name.span))?;
@@ -162,6 +153,52 @@ pub(super) fn overwritten_partition(
         folders.push(folder);
     }
     Ok(folders)
+}
+
+/// Binds the value of a column in a PARTITION clause. `help` is the hint if it is not a constant.
+fn partition_constant(
+    context: QueryContext<'_>,
+    name: &Ident,
+    written: &SqlExpr,
+    help: &str,
+) -> Result<(Expr, DataType), SqlErrors> {
+    let (value, from) = constant(context, written)?;
+    let varies = |part: &Expr| {
+        Ok(matches!(part, Expr::ScalarFunction(call)
+            if call.func.signature().volatility != Volatility::Immutable))
+    };
+    if value.exists(varies).unwrap_or(true) {
+        let message = format!("the value of '{}' in PARTITION must be a constant", name.value);
+        let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+        return Err(error.with_help(help).into());
+    }
+    Ok((value, from))
+}
+
+/// Computes the value by which a PARTITION clause selects existing partitions.
+///
+/// # Errors
+/// If it is not a constant, or the column cannot hold it. A rounded number would select another
+/// partition.
+pub(super) fn partition_value(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &Column,
+    (name, written): &(Ident, SqlExpr),
+) -> Result<ScalarValue, SqlErrors> {
+    let (given, from) = partition_constant(context, name, written, "write it as a literal")?;
+    let scalar = |value: &Expr| ScalarValue::try_from_array(&evaluate(value)?, 0);
+    let exact = || {
+        let value = scalar(&assigned(context, given.clone(), &from, column, table)?)?;
+        let may_round =
+            from.is_numeric() || (from.is_temporal() && value.data_type() == DataType::Date32);
+        Ok((!may_round || value.cast_to(&from)? == scalar(&given)?).then_some(value))
+    };
+    let value = exact().map_err(|error: DataFusionError| from_datafusion(&error, name.span))?;
+    value.ok_or_else(|| {
+        let why = format!("{written} is not a value of type {}", column.declared);
+        table.column_error(SqlErrorCode::Type, column, &why).or_at(name.span).into()
+    })
 }
 
 /// Computes an expression without columns, as an array of one value.

@@ -63,18 +63,18 @@ struct StreamRows {
 }
 
 /// Returns the target table with its hints, as the session writes it.
-fn target_of(context: QueryContext<'_>, insert: &Insert) -> Result<Arc<TableDefinition>, SqlError> {
-    let table = context.session.table(&insert.table.value).ok_or_else(|| {
-        let message = format!("there is no table '{}'", insert.table.value);
-        SqlError::at(SqlErrorCode::UnknownTable, insert.table.span, message)
-    })?;
+fn target_of(
+    context: QueryContext<'_>,
+    insert: &Insert,
+    table: &TableDefinition,
+) -> Arc<TableDefinition> {
     let (mut table, semantics) = (table.with_options(&insert.options), context.semantics());
     let option = table.implementation().and_then(Connector::time_zone_option);
     if let Some(key) = option.filter(|_| semantics.zone != Zone::UTC) {
         let zone = table.options.entry(key.to_owned());
         zone.or_insert_with(|| semantics.zone.to_string());
     }
-    Ok(Arc::new(table).seen_with(semantics))
+    Arc::new(table).seen_with(semantics)
 }
 
 impl BoundInsert {
@@ -84,8 +84,24 @@ impl BoundInsert {
     /// If it is invalid or not supported.
     pub(crate) fn bind(context: QueryContext<'_>, insert: &Insert) -> Result<Self, SqlErrors> {
         let insert = resolve_insert(context, insert)?;
+        let table = context.session.table(&insert.table.value).ok_or_else(|| {
+            let message = format!("there is no table '{}'", insert.table.value);
+            SqlError::at(SqlErrorCode::UnknownTable, insert.table.span, message)
+        })?;
+        Self::bind_into(context, &insert, table)
+    }
+
+    /// Binds a resolved INSERT to a table, which need not be in the session.
+    ///
+    /// # Errors
+    /// If it is invalid or not supported.
+    pub(crate) fn bind_into(
+        context: QueryContext<'_>,
+        insert: &Insert,
+        table: &TableDefinition,
+    ) -> Result<Self, SqlErrors> {
         let span = insert.table.span;
-        let declared = target_of(context, &insert)?;
+        let declared = target_of(context, insert, table);
         let table = &Arc::new(declared.for_sink().map_err(|error| error.or_at(span))?);
         let place =
             |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);
@@ -95,13 +111,12 @@ impl BoundInsert {
         let inputs = Inputs::of(&bound).map_err(place)?;
         let reads = tables_of(&bound).map_err(place)?;
         let rejects = Rejects::of(context, &bound, Some(table)).map_err(place)?;
-        let partition = assign::overwritten_partition(context, table, &insert)?;
+        let partition = assign::overwritten_partition(context, table, insert)?;
         let assigned = |bound, engine| {
             let bound = seal_pinned(bound, engine, context).map_err(place)?;
             let prepared = prepare(bound, engine, context).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;
-            let plan =
-                assign::to_table(context, &prepared, typed, &declared.for_insert(), &insert)?;
+            let plan = assign::to_table(context, &prepared, typed, &declared.for_insert(), insert)?;
             let plan = assign::to_sink(context, plan, &declared, table).map_err(place)?;
             check_constants(&plan).map_err(place)?;
             Ok::<_, SqlErrors>(plan)
@@ -219,7 +234,7 @@ fn limited(plan: LogicalPlan) -> Result<(LogicalPlan, Option<LimitSpec>), DataFu
 }
 
 /// Buffers a bounded updating result until it is complete, if the sink needs final rows.
-fn settled(plan: LogicalPlan, results: Results) -> Result<LogicalPlan, DataFusionError> {
+pub(super) fn settled(plan: LogicalPlan, results: Results) -> Result<LogicalPlan, DataFusionError> {
     let known = derive(&plan, results)?.properties;
     let changes = known.bounded && known.changes == ChangelogMode::Retract;
     if results == Results::Final && changes {

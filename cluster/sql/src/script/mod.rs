@@ -3,26 +3,32 @@
 //! - [`plan`], [`admission`]: everything that can refuse a script before it starts
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`]: reports on a running job to the client
+//! - [`tables`], [`copy`]: the steps that the master runs on files
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
 pub(crate) mod admission;
 pub(crate) mod background;
 pub(crate) mod conclusion;
+mod copy;
 mod follow;
 mod location;
 mod plan;
 pub(crate) mod resume;
 mod start;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
@@ -33,7 +39,7 @@ use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
-use rainstorm_planner::script::{JobPlan, Step};
+use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, RowsFinished};
@@ -97,15 +103,21 @@ impl Scripts {
 
     async fn run(
         self: Arc<Self>,
-        request: ExecuteRequest,
+        mut request: ExecuteRequest,
         resumed: Option<Resumed>,
         events: &Events,
     ) -> Result<(), Stop> {
+        tables::identify_run(&mut request);
         let planned = self.plan(&request, resumed.as_ref().map(|it| &*it.name), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();
-        script.admit(&steps).await?;
+        let admitted = script.admit(&steps).await;
+        script.undoing_on_error(admitted).await?;
+        if script.created.is_empty() {
+            // Its stored submission does not need it.
+            request.variables.remove(RUN_ID);
+        }
         script.warn_of_old_semantics(events).await?;
         script.warn_of_location(events).await?;
         if request.detached {
@@ -113,7 +125,8 @@ impl Scripts {
             script.submission = script.named.then_some(submission);
             return script.detach(&request, steps, events).await;
         }
-        script.steps(steps, events).await
+        let ended = script.steps(steps, events).await;
+        script.undoing_on_error(ended).await
     }
 }
 
@@ -169,6 +182,9 @@ pub(crate) struct ScriptRun {
     location: Location,
     /// Prevents other scripts from using the name.
     pub(crate) claim: Option<NameClaim>,
+    /// The tables of its CREATE TABLE AS statements, and how many of those have succeeded.
+    created: Vec<CreatedTable>,
+    confirmed_tables: AtomicUsize,
 }
 
 impl ScriptRun {
@@ -212,6 +228,8 @@ impl ScriptRun {
             restored: BTreeMap::new(),
             abandoned: BTreeMap::new(),
             claim: None,
+            created: tables::created_by(&planned.steps),
+            confirmed_tables: AtomicUsize::new(0),
         })
     }
 
@@ -244,7 +262,8 @@ impl ScriptRun {
         let number = self.restored.keys().next_back().copied().unwrap_or(0);
         let job_id = self.name.clone();
         let started = JobStarted { job_id, bounded, ..self.job_started(number) };
-        let skipped = steps.iter().filter(|step| self.is_skipped(step)).count();
+        let copies = steps.iter().filter(|step| matches!(step, Step::Copy(_))).count();
+        let skipped = steps.iter().filter(|step| self.is_skipped(step)).count() - copies;
         if skipped > 0 {
             let plural = if skipped == 1 { "query is" } else { "queries are" };
             let text = format!("{skipped} {plural} not run: a submitted script shows no rows");
@@ -261,14 +280,23 @@ impl ScriptRun {
     /// If any job stops without finishing, the script stops.
     async fn steps(&self, steps: Vec<Step>, events: &Events) -> Result<(), Stop> {
         let mut background = FuturesUnordered::new();
-        let mut number = 0;
+        let (mut number, mut file) = (0, None);
         for (index, step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
+            let timeout = self.timeouts.get(index).copied().flatten();
+            if let Some(file) = file.take() {
+                self.copy(file, (number, step), timeout, events).boxed().await?;
+                continue;
+            }
             if self.is_skipped(&step) {
                 continue;
             }
             let zone = self.zones.get(index).copied().unwrap_or_default();
             let step = match step {
+                Step::Copy(spec) => {
+                    file = Some(*spec);
+                    continue;
+                }
                 Step::Job(plan) if plan.bounded && self.has_already_finished(number) => continue,
                 Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
                     let running = self.begin(number, *plan, zone, events);
@@ -278,7 +306,6 @@ impl ScriptRun {
                 }
                 step => step,
             };
-            let timeout = self.timeouts.get(index).copied().flatten();
             with_background(&mut background, self.step(number, step, timeout, zone, events))
                 .await?;
         }
@@ -303,7 +330,12 @@ impl ScriptRun {
     fn is_skipped(&self, step: &Step) -> bool {
         self.detached
             && match step {
-                Step::Done { .. } | Step::Warning { .. } | Step::AlterJob { .. } => false,
+                Step::Done { .. }
+                | Step::Warning { .. }
+                | Step::AlterJob { .. }
+                | Step::Copy(_)
+                | Step::Created(_) => false,
+                Step::Maintain(_, it) => matches!(it, Maintenance::ShowPartitions(_)),
                 // The earlier leader has applied it, and the secret may have changed since.
                 Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
                 Step::Rows(_)
@@ -327,6 +359,14 @@ impl ScriptRun {
             Step::Done { message } => send(events, Event::Message(message)).await,
             Step::Warning { message } => send(events, Event::Warning(message)).await,
             Step::Rows(rows) => show(events, rows.schema(), vec![rows]).await,
+            Step::Maintain(table, operation) => {
+                self.maintain(number, &table, operation, timeout, events).boxed().await
+            }
+            Step::Copy(_) => Err(Error::Internal("COPY has no query".to_owned()).into()),
+            Step::Created(created) => {
+                self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
+                send(events, Event::Message(created.message)).await
+            }
             Step::ShowJobs => {
                 let rows = show_jobs::rows(&self.scripts.jobs.list())?;
                 show(events, rows.schema(), vec![rows]).await

@@ -315,6 +315,9 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::ShowMembers => "members".to_owned(),
         Step::Secret(command) => format!("{command:?}"),
         Step::AlterJob { name, parallelism } => format!("{name} with {parallelism}"),
+        Step::Maintain(sink, operation) => format!("{operation:?} {}", sink.table),
+        Step::Copy(_) => "copy".to_owned(),
+        Step::Created(created) => created.message.clone(),
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
     };

@@ -1,0 +1,149 @@
+//! Runs the steps that maintain a table, and undoes a CREATE TABLE AS that has failed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use rainstorm_base::ids::unique_id;
+use rainstorm_base::threads::spawn_blocking;
+use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
+use rainstorm_engine::graph::SinkSpec;
+use rainstorm_engine::{Error, connector};
+use rainstorm_jobs::JobState;
+use rainstorm_master::driver::attempts::LastAttempt;
+use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
+use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::execute_event::Event;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use super::ScriptRun;
+use crate::events::{Events, Stop, send, show};
+use crate::statements::{LISTING_DELAY, Listing};
+
+/// How many hexadecimal digits the id of a run has.
+const RUN_ID_DIGITS: usize = 12;
+
+/// Gives a request its [`RUN_ID`], unless it is a stored submission that has one.
+pub(super) fn identify_run(request: &mut ExecuteRequest) {
+    let continues = request.restore.is_some() || !request.from.is_empty();
+    request.variables.entry(RUN_ID.to_owned()).or_insert_with(|| {
+        let mut id = unique_id().simple().to_string();
+        id.truncate(if continues { 0 } else { RUN_ID_DIGITS });
+        id
+    });
+}
+
+/// Returns the tables that the CREATE TABLE AS statements of a script define.
+pub(super) fn created_by(steps: &[Step]) -> Vec<CreatedTable> {
+    let created = |step: &Step| if let Step::Created(it) = step { Some(it.clone()) } else { None };
+    steps.iter().filter_map(created).collect()
+}
+
+/// Runs `work` on a thread of its own, because it encodes files. Dropping the future cancels it.
+pub(super) async fn on_own_thread<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Error>> + Send + 'static,
+) -> Result<T, Error> {
+    let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
+    let _cancels = cancelled.clone().drop_guard();
+    let run = move || runtime.block_on(cancelled.run_until_cancelled(work));
+    match spawn_blocking(&Handle::current(), run).await {
+        Ok(Some(result)) => result,
+        Err(error) if error.is_panic() => Err(Error::of_panic("a statement", &*error.into_panic())),
+        Ok(None) | Err(_) => Err(Error::Invalid("the master is stopping".to_owned())),
+    }
+}
+
+/// Returns the warning about a statement that a restored script skips.
+pub(super) fn not_repeated(statement: &str) -> Event {
+    Event::Warning(format!("{statement} is not repeated: a later job of the script is restored"))
+}
+
+impl ScriptRun {
+    /// Returns whether the run that this one continues got past a step that follows `jobs` jobs.
+    /// Repeating such a step could destroy what the later jobs have written.
+    pub(super) async fn has_passed(&self, jobs: usize) -> Result<bool, Stop> {
+        for &later in self.durable_steps.iter().filter(|later| **later > jobs) {
+            if self.restored.contains_key(&later) {
+                return Ok(true);
+            }
+            // The job may be running without a checkpoint.
+            if let Some(submission) = self.submission.as_ref().filter(|_| self.is_resumed) {
+                let (node, store) = (&self.scripts.node, self.checkpoints(later));
+                if LastAttempt::read(node, &store, submission).await?.is_some() {
+                    return Ok(true);
+                }
+            }
+        }
+        let last = self.durable_steps.last().copied().unwrap_or(self.job_ids.len());
+        Ok(self.from.is_some() && jobs < last)
+    }
+
+    /// Runs a statement on the stored data of a table, after `jobs` jobs of the script. It is listed
+    /// as a job if it takes long.
+    pub(super) async fn maintain(
+        &self,
+        jobs: usize,
+        table: &SinkSpec,
+        operation: Maintenance,
+        timeout: Option<Duration>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        if !matches!(operation, Maintenance::ShowPartitions(_)) && self.has_passed(jobs).await? {
+            let statement = format!("the maintenance of table {}", table.table);
+            return send(events, not_repeated(&statement)).await;
+        }
+        let statements = &self.scripts.statements;
+        let _permit = statements.queries.admit()?;
+        let sink = connector::sink(table, &self.scripts.node.connectors)?;
+        let work =
+            async { Ok(on_own_thread(async move { sink.maintain(&operation).await }).await?) };
+        let (name, rows_out) = (self.named.then_some(self.name.as_str()), &AtomicU64::new(0));
+        let listing = Listing { name, state: JobState::Running, delay: LISTING_DELAY, rows_out };
+        let work = statements.with_timeout(timeout, work);
+        match statements.supervise(listing, events, work).await? {
+            Outcome::Done(message) => send(events, Event::Message(message)).await,
+            Outcome::Partitions(names) => {
+                let names: ArrayRef = Arc::new(StringViewArray::from_iter_values(names));
+                let rows = RecordBatch::try_from_iter([("partition name", names)])
+                    .map_err(|error| Error::compute("list partitions", error))?;
+                show(events, rows.schema(), vec![rows]).await
+            }
+        }
+    }
+
+    /// Returns `result`. If that is an error, it first removes the tables whose CREATE TABLE AS has
+    /// not succeeded from the session and the catalog.
+    pub(super) async fn undoing_on_error(&self, result: Result<(), Stop>) -> Result<(), Stop> {
+        if result.is_ok() || self.session.is_empty() {
+            return result;
+        }
+        for created in self.created[self.confirmed_tables.load(Ordering::Relaxed)..].iter().rev() {
+            if let Err(error) = self.undo(created).await {
+                let table = &created.table.name;
+                tracing::warn!(table, %error, "cannot remove the table of a failed statement");
+            }
+        }
+        result
+    }
+
+    async fn undo(&self, created: &CreatedTable) -> Result<(), Error> {
+        let planner = &self.scripts.planner;
+        if created.table.temporary {
+            if let Some(state) = planner.sessions.get(&self.session) {
+                let mut state = Arc::unwrap_or_clone(state);
+                created.undo(&mut state.temporary);
+                planner.sessions.put(&self.session, state);
+            }
+            return Ok(());
+        }
+        loop {
+            let base = planner.catalog.snapshot().await?;
+            let mut catalog = base.catalog.clone();
+            if !created.undo(&mut catalog) || planner.catalog.commit(&base, &catalog).await? {
+                return Ok(());
+            }
+        }
+    }
+}

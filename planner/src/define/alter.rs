@@ -1,0 +1,202 @@
+//! Applies ALTER TABLE.
+//!
+//! The new definition is built as by CREATE TABLE … LIKE, so it passes the same checks.
+
+use std::sync::Arc;
+
+use rainstorm_engine::connector::{DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::{Definer, is_own, layer, relation_exists};
+use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
+use crate::parse::pin::Pin;
+use crate::query::view_schema;
+use crate::session::Session;
+use crate::statement::{Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable};
+
+/// The option of a table of files that lists the columns which older files lack.
+const ADDED_COLUMNS: &str = "added-columns";
+
+fn invalid(span: Span, message: String) -> SqlError {
+    SqlError::at(SqlErrorCode::InvalidStatement, span, message)
+}
+
+impl Definer<'_> {
+    /// Changes a table of the session, and returns its new definition. `span` is the position of
+    /// its name. An inherited table stays as it is, and the new definition hides it.
+    pub(crate) fn alter_table(
+        &self,
+        session: &mut Session,
+        table: &TableDefinition,
+        alteration: &Alteration,
+        span: Span,
+    ) -> Result<Arc<TableDefinition>, SqlErrors> {
+        let altered = Arc::new(match alteration {
+            Alteration::Rename(name) => self.renamed(session, table, name)?,
+            _ => self.redefined(session, table, alteration, span)?,
+        });
+        let mut after = session.clone();
+        let catalog = layer(&mut after, table.temporary);
+        if altered.name != table.name {
+            catalog.remove_exact_relation(&table.name);
+        }
+        catalog.put_relation(Relation::Table(Arc::clone(&altered)));
+        self.check_views(session, &after, span)?;
+        *session = after;
+        Ok(altered)
+    }
+
+    fn redefined(
+        &self,
+        session: &Session,
+        table: &TableDefinition,
+        alteration: &Alteration,
+        span: Span,
+    ) -> Result<TableDefinition, SqlErrors> {
+        let (mut base, name) = (table.clone(), Ident::with_span(span, &table.name));
+        let mut create = CreateTable {
+            name: name.clone(),
+            mode: CreateMode { temporary: table.temporary, ..CreateMode::default() },
+            columns: Vec::new(),
+            watermark: None,
+            primary_key: Vec::new(),
+            partitioned_by: Vec::new(),
+            options: Vec::new(),
+            like: Some(name),
+            comment: table.comment.clone(),
+        };
+        match alteration {
+            Alteration::Add(_, Some((time, _))) if table.watermark.is_some() => {
+                let message = format!("table '{}' already has a watermark", table.name);
+                return Err(invalid(time.span, message).with_help("use MODIFY WATERMARK").into());
+            }
+            Alteration::ModifyWatermark(..) | Alteration::DropWatermark
+                if table.watermark.is_none() =>
+            {
+                return Err(
+                    invalid(span, format!("table '{}' has no watermark", table.name)).into()
+                );
+            }
+            Alteration::Add(columns, watermark) => {
+                columns.iter().try_for_each(|column| note_added(&mut base, column))?;
+                create.columns.clone_from(columns);
+                create.watermark.clone_from(watermark);
+            }
+            Alteration::ModifyWatermark(time, expr) => {
+                create.watermark = Some((time.clone(), expr.clone()));
+            }
+            Alteration::DropWatermark => base.watermark = None,
+            Alteration::Set(options) => {
+                let is_change =
+                    |key: &str, value: &str| key != "connector" || value != base.connector;
+                for option in options.iter().filter(|it| is_change(&it.key, &it.value)) {
+                    check_changeable(&option.key, option.key_span)?;
+                }
+                create.options.clone_from(options);
+            }
+            Alteration::Reset(keys) => {
+                for key in keys {
+                    check_changeable(&key.value, key.span)?;
+                    base.options.remove(&key.value);
+                }
+            }
+            Alteration::Rename(_) => {}
+        }
+        let mut own = self.session_of(session, Pin { dialect: Some(table.dialect()), zone: None });
+        own.temporary.put_relation(Relation::Table(Arc::new(base)));
+        self.define_table(self.context(&own), &create)
+    }
+
+    fn renamed(
+        &self,
+        session: &Session,
+        table: &TableDefinition,
+        name: &Ident,
+    ) -> Result<TableDefinition, SqlErrors> {
+        if !is_own(session, &table.name) {
+            let message =
+                format!("a script cannot rename '{}', a table of the catalog", table.name);
+            return Err(invalid(name.span, message).with_help("use `rainstorm sql`").into());
+        }
+        // The new name must neither hide another object nor be hidden.
+        for temporary in [true, false] {
+            relation_exists(session, name, CreateMode { temporary, ..CreateMode::default() }, "")?;
+        }
+        let is_respelled = name.value.eq_ignore_ascii_case(&table.name);
+        let is_it = |name: &String| name.eq_ignore_ascii_case(&table.name) && !is_respelled;
+        let keys = [DEAD_LETTER_TABLE.key, SINK_DEAD_LETTER_TABLE.key];
+        for relation in session.temporary.relations().chain(session.catalog.relations()) {
+            let Relation::Table(other) = relation else { continue };
+            if keys.iter().filter_map(|key| other.options.get(*key)).any(is_it) {
+                let (name, span) = (&table.name, name.span);
+                let message = format!("'{name}' is the dead-letter table of '{}'", other.name);
+                return Err(invalid(span, message).with_help("reset that option first").into());
+            }
+        }
+        if table.temporary && !is_respelled {
+            // Its views would silently read the shared table that it hides.
+            let mut without = session.clone();
+            without.temporary.remove_exact_relation(&table.name);
+            without.catalog.remove_relation(&table.name);
+            self.check_views(session, &without, name.span)?;
+        }
+        Ok(TableDefinition { name: name.value.clone(), ..table.clone() })
+    }
+
+    /// Refuses a change after which a view that was valid is no longer.
+    fn check_views(&self, before: &Session, after: &Session, span: Span) -> Result<(), SqlErrors> {
+        let bind = |session: &Session, view: &ViewDefinition| {
+            view_schema(self.context(session), view, span)
+        };
+        let layers = [&after.temporary, &after.catalog];
+        for relation in layers.into_iter().flat_map(Catalog::relations) {
+            if let Relation::View(view) = relation
+                && let Err(errors) = bind(after, view)
+                && bind(before, view).is_ok()
+            {
+                let reason = errors.0.first().map_or("", |error| &error.message);
+                let message = format!("this change would break view '{}': {reason}", view.name);
+                let help = "drop the view, and create it again after the change";
+                return Err(invalid(span, message).with_help(help).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks a new column, and records a physical one as missing from the table's present files.
+fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), SqlError> {
+    let Ident { value: name, span, .. } = &column.name;
+    if let Some(known) = table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
+        let message = format!("table '{}' already has a column '{}'", table.name, known.name);
+        return Err(SqlError::at(SqlErrorCode::Exists, *span, message));
+    }
+    let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
+    if table.connector != "filesystem" {
+        return Ok(());
+    }
+    if !nullable {
+        let message = format!("column '{name}' cannot be NOT NULL: older files read it as NULL");
+        return Err(invalid(*span, message));
+    }
+    if name.contains(';') {
+        return Err(unsupported(*span, "adding a column with ';' in its name is not supported"));
+    }
+    let added = table.options.entry(ADDED_COLUMNS.to_owned()).or_default();
+    if !added.is_empty() {
+        added.push(';');
+    }
+    added.push_str(name);
+    Ok(())
+}
+
+fn check_changeable(key: &str, span: Span) -> Result<(), SqlError> {
+    if !["connector", DIALECT].contains(&key) {
+        return Ok(());
+    }
+    let message = format!("ALTER TABLE cannot change the option '{key}'");
+    let error = SqlError::at(SqlErrorCode::InvalidOption, span, message);
+    Err(error.with_help("use CREATE TABLE … LIKE to define a table with other options"))
+}

@@ -1,0 +1,156 @@
+//! Derives the definition of a table from the columns of a query, for CREATE TABLE AS.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_base::ids::unique_id;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::{Definer, layer};
+use crate::catalog::{Relation, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
+use crate::parse::type_from_text;
+use crate::session::Session;
+use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, TableOption};
+use crate::types::type_sql;
+
+/// The directory of the tables that were created without a path.
+const DEFAULT_DIRECTORY: &str = "sdfs:///tables";
+/// How many characters of a table's name are part of its directory's.
+const NAME_CHARACTERS_MAX: usize = 64;
+
+/// The result of defining a table for CREATE TABLE AS.
+pub(crate) struct TableFromQuery {
+    pub(crate) table: Arc<TableDefinition>,
+    /// The definition that had its name.
+    pub(crate) replaced: Option<Relation>,
+    /// The columns that the query's columns go to.
+    pub(crate) columns: Vec<Ident>,
+    /// The table's directory, if the statement names none.
+    pub(crate) chosen_path: Option<String>,
+}
+
+impl Definer<'_> {
+    /// Defines a table for the rows of a query with this schema. As in Flink, declared columns come
+    /// first, unless they give a type to a column of the query.
+    pub(crate) fn create_table_as(
+        &self,
+        session: &mut Session,
+        create: &CreateTable,
+        order: &[Ident],
+        schema: &Schema,
+        run_id: Option<&str>,
+    ) -> Result<TableFromQuery, SqlErrors> {
+        let (mut create, span) = (create.clone(), create.name.span);
+        let mut selected = Vec::with_capacity(schema.fields().len());
+        for field in schema.fields() {
+            let declared =
+                position(create.columns.iter().map(|it| &it.name), field.name()).filter(|index| {
+                    !matches!(create.columns[*index].kind, ColumnClauseKind::Computed(_))
+                });
+            let is_key = position(create.primary_key.iter(), field.name()).is_some();
+            selected.push(match declared {
+                Some(index) => create.columns.remove(index),
+                None => column_for(field, !is_key, span)?,
+            });
+        }
+        let columns = selected.iter().map(|column| column.name.clone()).collect();
+        create.columns.extend(ordered(selected, order)?);
+        let chosen_path = choose_place(&mut create, run_id)?;
+        let (name, temporary) = (&create.name.value, create.mode.temporary);
+        let exact = |session: &mut Session| {
+            layer(session, temporary).relation(name).filter(|it| it.name() == name).cloned()
+        };
+        let replaced = exact(session);
+        self.create_table(session, &create)?;
+        let Some(Relation::Table(table)) = exact(session) else {
+            let message = format!("table '{name}' was not created");
+            return Err(SqlError::at(SqlErrorCode::Internal, span, message).into());
+        };
+        Ok(TableFromQuery { table, replaced, columns, chosen_path })
+    }
+}
+
+/// Returns the declaration of a column that can store a query's column.
+pub(super) fn column_for(
+    field: &Field,
+    nullable: bool,
+    span: Span,
+) -> Result<ColumnClause, SqlError> {
+    let declared = match field.data_type() {
+        DataType::UInt64 => "BIGINT".to_owned(),
+        other => type_sql(other),
+    };
+    let Some(data_type) = type_from_text(&declared).filter(|it| *it != DataType::Null) else {
+        let message =
+            format!("column '{}' has type {declared}, which cannot be stored", field.name());
+        let error = SqlError::at(SqlErrorCode::Type, span, message);
+        return Err(error.with_help("CAST it to another type"));
+    };
+    let kind = ColumnClauseKind::Physical { data_type, declared, nullable };
+    Ok(ColumnClause { name: Ident::with_span(span, field.name()), kind, comment: None })
+}
+
+/// Finds a name. An exact match takes precedence over a case-insensitive one.
+fn position<'a>(mut names: impl Iterator<Item = &'a Ident> + Clone, name: &str) -> Option<usize> {
+    let exact = names.clone().position(|it| it.value == name);
+    exact.or_else(|| names.position(|it| it.value.eq_ignore_ascii_case(name)))
+}
+
+/// Puts the query's columns in the order of a column list, if there is one.
+fn ordered(mut columns: Vec<ColumnClause>, order: &[Ident]) -> Result<Vec<ColumnClause>, SqlError> {
+    let Some(first) = order.first() else { return Ok(columns) };
+    if order.len() != columns.len() {
+        let (listed, selected) = (counted(order.len(), "column"), columns.len());
+        let message = format!("the list names {listed}, but the query has {selected}");
+        return Err(SqlError::at(SqlErrorCode::InvalidStatement, first.span, message));
+    }
+    let take = |name: &Ident| {
+        let Some(index) = position(columns.iter().map(|it| &it.name), &name.value) else {
+            let message = format!("the query has no other column '{}'", name.value);
+            let known = columns.iter().map(|it| it.name.value.as_str());
+            return Err(SqlError::at(SqlErrorCode::UnknownColumn, name.span, message)
+                .with_help("the list only orders the columns: name them with AS in the query")
+                .with_suggestion(suggest(&name.value, known)));
+        };
+        Ok(columns.remove(index))
+    };
+    order.iter().map(take).collect()
+}
+
+/// Makes a table without a connector and a path one of files in a new directory, which it returns.
+fn choose_place(
+    create: &mut CreateTable,
+    run_id: Option<&str>,
+) -> Result<Option<String>, SqlError> {
+    let has = |key: &str| create.options.iter().any(|option| option.key == key);
+    if has("connector") || has("path") {
+        return Ok(None);
+    }
+    let Ident { value: name, span, .. } = &create.name;
+    if run_id == Some("") {
+        let message = format!("table '{name}' needs a path in a script that is restored");
+        return Err(SqlError::at(SqlErrorCode::InvalidOption, *span, message).with_help(
+            "add WITH ('connector' = 'filesystem', 'format' = 'parquet', 'path' = '…') with the \
+             directory that the first run chose; `rainstorm fs ls tables` lists it",
+        ));
+    }
+    let run = run_id.map_or_else(|| unique_id().simple().to_string(), str::to_owned);
+    let is_plain = |it: &char| it.is_ascii_alphanumeric() || *it == '_';
+    let plain: String = name.chars().filter(is_plain).take(NAME_CHARACTERS_MAX).collect();
+    // The position tells apart the statements of one script.
+    let path =
+        format!("{DEFAULT_DIRECTORY}/{plain}-{run}-{}-{}", span.start.line, span.start.column);
+    let defaults = [("connector", "filesystem"), ("path", &path), ("format", "parquet")];
+    let missing =
+        defaults.into_iter().filter(|(key, _)| !has(key)).map(|(key, value)| TableOption {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            key_span: *span,
+            value_span: *span,
+        });
+    let missing: Vec<_> = missing.collect();
+    create.options.extend(missing);
+    Ok(Some(path))
+}

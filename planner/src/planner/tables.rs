@@ -1,0 +1,155 @@
+//! Plans the statements that fill, change, maintain or export a table.
+
+use std::sync::Arc;
+
+use rainstorm_engine::connector::Connector;
+use rainstorm_engine::connector::filesystem::export::ExportSpec;
+use sqlparser::ast::{Ident, Query};
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use crate::catalog::{Relation, TableDefinition};
+use crate::define::{self, TableFromQuery};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::infer;
+use crate::query::{self, BoundInsert};
+use crate::resolve::resolve_query;
+use crate::script::{CreatedTable, Step};
+use crate::statement::{
+    Alteration, CreateTable, Insert, MaintenanceClause, TableCommand, TableName, TableOption,
+};
+
+impl ScriptPlanner<'_> {
+    pub(super) fn table_command(
+        &mut self,
+        command: &TableCommand,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        match command {
+            TableCommand::Alter(table, _) | TableCommand::Maintain(table, _)
+                if table.if_exists && !self.exists_for(command, &table.name.value) =>
+            {
+                let message = format!("table {} does not exist", table.name.value);
+                self.push(Step::Done { message });
+                Ok(())
+            }
+            TableCommand::Alter(table, alteration) => self.alter(table, alteration),
+            TableCommand::Maintain(table, clause) => self.maintain(table, clause, span),
+            TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
+            TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
+        }
+    }
+
+    /// Decides IF EXISTS. A change of a definition considers only those that the script can change.
+    fn exists_for(&self, command: &TableCommand, name: &str) -> bool {
+        match command {
+            TableCommand::Alter(..) => define::is_own(&self.session, name),
+            _ => self.session.relation(name).is_some(),
+        }
+    }
+
+    /// Finds the table that a statement changes.
+    fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
+        let kind = match self.relation(name)? {
+            Relation::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
+            Relation::Table(_) => "a system table",
+            Relation::View(_) => "a view",
+        };
+        let message = format!("this statement does not apply to '{}', which is {kind}", name.value);
+        Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into())
+    }
+
+    fn alter(&mut self, name: &TableName, alteration: &Alteration) -> Result<(), SqlErrors> {
+        let table = self.changed_table(&name.name)?;
+        let (definer, span) = (self.definer(true), name.name.span);
+        let altered = definer.alter_table(&mut self.session, &table, alteration, span)?;
+        let message = match alteration {
+            Alteration::Rename(_) => format!("table {} renamed to {}", table.name, altered.name),
+            _ => format!("table {} altered", table.name),
+        };
+        self.push(Step::Done { message });
+        let known = define::warnings_of(&table);
+        for message in define::warnings_of(&altered).into_iter().filter(|it| !known.contains(it)) {
+            self.push(Step::Warning { message });
+        }
+        Ok(())
+    }
+
+    fn maintain(
+        &mut self,
+        name: &TableName,
+        clause: &MaintenanceClause,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        let table = self.changed_table(&name.name)?;
+        let step = query::plan_maintenance(self.context(), &table, clause, name.name.span)?;
+        self.flush()?;
+        self.check_reached(span)?;
+        self.push(step);
+        Ok(())
+    }
+
+    fn create_as(
+        &mut self,
+        create: &CreateTable,
+        order: &[Ident],
+        query: &Query,
+    ) -> Result<(), SqlErrors> {
+        if let Some(message) = define::is_taken(&self.session, create)? {
+            self.push(Step::Done { message });
+            return Ok(());
+        }
+        let source = Box::new(resolve_query(self.context(), query)?);
+        let schema = query::query_schema(self.context(), &source)?;
+        let mut session = self.session.clone();
+        let TableFromQuery { table, replaced, columns, chosen_path } = self
+            .definer(true)
+            .create_table_as(&mut session, create, order, &schema, self.run_id)?;
+        let can_overwrite = table.implementation().is_some_and(Connector::can_overwrite);
+        let insert = Insert {
+            table: create.name.clone(),
+            options: Vec::new(),
+            columns,
+            partition: Vec::new(),
+            overwrite: create.mode.or_replace && can_overwrite && chosen_path.is_none(),
+            source,
+        };
+        // The query does not see the new table, which may hide or replace one that it reads.
+        let bound = BoundInsert::bind_into(self.context(), &insert, &table)?;
+        self.flush()?;
+        self.insert(vec![bound])?;
+        self.flush()?;
+        self.session = session;
+        infer::note_written(&table);
+        let place = chosen_path.map(|path| format!(" in {path}")).unwrap_or_default();
+        let message = format!("table {} created{place}", table.name);
+        let warnings = define::warnings_of(&table);
+        self.push(Step::Created(CreatedTable { table, replaced, message }));
+        for message in warnings {
+            self.push(Step::Warning { message });
+        }
+        Ok(())
+    }
+
+    fn copy(
+        &mut self,
+        query: &Query,
+        path: &Ident,
+        options: &[TableOption],
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.check_reached(span)?;
+        let (context, definer) = (self.context(), self.definer(true));
+        let (rows, schema) = query::plan_final_rows(context, &resolve_query(context, query)?)?;
+        let file = definer.define_file(path, options, &schema)?;
+        let spec = ExportSpec::new(file.options.clone(), file.physical_schema());
+        let spec = spec.map_err(|error| {
+            SqlError::at(SqlErrorCode::InvalidStatement, path.span, error.to_string())
+        })?;
+        infer::note_written(&file);
+        self.push(Step::Copy(Box::new(spec)));
+        self.push(rows);
+        Ok(())
+    }
+}
