@@ -10,12 +10,15 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 
+use super::commit::locations;
 use super::commit::log::{CommitLog, Since};
 use super::commit::packs::CommitRange;
+use super::commit::snapshot::missing_file;
 use super::partition::unescape;
 use super::pattern::Pattern;
 use super::sink::writer::join;
 use super::system_data::{SystemData, is_system_data, is_system_directory};
+use crate::hash::hash_bytes;
 use crate::storage::Storage;
 use crate::{Error, Result};
 
@@ -115,6 +118,11 @@ impl TableRoot {
     /// # Errors
     /// `Invalid` if there are neither files nor commits.
     pub(super) async fn files(&self) -> Result<Vec<ObjectMeta>> {
+        Ok(self.files_and_log().await?.0)
+    }
+
+    /// Returns the [files](Self::files), and the log that names them, which may be empty.
+    pub(super) async fn files_and_log(&self) -> Result<(Vec<ObjectMeta>, CommitLog)> {
         let mut log = CommitLog::default();
         let mut files = self.files_so_far(&mut log).await?;
         if files.is_empty() && log.is_empty() {
@@ -123,7 +131,7 @@ impl TableRoot {
         if log.is_empty() {
             files.sort_unstable_by(|one, other| one.location.cmp(&other.location));
         }
-        Ok(files)
+        Ok((files, log))
     }
 
     /// Lists the table's files, which may be none. They are ordered only if there is a commit log.
@@ -138,7 +146,7 @@ impl TableRoot {
                 Err(missing) => gone = missing,
             }
         }
-        Err(Error::Invalid(format!("table at '{}' is missing its file '{gone}'", self.url)))
+        Err(missing_file(self, &gone))
     }
 
     async fn try_files(&self, log: &mut CommitLog) -> Result<Result<Vec<ObjectMeta>, String>> {
@@ -155,26 +163,38 @@ impl TableRoot {
             if let Some(gone) = log.read_on(self, all.keys(), Since::LastOverwrite).await? {
                 return Ok(Err(gone));
             }
-            return Ok(self.committed_files(log, &all, &system));
+            return self.committed_files(log, &all, &system).await;
         }
+        *log = CommitLog::default();
         all.retain(|file| self.holds(self.relative(&file.location)));
         Ok(Ok(all))
     }
 
     /// Finds the files of the commits, or one that is missing. The first commit of a table that
     /// release 0.1.0 created may name system data, which is left out.
-    fn committed_files(
+    async fn committed_files(
         &self,
         log: &CommitLog,
         all: &BTreeMap<String, ObjectMeta>,
         system: &SystemData,
-    ) -> Result<Vec<ObjectMeta>, String> {
-        let is_system = |name: &str| join(&self.path, name).is_ok_and(|it| system.contains(&it));
-        let find = |name: &str| match all.get(name) {
-            Some(file) => Some(Ok(file.clone())),
-            None => (!is_system(name)).then(|| Err(name.to_owned())),
-        };
-        log.visible().into_iter().filter_map(find).collect()
+    ) -> Result<Result<Vec<ObjectMeta>, String>> {
+        let mut files = Vec::new();
+        for name in log.visible() {
+            if let Some(file) = all.get(name) {
+                files.push(file.clone());
+                continue;
+            }
+            let Ok(path) = join(&self.path, name) else { return Ok(Err(name.to_owned())) };
+            if system.contains(&path) {
+                continue;
+            }
+            // A compaction may be renaming the file.
+            match locations::open(self, &path).await? {
+                Some((_, file)) => files.push(file),
+                None => return Ok(Err(name.to_owned())),
+            }
+        }
+        Ok(Ok(files))
     }
 
     fn holds(&self, name: &str) -> bool {
@@ -358,6 +378,14 @@ pub(super) fn parts(url: &str) -> (&str, String, Option<Pattern>) {
             (scheme, unescape(&literal), pattern.map(Pattern::unescaped))
         }
         (literal, pattern) => (scheme, literal, pattern),
+    }
+}
+
+/// Returns a hash that changes with a file's content. A local file keeps it when it is renamed.
+pub(super) fn version_hash(file: &ObjectMeta) -> u64 {
+    match &file.e_tag {
+        Some(etag) => hash_bytes(etag.as_bytes()),
+        None => hash_bytes(format!("{} {}", file.size, file.last_modified).as_bytes()),
     }
 }
 

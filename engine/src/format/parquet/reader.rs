@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{SchemaRef, TimeUnit};
+use arrow::datatypes::{Fields, Schema, SchemaRef, TimeUnit};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use object_store::{ObjectMeta, ObjectStore};
@@ -96,6 +96,24 @@ impl ParquetFile {
         Ok(Self { name, schema, file, metadata, leaves, predicate, candidates })
     }
 
+    /// Opens a file to read all the columns that it stores.
+    pub(crate) async fn open_whole(
+        store: Arc<dyn ObjectStore>,
+        meta: ObjectMeta,
+        name: &str,
+    ) -> Result<Self> {
+        let mut file = Self::open(store, meta, name, &Arc::new(Schema::empty()), None).await?;
+        let descriptor = file.metadata.parquet_schema();
+        file.leaves = (0..descriptor.num_columns()).collect();
+        file.schema = as_read(file.metadata.schema(), descriptor, TimeUnit::Nanosecond);
+        Ok(file)
+    }
+
+    /// Returns the columns that are read.
+    pub(crate) fn fields(&self) -> &Fields {
+        self.schema.fields()
+    }
+
     /// Enables prefetching of the row groups that hold `rows`. It does nothing if there is a
     /// predicate, because the needed pages are not known in advance.
     pub(crate) fn read_ahead(&mut self, rows: &Range<u64>) {
@@ -142,7 +160,7 @@ impl ParquetFile {
         self.metadata.metadata().file_metadata().num_rows() as u64
     }
 
-    /// Starts reading a range of rows, which must end at a row group boundary or beyond the file.
+    /// Starts reading a range of rows, which may end beyond the file.
     pub(crate) fn rows(self: Arc<Self>, range: Range<u64>) -> Result<ParquetRows> {
         let end = range.end.min(self.num_rows());
         let candidates = within(&self.candidates, &(range.start..end));

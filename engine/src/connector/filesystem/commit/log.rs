@@ -6,22 +6,22 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use object_store::path::Path;
-use object_store::{ObjectStore as _, PutMode};
-use serde_json::{Value, json};
-
+use super::log_files::{create, path_of, read, was_packed};
 use super::packs::{self, CommitRange, FOLDER};
-use super::record::{Author, Change, Commit, TableFile, VERSION};
-use super::version::check_version;
+use super::record::{
+    Author, Change, Commit, LogState, Origin, Rewritten, TableFile, folder_of, folders,
+};
 use crate::connector::CommitId;
-use crate::connector::filesystem::table_root::TableRoot;
+use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::time::TimestampMs;
 use crate::{Epoch, Error, Generation, OperatorId, Result};
 
 /// How many commits are read at once.
-const READS_AT_ONCE: usize = 8;
+const READS_AT_ONCE: usize = 16;
 /// How many times the log is listed again if a listed commit was packed concurrently.
 const LISTINGS_MAX: usize = 4;
+/// How many commits a cached log advances by before it is read afresh, from its packs.
+const CACHED_COMMITS_MAX: u64 = 1000;
 
 /// The commits of a table in order: all of them, or those since the last overwrite.
 #[derive(Debug, Clone, Default)]
@@ -29,18 +29,56 @@ pub(crate) struct CommitLog {
     /// The commits with their numbers, omitting those that no longer have any effect.
     commits: Vec<(u64, Commit)>,
     end: LogEnd,
+    /// The number of the next commit when the log was first read.
+    first_end: u64,
 }
 
 /// A file that a commit adds.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry<'a> {
     pub(crate) name: &'a str,
-    /// The position of its commit in the order of the table's files.
-    pub(crate) position: u64,
+    pub(crate) bytes: u64,
+    pub(crate) rows: Option<u64>,
+    /// The author of its commit. A rewritten or adopted file has none.
+    pub(crate) author: Option<&'a Author>,
+    /// Its place in the order of the table's rows.
+    pub(crate) origin: Origin,
+    /// The last commit that it has rows of.
+    pub(crate) last_commit: u64,
+    /// The earliest and the latest time at which its rows were committed, if the log has them.
+    pub(crate) times: Option<(TimestampMs, TimestampMs)>,
+    pub(crate) rewritten: Option<&'a Rewritten>,
     /// The kind of its commit.
     pub(crate) change: Change,
-    /// Whether it was in the directory before the first commit.
+    /// Whether it was in the directory before the first commit, or another program added it.
     pub(crate) is_adopted: bool,
+}
+
+impl<'a> Entry<'a> {
+    /// Returns whether it is a base file, into which upserts were folded.
+    pub(crate) fn is_folded(&self) -> bool {
+        self.rewritten.is_some_and(|it| it.folded.is_some())
+    }
+
+    /// Returns whether it is a concatenation of other files, and so has a provenance.
+    pub(crate) fn is_spliced(&self) -> bool {
+        self.rewritten.is_some_and(|it| it.folded.is_none())
+    }
+
+    /// Returns the first commit that it has rows of.
+    pub(crate) fn first_commit(&self) -> u64 {
+        self.rewritten.map_or(self.origin.commit, |it| it.commits.0)
+    }
+
+    /// Returns how many times its rows have been compacted.
+    pub(crate) fn level(&self) -> u32 {
+        self.rewritten.map_or(0, |it| it.level)
+    }
+
+    /// Returns its partition folder, which is empty in an unpartitioned table.
+    pub(crate) fn folder(&self) -> &'a str {
+        folder_of(self.name)
+    }
 }
 
 /// How far back the log is read.
@@ -61,6 +99,7 @@ pub(crate) struct LogEnd {
     sinks: HashMap<(String, String), SinkEnd>,
     /// The authors of all rollbacks.
     roll_backs: Vec<Author>,
+    state: LogState,
 }
 
 /// The commit progress of one sink of a job.
@@ -75,6 +114,32 @@ struct SinkEnd {
 impl LogEnd {
     pub(crate) fn is_empty(&self) -> bool {
         self.next == 0
+    }
+
+    /// Returns the number of the next commit.
+    pub(crate) fn next(&self) -> u64 {
+        self.next
+    }
+
+    pub(crate) fn state(&self) -> &LogState {
+        &self.state
+    }
+
+    /// Returns the highest checkpoint that a job's sink has committed, in any generation.
+    pub(crate) fn last_epoch(&self, job: &str, sink: &str) -> Option<u64> {
+        self.sinks.get(&(job.to_owned(), sink.to_owned()))?.epochs.values().max().copied()
+    }
+
+    /// Returns whether a rollback by this author may undo a commit that is in the log.
+    pub(crate) fn has_undone_by(&self, author: &Author) -> bool {
+        let is_later = |(_, last): (&u64, &u64)| *last > author.epoch;
+        self.sink(author).is_some_and(|sink| sink.epochs.range(..author.generation).any(is_later))
+    }
+
+    /// Returns the commit with the state of the log.
+    fn stamped(&self, mut commit: Commit) -> Commit {
+        commit.log.merge(&self.state);
+        commit
     }
 
     /// Returns whether the last known commit still exists. The table may have been deleted.
@@ -106,6 +171,7 @@ impl LogEnd {
 
     fn note(&mut self, number: u64, commit: &Commit) {
         self.next = self.next.max(number + 1);
+        self.state.merge(&commit.log);
         let Some(author) = &commit.author else { return };
         let sink = self.sinks.entry((author.job.clone(), author.sink.clone())).or_default();
         let last = sink.epochs.entry(author.generation).or_default();
@@ -113,7 +179,7 @@ impl LogEnd {
         if let Some(roll_backs) = &commit.roll_backs {
             self.roll_backs.clone_from(roll_backs);
         }
-        if commit.change == Change::RollBack {
+        if commit.change == Change::RollBack && !self.roll_backs.contains(author) {
             self.roll_backs.push(author.clone());
         }
         if commit.change.replaces() {
@@ -133,7 +199,8 @@ impl LogEnd {
                 return Ok(None);
             }
             let number = self.next;
-            if create(root, CommitRange::one(number), &commit.to_json()).await? {
+            let json = self.stamped(commit.clone()).to_json();
+            if create(root, CommitRange::one(number), &json).await? {
                 if !was_packed(root, number).await? {
                     self.note(number, commit);
                     return Ok(Some(number));
@@ -175,8 +242,10 @@ impl CommitLog {
     ) -> Result<Option<String>> {
         let files: BTreeSet<_> = names.filter_map(|name| CommitRange::of_name(name)).collect();
         let last = self.end.next.checked_sub(1);
-        if last.is_some_and(|last| !packs::holds(&files, last)) {
-            // The table was deleted and created again.
+        // The table may have been deleted and created again.
+        if last.is_some_and(|last| !packs::holds(&files, last))
+            || self.end.next - self.first_end > CACHED_COMMITS_MAX
+        {
             *self = Self::default();
         }
         let cover = packs::cover(&files, self.end.next);
@@ -206,12 +275,23 @@ impl CommitLog {
             }
         }
         let next = self.end.next;
+        let id = &self.end.state.id;
+        let is_foreign = |commit: &Commit| commit.log.id.is_some() && commit.log.id != *id;
+        if next > 0 && newest_first.iter().flatten().any(|(_, commit)| is_foreign(commit)) {
+            *self = Self::default();
+            return Ok(cover.first().map(|file| file.name()));
+        }
+        if let Some(pack) = cover.first().filter(|file| file.first < next) {
+            // A pack omits the files that it both adds and removes, so it is taken as a whole.
+            self.commits.retain(|(number, _)| *number < pack.first);
+        }
         for (number, commit) in newest_first.into_iter().rev().flatten() {
-            if number >= next {
-                self.add(number, commit);
-            }
+            self.add(number, commit);
         }
         self.end.next = cover.last().map_or(next, |file| file.last + 1);
+        if next == 0 {
+            self.first_end = self.end.next;
+        }
         Ok(None)
     }
 
@@ -222,13 +302,19 @@ impl CommitLog {
 
     /// Lists and reads the commits of a table.
     pub(crate) async fn list(root: &TableRoot, since: Since) -> Result<Self> {
+        let mut log = Self::default();
+        log.refresh(root, since).await?;
+        Ok(log)
+    }
+
+    /// Lists the log and reads the new commits.
+    pub(crate) async fn refresh(&mut self, root: &TableRoot, since: Since) -> Result<()> {
         let folder = root.path.clone().join(FOLDER);
         let mut gone = None;
         for _ in 0..LISTINGS_MAX {
-            let mut log = Self::default();
-            gone = log.read_on(root, root.list(&folder).await?.keys(), since).await?;
+            gone = self.read_on(root, root.list(&folder).await?.keys(), since).await?;
             if gone.is_none() {
-                return Ok(log);
+                return Ok(());
             }
         }
         let name = gone.unwrap_or_default();
@@ -244,20 +330,12 @@ impl CommitLog {
         self.end.is_empty()
     }
 
-    /// Publishes a commit as [`LogEnd::publish`] does.
-    pub(crate) async fn publish(
-        &mut self,
-        root: &TableRoot,
-        commit: Commit,
-    ) -> Result<Option<u64>> {
-        let expected = self.end.next;
-        let number = self.end.publish(root, &commit).await?;
-        if number == Some(expected) {
-            self.commits.push((expected, commit));
-        } else {
-            *self = Self::list(root, Since::Beginning).await?;
+    /// Publishes the first commit, unless the log has one.
+    pub(crate) async fn begin(&mut self, root: &TableRoot, now_ms: TimestampMs) -> Result<()> {
+        while self.is_empty() {
+            self.try_publish(root, first_commit(root, now_ms).await?).await?;
         }
-        Ok(number)
+        Ok(())
     }
 
     /// Publishes a commit directly after those that were read, and returns its number. If another
@@ -269,24 +347,21 @@ impl CommitLog {
     ) -> Result<Option<u64>> {
         let number = self.end.next;
         let roll_backs = (commit.change == Change::Overwrite).then(|| self.end.roll_backs.clone());
-        let commit = Commit { roll_backs, ..commit };
+        let commit = self.end.stamped(Commit { roll_backs, ..commit });
         if create(root, CommitRange::one(number), &commit.to_json()).await?
             && !was_packed(root, number).await?
         {
             self.add(number, commit);
             return Ok(Some(number));
         }
-        let files = root.list(&root.path.clone().join(FOLDER)).await?;
-        if self.read_on(root, files.keys(), Since::Beginning).await?.is_some() {
-            *self = Self::list(root, Since::Beginning).await?;
-        }
+        self.refresh(root, Since::Beginning).await?;
         Ok(None)
     }
 
     /// Returns the partition folders of the files that an author's commit adds.
     pub(crate) fn folders_of(&self, author: &Author) -> BTreeSet<&str> {
-        let files = self.find(author).map(|index| &self.commits[index].1.files);
-        files.into_iter().flat_map(folders).collect()
+        let names = self.find(author).map(|index| self.commits[index].1.names());
+        names.into_iter().flat_map(folders).collect()
     }
 
     /// Returns the partitions that a job's sink has written up to commit `id`, each with the
@@ -306,7 +381,8 @@ impl CommitLog {
             if !is_own || !id.includes(Generation(author.generation), Epoch(author.epoch)) {
                 continue;
             }
-            for folder in folders(&commit.files) {
+            let compacted = commit.emptied.iter().map(String::as_str);
+            for folder in folders(commit.names()).chain(compacted) {
                 begun.entry(folder).or_insert(times.published_ms);
             }
             if *author != this {
@@ -325,23 +401,27 @@ impl CommitLog {
         self.entries().into_iter().map(|entry| entry.name).collect()
     }
 
-    /// Returns the table's files in the order of their commits.
+    /// Returns the table's files in row order: by the commits that first added their rows.
     pub(crate) fn entries(&self) -> Vec<Entry<'_>> {
-        let mut standing = self.standing();
+        let standing = self.standing();
         let begin = standing.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
-        let current = &mut standing[begin.unwrap_or(0)..];
-        current.sort_by_key(|(number, it)| (it.position.unwrap_or(*number), it.position.is_none()));
-        let removed = current.iter().copied().flat_map(|(_, commit)| &commit.removes);
-        let mut left_out: HashSet<&str> = removed.map(String::as_str).collect();
-        let entries = current.iter().copied().flat_map(entries_of);
-        entries.filter(|entry| left_out.insert(entry.name)).collect()
+        let current = &standing[begin.unwrap_or(0)..];
+        let removed = packs::last_removals(current.iter().copied());
+        let mut names = HashSet::new();
+        let mut entries = Vec::new();
+        for numbered in current {
+            let stays = |name: &str| removed.get(name).is_none_or(|last| *last <= numbered.0);
+            entries
+                .extend(entries_of(numbered).filter(|it| stays(it.name) && names.insert(it.name)));
+        }
+        entries.sort_by_key(|entry| entry.origin.order());
+        entries
     }
 
     /// Returns the commits that have not been rolled back.
     fn standing(&self) -> Vec<&(u64, Commit)> {
-        let roll_backs: Vec<_> =
-            self.end.roll_backs.iter().cloned().map(Commit::roll_back).collect();
-        let is_undone = |commit: &Commit| roll_backs.iter().any(|other| other.undoes(commit));
+        let is_undone =
+            |commit: &Commit| self.end.roll_backs.iter().any(|it| commit.is_undone_by(it));
         self.commits.iter().filter(|(_, commit)| !is_undone(commit)).collect()
     }
 
@@ -363,121 +443,50 @@ impl CommitLog {
 
     /// Returns the names of the files that an author's rollback has undone so far.
     pub(crate) fn undone_by(&self, author: &Author) -> Vec<&str> {
-        let roll_back = Commit::roll_back(author.clone());
         let all = self.commits.iter().map(|(_, commit)| commit);
-        names(all.filter(|commit| roll_back.undoes(commit)))
+        names(all.filter(|commit| commit.is_undone_by(author)))
     }
 }
 
-/// Returns the partition folder of each file, including duplicates.
-pub(crate) fn folders<'a>(
-    files: impl IntoIterator<Item = &'a TableFile>,
-) -> impl Iterator<Item = &'a str> {
-    files.into_iter().filter_map(|file| file.name.rsplit_once('/').map(|(folder, _)| folder))
+/// Builds the first commit, which identifies the log and adopts the files that are already in the
+/// directory.
+pub(super) async fn first_commit(root: &TableRoot, now_ms: TimestampMs) -> Result<Commit> {
+    let files = root.list(&root.path).await?.into_iter().filter(|(name, _)| !is_hidden(name));
+    let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
+    let mut commit = Commit::new(None, Change::Append, files.collect(), now_ms);
+    commit.log.id = Some(uuid::Uuid::new_v4().simple().to_string());
+    Ok(commit)
 }
 
 fn entries_of((number, commit): &(u64, Commit)) -> impl Iterator<Item = Entry<'_>> {
-    commit.files.iter().map(move |file| Entry {
-        name: &file.name,
-        position: commit.position.unwrap_or(*number),
-        change: commit.change,
-        is_adopted: commit.author.is_none(),
+    commit.files.iter().map(move |added| {
+        let rewritten = added.rewritten.as_deref();
+        let position = commit.position.unwrap_or(*number);
+        let own = Origin { commit: *number, index: added.index, position };
+        Entry {
+            name: &added.file.name,
+            bytes: added.file.bytes,
+            rows: added.file.rows,
+            author: commit.author.as_ref().filter(|_| rewritten.is_none()),
+            origin: rewritten.map_or(own, |it| it.first),
+            last_commit: rewritten.map_or(*number, |it| it.commits.1),
+            times: rewritten.map_or(commit.time_ms.map(|time| (time, time)), |it| it.times),
+            rewritten,
+            change: commit.change,
+            is_adopted: commit.author.is_none() && rewritten.is_none(),
+        }
     })
 }
 
 /// Returns the names of the files that commits add.
 fn names<'a>(commits: impl Iterator<Item = &'a Commit>) -> Vec<&'a str> {
-    commits.flat_map(|commit| &commit.files).map(|file| file.name.as_str()).collect()
-}
-
-fn path_of(root: &TableRoot, file: CommitRange) -> Path {
-    root.path.clone().join(FOLDER).join(file.name())
-}
-
-async fn create(root: &TableRoot, file: CommitRange, content: &Value) -> Result<bool> {
-    let path = path_of(root, file);
-    match root.store.put_opts(&path, content.to_string().into(), PutMode::Create.into()).await {
-        Ok(_) => Ok(true),
-        Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-        Err(error) => Err(Error::storage(format!("create '{}'", root.display(&path)), error)),
-    }
-}
-
-/// Reads a commit or a pack; `None` if the file does not exist.
-async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Commit)>>> {
-    let path = path_of(root, file);
-    let Some(bytes) = root.get(&path).await? else { return Ok(None) };
-    let value = serde_json::from_slice::<Value>(&bytes).ok();
-    if let Some(value) = &value {
-        check_version(value, VERSION, &format!("the commit '{}'", root.display(&path)))?;
-    }
-    let commits = value.as_ref().and_then(|value| {
-        if file.first == file.last {
-            return Some(vec![(file.first, Commit::of_json(value)?)]);
-        }
-        let commits = value.get("commits")?.as_array()?.iter();
-        commits
-            .map(|commit| Some((commit.get("number")?.as_u64()?, Commit::of_json(commit)?)))
-            .collect()
-    });
-    let damaged = || Error::Invalid(format!("'{}' is not a valid commit", root.display(&path)));
-    commits.ok_or_else(damaged).map(Some)
-}
-
-/// Returns whether a pack already covers the number of a commit that was just published, and if so
-/// deletes the commit's file. Either another job packed it at once, or the number was used, packed
-/// and freed while this process was suspended. The pack's content says which.
-async fn was_packed(root: &TableRoot, number: u64) -> Result<bool> {
-    let packs = CommitRange::packs_of(number).map(|pack| path_of(root, pack)).collect::<Vec<_>>();
-    let packs = futures::future::try_join_all(packs.iter().map(|pack| root.head(pack))).await?;
-    if packs.iter().all(Option::is_none) {
-        return Ok(false);
-    }
-    root.delete(vec![path_of(root, CommitRange::one(number))]).await?;
-    Ok(true)
-}
-
-/// Writes the packs that commit `number` completes, and deletes the files that older packs have
-/// replaced.
-pub(crate) async fn pack(root: &TableRoot, number: u64) -> Result<()> {
-    for pack in CommitRange::packs_due(number) {
-        let commits = packs::compacted(read_parts(root, pack).await?);
-        let version = commits.iter().map(|(_, commit)| commit.version()).max().unwrap_or(1);
-        let commits = commits.into_iter().map(|(number, commit)| {
-            let mut json = commit.to_json();
-            json["number"] = number.into();
-            json
-        });
-        let content = json!({ "version": version, "commits": commits.collect::<Vec<_>>() });
-        create(root, pack, &content).await?;
-    }
-    if CommitRange::packs_due(number).next().is_none() {
-        return Ok(());
-    }
-    let files = root.list(&root.path.clone().join(FOLDER)).await?;
-    root.delete(packs::replaced(&files)).await
-}
-
-/// Reads the commits of a missing pack from the smaller packs and commits that exist.
-async fn read_parts(root: &TableRoot, pack: CommitRange) -> Result<Vec<(u64, Commit)>> {
-    let mut commits = Vec::new();
-    for part in pack.parts() {
-        match read(root, part).await? {
-            Some(read) => commits.extend(read),
-            None if part.first < part.last => {
-                commits.extend(Box::pin(read_parts(root, part)).await?);
-            }
-            // A table that was deleted while it was being written starts at a later number.
-            None => {}
-        }
-    }
-    Ok(commits)
+    commits.flat_map(Commit::names).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connector::filesystem::commit::record::tests::{author, commit};
+    use crate::connector::filesystem::commit::record::tests::{author, commit, roll_back};
 
     fn log(commits: impl IntoIterator<Item = Commit>) -> CommitLog {
         let mut log = CommitLog::default();
@@ -504,7 +513,7 @@ mod tests {
             .map(|epoch| commit(epoch, Change::Append, &[["a", "b", "c"][epoch as usize - 1]]));
         let mut again = commit(2, Change::Append, &["b2"]);
         again.author = Some(author(2, 2));
-        let roll_back = Commit::roll_back(author(2, 1));
+        let roll_back = roll_back(author(2, 1));
         let log = log([one, two, roll_back, again, three]);
         assert_eq!(log.visible(), ["a", "b2"]);
         assert_eq!(log.undone_by(&author(2, 1)), ["b", "c"]);

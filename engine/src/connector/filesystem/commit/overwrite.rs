@@ -182,7 +182,11 @@ impl Overwrite {
             match (self.clause.read, entry.change, base.is_exact) {
                 (TargetRead::None, Change::Append, _)
                 | (TargetRead::Snapshot, Change::Append, true) => {
-                    replacement.position.get_or_insert(entry.position);
+                    replacement.position.get_or_insert(entry.origin.position);
+                }
+                // A base file with both replaced and later rows cannot be taken apart.
+                (_, Change::Compact, _) => {
+                    return Err(self.conflict("merged rows into", entry.name));
                 }
                 // Of two overwrites that do not read the table, the last to commit wins.
                 (TargetRead::None, ..) => replacement.removes.push(entry.name.to_owned()),

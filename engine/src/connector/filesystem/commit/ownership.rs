@@ -103,7 +103,7 @@ async fn foreign<'a, 'b>(
 }
 
 /// Returns the directory of an inner table if `name` is one of that table's commits.
-fn table_of_commit(name: &str) -> Option<&str> {
+pub(super) fn table_of_commit(name: &str) -> Option<&str> {
     let table = name.rsplit_once('/')?.0.strip_suffix(FOLDER)?.strip_suffix('/')?;
     CommitRange::of_name(&name[table.len() + 1..]).map(|_| table)
 }

@@ -10,13 +10,14 @@
 //! The replaced files are deleted after a grace period, so that readers who listed them can still
 //! read them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-use super::record::{Change, Commit};
+use super::record::{Added, Author, Change, Commit, folders};
+use crate::time::TimestampMs;
 
 /// The folder of the commits.
 pub(crate) const FOLDER: &str = "_commits";
@@ -24,10 +25,12 @@ pub(crate) const FOLDER: &str = "_commits";
 const DIGITS: usize = 20;
 /// How many packs, or commits, a pack replaces.
 const PACKED: u64 = 10;
-/// The maximum number of commits in a pack. Writing a larger one would delay the current commit.
-const PACK_COMMITS_MAX: u64 = 10_000;
-/// How long the files that a pack has replaced are retained.
-const GRACE: Duration = Duration::from_mins(10);
+/// The maximum number of commits in a pack. Each level costs every commit one more request.
+const PACK_COMMITS_MAX: u64 = 1_000_000;
+/// The largest pack that release 0.1.0 reads. Only a log of version 3 gets larger ones.
+const FIRST_RELEASE_PACK_COMMITS_MAX: u64 = 10_000;
+/// How long the files that a pack has replaced are retained, at most.
+pub(super) const GRACE: Duration = Duration::from_mins(10);
 
 /// The inclusive range of commit numbers in one file of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +56,16 @@ impl CommitRange {
             None => number(numbers).map(Self::one),
             Some((first, last)) => Some(Self { first: number(first)?, last: number(last)? }),
         }
+    }
+
+    /// Returns the number of commits.
+    pub(super) fn len(self) -> u64 {
+        self.last - self.first + 1
+    }
+
+    /// Returns whether release 0.1.0 reads a pack of this size.
+    pub(super) fn is_known_to_first_release(self) -> bool {
+        self.len() <= FIRST_RELEASE_PACK_COMMITS_MAX
     }
 
     /// Returns the file's name in the folder.
@@ -86,7 +99,7 @@ impl CommitRange {
 
     /// Returns the ranges of the files that a pack is built from.
     pub(crate) fn parts(self) -> impl Iterator<Item = Self> {
-        let size = (self.last - self.first + 1) / PACKED;
+        let size = self.len() / PACKED;
         (0..PACKED).map(move |part| {
             let first = self.first + part * size;
             Self { first, last: first + size - 1 }
@@ -121,21 +134,23 @@ pub(crate) fn holds(files: &BTreeSet<CommitRange>, number: u64) -> bool {
     holder(files, number).is_some()
 }
 
-/// Finds the file to read a commit from: the largest that begins with it, or else the smallest that
-/// contains it.
+/// Finds the file to read a commit from: the largest that contains it. A suspended job may briefly
+/// reuse the name of a commit that was packed and deleted, so a pack has precedence.
 fn holder(files: &BTreeSet<CommitRange>, number: u64) -> Option<CommitRange> {
-    let all = || CommitRange::holders_of(number).filter(|file| files.contains(file));
-    all().rfind(|file| file.first == number).or_else(|| all().next())
+    CommitRange::holders_of(number).rfind(|file| files.contains(file))
 }
 
 /// Returns the files that a pack replaced longer than the grace period ago, by the store's clock.
 pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     let Some(now) = files.values().map(|file| file.last_modified).max() else { return Vec::new() };
+    replaced_until(files, now.timestamp_millis() - GRACE.as_millis() as i64)
+}
+
+/// Returns the files that a pack replaced at or before a time.
+pub(super) fn replaced_until(files: &BTreeMap<String, ObjectMeta>, time: TimestampMs) -> Vec<Path> {
     let numbered =
         || files.iter().filter_map(|(name, file)| Some((file, CommitRange::of_name(name)?)));
-    let is_old =
-        |file: &ObjectMeta| (now - file.last_modified).to_std().is_ok_and(|age| age >= GRACE);
-    let old = numbered().filter(|(file, _)| is_old(file));
+    let old = numbered().filter(|(file, _)| file.last_modified.timestamp_millis() <= time);
     let old: BTreeSet<CommitRange> = old.map(|(_, numbers)| numbers).collect();
     let is_replaced = |numbers: CommitRange| {
         let is_part_of = |pack: CommitRange| pack != numbers && pack.last >= numbers.last;
@@ -145,30 +160,63 @@ pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     replaced.map(|(file, _)| file.location.clone()).collect()
 }
 
+/// Returns the number of the last commit that removes each name. A later commit may adopt a new
+/// file under that name.
+pub(super) fn last_removals<'a>(
+    commits: impl Iterator<Item = &'a (u64, Commit)>,
+) -> HashMap<&'a str, u64> {
+    let removals = |(number, commit): &'a (u64, Commit)| {
+        commit.removes.iter().map(move |name| (name.as_str(), *number))
+    };
+    commits.flat_map(removals).collect()
+}
+
+/// Omits the files that the commits both add and remove. The size of a pack thus follows the files
+/// that are in the table, and not its history.
+fn cancel_removed(commits: &mut [(u64, Commit)]) {
+    let removed = last_removals(commits.iter()).into_iter();
+    let removed: HashMap<String, u64> = removed.map(|(name, at)| (name.to_owned(), at)).collect();
+    let (mut cancelled, mut begun) = (HashSet::new(), HashSet::new());
+    for (number, commit) in commits {
+        // Release 0.1.0 may hold the file from an earlier reading, and needs the removal.
+        if commit.log.is_maintained {
+            commit.removes.retain(|name| !cancelled.remove(name));
+        }
+        let written = folders(commit.names()).map(str::to_owned).chain(commit.emptied.clone());
+        let sink = commit.author.clone().map(|it| (it.job, it.sink, it.generation));
+        let is_first =
+            |it: &String| commit.times.is_some() && begun.insert((sink.clone(), it.clone()));
+        let mut firsts: Vec<String> = written.filter(is_first).collect();
+        let is_removed = |added: &mut Added| removed.get(&added.file.name) > Some(&*number);
+        cancelled.extend(commit.files.extract_if(.., is_removed).map(|added| added.file.name));
+        firsts.retain(|first| folders(commit.names()).all(|folder| folder != first));
+        commit.emptied = firsts;
+    }
+}
+
 /// Removes replaced and rolled-back files from the commits of a pack, and drops commits that become
 /// empty, except each author's last.
 pub(crate) fn compacted(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
     let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
     let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
-    let roll_backs: Vec<Commit> = roll_backs.map(|(_, commit)| commit.clone()).collect();
-    let removed: BTreeSet<String> =
-        commits.iter().flat_map(|(_, commit)| commit.removes.clone()).collect();
+    let roll_backs: Vec<Author> = roll_backs.filter_map(|(_, it)| it.author.clone()).collect();
+    cancel_removed(&mut commits);
     for (index, (_, commit)) in commits.iter_mut().enumerate() {
-        commit.files.retain(|file| !removed.contains(&file.name));
-        let is_undone = roll_backs.iter().any(|roll_back| roll_back.undoes(commit));
+        let is_undone = roll_backs.iter().any(|author| commit.is_undone_by(author));
         if is_undone || overwritten.is_some_and(|overwritten| index < overwritten) {
-            (commit.files, commit.removes) = (Vec::new(), Vec::new());
+            (commit.files, commit.removes, commit.emptied) = (Vec::new(), Vec::new(), Vec::new());
         }
     }
     let mut seen = BTreeSet::new();
     let mut kept: Vec<_> = commits.into_iter().rev().collect();
     kept.retain(|(_, commit)| {
-        let author = commit.author.as_ref().map(|author| (author.job.clone(), author.sink.clone()));
+        let author = commit.author.clone().map(|it| (it.job, it.sink, it.generation));
         let is_last =
             seen.insert((author, commit.change.replaces(), commit.change == Change::Overwrite));
         is_last
             || !commit.files.is_empty()
             || !commit.removes.is_empty()
+            || !commit.emptied.is_empty()
             || commit.change == Change::RollBack
     });
     kept.reverse();
@@ -203,7 +251,7 @@ mod tests {
         assert!(due(98).is_empty());
         assert_eq!(due(109), [numbers(100, 109)]);
         assert_eq!(due(199), [numbers(190, 199), numbers(100, 199)]);
-        assert_eq!(due(99_999).last(), Some(&numbers(90_000, 99_999)));
+        assert_eq!(due(99_999).last(), Some(&numbers(0, 99_999)));
         let parts: Vec<_> = numbers(100, 199).parts().collect();
         assert_eq!((parts.len(), parts[0], parts[9]), (10, numbers(100, 109), numbers(190, 199)));
         assert_eq!(numbers(10, 19).parts().nth(3), Some(CommitRange::one(13)));
@@ -216,10 +264,9 @@ mod tests {
         let files: BTreeSet<CommitRange> = singles.chain(packs).collect();
         let rest = [CommitRange::one(110), CommitRange::one(111), CommitRange::one(112)];
         assert_eq!(cover(&files, 0), [&[numbers(0, 99), numbers(100, 109)], &rest[..]].concat());
-        let from_97: Vec<_> = (97..=99).map(CommitRange::one).collect();
-        assert_eq!(cover(&files, 97), [&from_97, &[numbers(100, 109)][..], &rest].concat());
+        assert_eq!(cover(&files, 97), cover(&files, 0));
         // The single commit's file has already been deleted.
-        assert_eq!(cover(&files, 93)[0], numbers(90, 99));
+        assert_eq!(cover(&files, 93)[0], numbers(0, 99));
         assert_eq!(cover(&files, 110), rest);
         assert!(cover(&files, 113).is_empty());
         assert_eq!(cover(&[CommitRange::one(7)].into(), 0), [CommitRange::one(7)]);

@@ -1,13 +1,15 @@
 //! A commit record and its JSON encoding.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::OperatorId;
 use crate::connector::CommitId;
 use crate::time::TimestampMs;
 
-/// The newest version of commits and packs. Version 2 adds [`Change::Replace`].
-pub(crate) const VERSION: u64 = 2;
+/// The newest version of commits and packs. Version 2 adds [`Change::Replace`]. Version 3 adds
+/// compaction, removal and adoption.
+pub(crate) const VERSION: u64 = 3;
 
 /// A file of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,9 +36,104 @@ impl TableFile {
     }
 }
 
+/// The file that rows were first committed in. It gives their place in the order of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    /// The number of the commit.
+    pub(crate) commit: u64,
+    /// The file's index among those of the commit.
+    pub(crate) index: u64,
+    /// The commit's [position](Commit::position), which is usually its number.
+    pub(crate) position: u64,
+}
+
+impl Origin {
+    /// Returns the key that sorts files in row order.
+    pub(crate) fn order(self) -> (u64, bool, u64, u64) {
+        (self.position, self.position == self.commit, self.commit, self.index)
+    }
+}
+
+/// What the log knows about a file whose rows were committed in other files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rewritten {
+    /// The origins that give the place of its first and its last row.
+    pub(crate) first: Origin,
+    pub(crate) last: Origin,
+    /// The lowest and the highest number of the original commits.
+    pub(crate) commits: (u64, u64),
+    /// The earliest and the latest time of the original commits.
+    pub(crate) times: Option<(TimestampMs, TimestampMs)>,
+    /// How many times its rows have been compacted, at most.
+    pub(crate) level: u32,
+    /// Set if upserts were folded into the file, which then has no provenance: the authors of the
+    /// folded commits, with the lowest and the highest checkpoint of each generation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) folded: Option<Vec<Author>>,
+}
+
+/// A file that a commit adds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Added {
+    pub(crate) file: TableFile,
+    /// Its index in the commit as published. A pack omits the files that have left the table.
+    pub(crate) index: u64,
+    pub(crate) rewritten: Option<Box<Rewritten>>,
+}
+
+impl Added {
+    fn to_json(&self, place: u64) -> Value {
+        let mut json = self.file.to_json();
+        if self.index != place {
+            json["index"] = self.index.into();
+        }
+        if let Some(rewritten) = &self.rewritten {
+            json["rewritten"] = json!(rewritten);
+        }
+        json
+    }
+
+    fn of_json(value: &Value, place: u64) -> Option<Self> {
+        Some(Self {
+            file: TableFile::of_json(value)?,
+            index: value.get("index").and_then(Value::as_u64).unwrap_or(place),
+            rewritten: value.get("rewritten").map(Box::deserialize).transpose().ok()?,
+        })
+    }
+}
+
+/// The state of the whole log, which each commit repeats, so that any part of the log has it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LogState {
+    /// Identifies the log. A log that release 0.1.0 created has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<String>,
+    /// Whether the log needs version 3. All later commits then have it, so that an older release
+    /// refuses the table whichever commits it reads.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_maintained: bool,
+    /// The last commit that has lost rows to a [`Change::Remove`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) removed_until: Option<u64>,
+    /// The last commit with a deletion that was dropped when upserts were folded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dropped_until: Option<u64>,
+}
+
+impl LogState {
+    /// Includes what another commit says.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        self.id = other.id.clone().or(self.id.take());
+        self.is_maintained |= other.is_maintained;
+        self.removed_until = self.removed_until.max(other.removed_until);
+        self.dropped_until = self.dropped_until.max(other.dropped_until);
+    }
+}
+
 /// The job, sink, generation and checkpoint that made a commit. A repeated commit has the same
 /// author.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Author {
     pub(crate) job: String,
     pub(crate) sink: String,
@@ -73,6 +170,33 @@ impl Author {
     pub(crate) fn is_same_sink(&self, other: &Self) -> bool {
         (&self.job, &self.sink) == (&other.job, &other.sink)
     }
+
+    /// Keeps the lowest and the highest checkpoint of each generation of each sink.
+    pub(crate) fn extremes(mut authors: Vec<Self>) -> Vec<Self> {
+        authors.sort_unstable();
+        let generations =
+            authors.chunk_by(|a, b| a.is_same_sink(b) && a.generation == b.generation);
+        let ends = generations.flat_map(|all| [all.first(), all.last()]);
+        let mut ends: Vec<Self> = ends.flatten().cloned().collect();
+        ends.dedup();
+        ends
+    }
+
+    /// Returns whether a rollback by this author undoes the other's commit.
+    pub(crate) fn undoes(&self, other: &Self) -> bool {
+        self.is_same_sink(other) && self.generation > other.generation && self.epoch < other.epoch
+    }
+}
+
+/// Why files were removed from a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Reason {
+    Retention,
+    DropPartition,
+    Truncate,
+    /// The files were missing.
+    Repair,
 }
 
 /// The kind of a commit.
@@ -85,8 +209,15 @@ pub(crate) enum Change {
     /// Adds files and removes those in [`Commit::removes`].
     Replace,
     /// Undoes the commits that earlier generations of the author's sink made after the author's
-    /// checkpoint, whether they precede or follow it in the log.
+    /// checkpoint, whether they precede or follow it in the log. It also replaces the compacted
+    /// files that hold rows of those commits.
     RollBack,
+    /// Replaces files by others with the same rows.
+    Compact,
+    /// Removes files, for [`Commit::reason`].
+    Remove,
+    /// Adds files that other programs wrote.
+    Adopt,
 }
 
 impl Change {
@@ -101,30 +232,42 @@ impl Change {
             Self::Overwrite => "overwrite",
             Self::Replace => "replace",
             Self::RollBack => "roll back",
+            Self::Compact => "compact",
+            Self::Remove => "remove",
+            Self::Adopt => "adopt",
         }
     }
 
     fn of_name(name: &str) -> Option<Self> {
         let all = [Self::Append, Self::Overwrite, Self::Replace, Self::RollBack];
-        all.into_iter().find(|change| change.name() == name)
+        all.into_iter()
+            .chain([Self::Compact, Self::Remove, Self::Adopt])
+            .find(|change| change.name() == name)
     }
 }
 
 /// A record of the commit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Commit {
-    /// `None` for the first commit, which adopts the existing files.
+    /// `None` for the first commit, which adopts the existing files, and for maintenance.
     pub(crate) author: Option<Author>,
     /// The kind of commit.
     pub(crate) change: Change,
-    /// The added files. A rollback has none.
-    pub(crate) files: Vec<TableFile>,
+    /// The added files.
+    pub(crate) files: Vec<Added>,
+    /// The wall-clock time of the commit. Release 0.1.0 did not record it.
+    pub(crate) time_ms: Option<TimestampMs>,
+    pub(crate) log: LogState,
+    pub(crate) reason: Option<Reason>,
     /// The times of the commit, if partitions are committed by time.
     pub(crate) times: Option<CommitTimes>,
+    /// In a pack, the partitions that this commit was the first to write and that it no longer has
+    /// a file in. Kept only with `times`: such a partition may still await its success file.
+    pub(crate) emptied: Vec<String>,
     /// For a full overwrite, the authors of all earlier rollbacks, so that readers need no earlier
     /// commit.
     pub(crate) roll_backs: Option<Vec<Author>>,
-    /// The names of the files that a [`Change::Replace`] removes.
+    /// The names of the files that it removes.
     pub(crate) removes: Vec<String>,
     /// The number of an earlier commit whose files come after those of this one. An overwrite is
     /// ordered before the rows that were appended while it ran, so that later upserts win.
@@ -142,38 +285,69 @@ pub(crate) struct CommitTimes {
 
 impl Commit {
     /// Creates a commit that adds files and removes none by name.
-    pub(crate) fn new(author: Option<Author>, change: Change, files: Vec<TableFile>) -> Self {
-        let removes = Vec::new();
-        Self { author, change, files, times: None, roll_backs: None, removes, position: None }
+    pub(crate) fn new(
+        author: Option<Author>,
+        change: Change,
+        files: Vec<TableFile>,
+        now_ms: TimestampMs,
+    ) -> Self {
+        let files = files.into_iter().zip(0..);
+        Self {
+            author,
+            change,
+            files: files.map(|(file, index)| Added { file, index, rewritten: None }).collect(),
+            time_ms: Some(now_ms),
+            log: LogState::default(),
+            reason: None,
+            times: None,
+            emptied: Vec::new(),
+            roll_backs: None,
+            removes: Vec::new(),
+            position: None,
+        }
     }
 
-    /// Creates the commit that rolls a job back to the author's checkpoint.
-    pub(crate) fn roll_back(author: Author) -> Self {
-        Self::new(Some(author), Change::RollBack, Vec::new())
+    /// Returns the names of the added files.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.files.iter().map(|added| added.file.name.as_str())
     }
 
     /// Returns the oldest format version that can represent this commit.
     pub(crate) fn version(&self) -> u64 {
-        if self.change == Change::Replace { 2 } else { 1 }
+        match self.change {
+            _ if self.log.is_maintained => 3,
+            Change::Replace => 2,
+            _ => 1,
+        }
     }
 
-    /// Returns whether this commit undoes another one.
-    pub(crate) fn undoes(&self, other: &Self) -> bool {
-        let (Change::RollBack, Some(mine), Some(other)) =
-            (self.change, &self.author, &other.author)
-        else {
-            return false;
-        };
-        mine.is_same_sink(other) && mine.generation > other.generation && mine.epoch < other.epoch
+    /// Returns whether a rollback by `author` undoes this commit. A rollback is never undone.
+    pub(crate) fn is_undone_by(&self, author: &Author) -> bool {
+        self.change != Change::RollBack && self.author.as_ref().is_some_and(|it| author.undoes(it))
     }
 
     pub(crate) fn to_json(&self) -> Value {
         let author = self.author.as_ref().map(Author::to_json);
-        let files = self.files.iter().map(TableFile::to_json).collect::<Vec<_>>();
+        let files = self.files.iter().zip(0..).map(|(added, place)| added.to_json(place));
+        let files: Vec<_> = files.collect();
         let mut json = json!({ "author": author, "change": self.change.name(), "files": files });
         json["version"] = self.version().into();
-        if self.change == Change::Replace {
+        if let Some(time_ms) = self.time_ms {
+            json["time_ms"] = time_ms.into();
+        }
+        if self.log != LogState::default() {
+            json["log"] = json!(self.log);
+        }
+        if !self.emptied.is_empty() {
+            json["emptied"] = json!(self.emptied);
+        }
+        if let Some(reason) = self.reason {
+            json["reason"] = json!(reason);
+        }
+        if self.change == Change::Replace || !self.removes.is_empty() {
             json["removes"] = json!(self.removes);
+        }
+        if self.change == Change::Replace {
             json["position"] = json!(self.position);
         }
         if let Some(CommitTimes { published_ms, reached_ms }) = self.times {
@@ -190,7 +364,8 @@ impl Commit {
             None | Some(Value::Null) => None,
             Some(author) => Some(Author::of_json(author)?),
         };
-        let files = value.get("files")?.as_array()?.iter().map(TableFile::of_json);
+        let files = value.get("files")?.as_array()?.iter().zip(0..);
+        let files = files.map(|(file, place)| Added::of_json(file, place));
         let times = value.get("times").map(|times| {
             let published_ms = times.get("published_ms")?.as_i64()?;
             Some(CommitTimes { published_ms, reached_ms: times.get("reached_ms")?.as_i64()? })
@@ -202,11 +377,30 @@ impl Commit {
             position: value.get("position").and_then(Value::as_u64),
             roll_backs: roll_backs.and_then(|all| all.iter().map(Author::of_json).collect()),
             times: times.flatten(),
+            emptied: value
+                .get("emptied")
+                .map(Vec::deserialize)
+                .transpose()
+                .ok()?
+                .unwrap_or_default(),
+            time_ms: value.get("time_ms").and_then(Value::as_i64),
+            log: value.get("log").map(LogState::deserialize).transpose().ok()?.unwrap_or_default(),
+            reason: value.get("reason").map(Reason::deserialize).transpose().ok()?,
             author,
             change: Change::of_name(value.get("change")?.as_str()?)?,
             files: files.collect::<Option<_>>()?,
         })
     }
+}
+
+/// Returns the folder of a file, which is empty at the top of the table.
+pub(crate) fn folder_of(name: &str) -> &str {
+    name.rsplit_once('/').map_or("", |(folder, _)| folder)
+}
+
+/// Returns the partition folder of each file, including duplicates.
+pub(crate) fn folders<'a>(names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
+    names.map(folder_of).filter(|folder| !folder.is_empty())
 }
 
 #[cfg(test)]
@@ -220,18 +414,22 @@ pub(crate) mod tests {
     pub(crate) fn commit(epoch: u64, change: Change, files: &[&str]) -> Commit {
         let file = |name: &&str| TableFile { name: (*name).to_owned(), rows: Some(1), bytes: 2 };
         let files = files.iter().map(file).collect();
-        Commit::new(Some(author(1, epoch)), change, files)
+        Commit::new(Some(author(1, epoch)), change, files, 5)
+    }
+
+    pub(crate) fn roll_back(author: Author) -> Commit {
+        Commit::new(Some(author), Change::RollBack, Vec::new(), 5)
     }
 
     #[test]
     fn commits_survive_as_json() {
-        let roll_back = Commit::roll_back(author(2, 1));
+        let roll_back = roll_back(author(2, 1));
         assert_eq!(Commit::of_json(&roll_back.to_json()), Some(roll_back));
         let mut commit = commit(3, Change::Overwrite, &["a", "b"]);
         assert_eq!(Commit::of_json(&commit.to_json()), Some(commit.clone()));
         commit.roll_backs = Some(vec![author(2, 1)]);
         commit.author = None;
-        commit.files[0].rows = None;
+        commit.files[0].file.rows = None;
         commit.times = Some(CommitTimes { published_ms: 5, reached_ms: i64::MIN });
         assert_eq!(Commit::of_json(&commit.to_json()), Some(commit.clone()));
         let (removes, position) = (vec!["c".to_owned()], Some(7));

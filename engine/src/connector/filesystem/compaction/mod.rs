@@ -1,3 +1,171 @@
 //! Rewrites the small files of a table as fewer, larger ones.
+//!
+//! The `policy` chooses neighboring files, `layout` checks that they can be joined, and each merge
+//! is one commit. `keyed` folds the upserts of a table with a primary key.
 
-mod keyed;
+pub(crate) mod keyed;
+mod layout;
+mod policy;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use arrow::datatypes::SchemaRef;
+use futures::{StreamExt, TryStreamExt};
+
+use self::layout::Layout;
+use self::policy::Limits;
+pub(crate) use self::policy::Policy;
+use super::commit::log::Entry;
+use super::commit::snapshot::{Edit, Snapshot, missing_file};
+use super::commit::splice::{Input, Opened, extensions, splice};
+use super::options::Options;
+use super::table_root::TableRoot;
+use crate::Result;
+use crate::format::Format;
+use crate::time::ClockRef;
+
+/// How many files are examined at once.
+const READS_AT_ONCE: usize = 8;
+/// How many times the files are chosen in one run. Each round can complete a tier of the next level.
+const ROUNDS_MAX: usize = 16;
+
+/// How a table is compacted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub(crate) options: &'a Options,
+    /// The columns of the table, which decide whether a CSV file has a header.
+    pub(crate) schema: &'a SchemaRef,
+    /// The maximum total size of the files that are merged into one.
+    pub(crate) file_bytes: u64,
+    /// The longest time between the commits whose rows share a file.
+    pub(crate) span: Option<Duration>,
+    pub(crate) policy: Policy,
+    pub(crate) clock: &'a ClockRef,
+}
+
+/// How many files a compaction has replaced, and by how many.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Compacted {
+    pub(crate) files_before: usize,
+    pub(crate) files_after: usize,
+}
+
+/// Merges the files that the policy chooses. The future may be dropped at any time.
+///
+/// # Errors
+/// `Invalid` if a file is missing or damaged, and `Storage`.
+pub(crate) async fn run(snapshot: &mut Snapshot, request: &Request<'_>) -> Result<Compacted> {
+    let Request { policy, file_bytes, span, options, .. } = *request;
+    let limits = Limits { policy, file_bytes, span };
+    let mut compacted = Compacted::default();
+    if options.format != Format::Parquet && !options.format.has_lines() {
+        return Ok(compacted);
+    }
+    let (mut own, mut missing) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS_MAX {
+        // Each merge is published as soon as it is written, which advances the snapshot.
+        let log = snapshot.log().clone();
+        let mut has_changed = false;
+        for group in limits.groups(&log.entries()) {
+            let merges = match joinable(snapshot.root(), &group, request).await? {
+                Ok(merges) => merges,
+                Err(name) => {
+                    note_missing(snapshot, &mut missing, name).await?;
+                    has_changed = true;
+                    break;
+                }
+            };
+            for (files, header) in merges {
+                has_changed = true;
+                match merge(snapshot, files, header, request.clock).await? {
+                    Ok(Some(name)) => compacted.count(files, name, &mut own),
+                    Ok(None) => {}
+                    Err(name) => note_missing(snapshot, &mut missing, name).await?,
+                }
+            }
+        }
+        if !has_changed {
+            break;
+        }
+    }
+    Ok(compacted)
+}
+
+impl Compacted {
+    /// Counts a merge. `own` are the files that this run has written and not merged again.
+    fn count(&mut self, inputs: &[Entry<'_>], output: String, own: &mut Vec<String>) {
+        let before = own.len();
+        own.retain(|name| inputs.iter().all(|entry| entry.name != name));
+        self.files_before += inputs.len() - (before - own.len());
+        own.push(output);
+        self.files_after = own.len();
+    }
+}
+
+/// Reads the log again, since a file that is gone may have left the table. Fails if the same file
+/// was `missing` before.
+async fn note_missing(
+    snapshot: &mut Snapshot,
+    missing: &mut Vec<String>,
+    name: String,
+) -> Result<()> {
+    if missing.contains(&name) {
+        return Err(missing_file(snapshot.root(), &name));
+    }
+    missing.push(name);
+    snapshot.refresh().await
+}
+
+/// Files that can be joined, and the length of their header.
+type Merge<'s, 'a> = (&'s [Entry<'a>], u64);
+
+/// Divides a group where its layout changes, or returns the name of a file that is gone.
+async fn joinable<'s, 'a>(
+    root: &TableRoot,
+    group: &'s [Entry<'a>],
+    request: &Request<'_>,
+) -> Result<Result<Vec<Merge<'s, 'a>>, String>> {
+    let reads: Vec<_> = group.iter().map(|entry| layout_of(root, entry.name, request)).collect();
+    let layouts: Vec<_> =
+        futures::stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
+    let (mut merges, mut start, mut common) = (Vec::new(), 0, Layout::Other);
+    for (index, (entry, layout)) in group.iter().zip(layouts).enumerate() {
+        let Some(layout) = layout else { return Ok(Err(entry.name.to_owned())) };
+        let is_alike = extensions(entry.name) == extensions(group[start].name);
+        if let Some(joined) = common.joined(&layout).filter(|_| is_alike) {
+            common = joined;
+        } else {
+            merges.push((&group[start..index], common.header()));
+            (start, common) = (index, layout);
+        }
+    }
+    merges.push((&group[start..], common.header()));
+    merges.retain(|(files, _)| files.len() > 1);
+    Ok(Ok(merges))
+}
+
+async fn layout_of(root: &TableRoot, name: &str, request: &Request<'_>) -> Result<Option<Layout>> {
+    let Some(file) = Opened::new(root, name).await? else { return Ok(None) };
+    Layout::read(&file, name, request.options, request.schema).await.map(Some)
+}
+
+/// Replaces files by one and returns its name, or `None` after a conflict. The inner error is the
+/// name of a file that is gone.
+async fn merge(
+    snapshot: &mut Snapshot,
+    files: &[Entry<'_>],
+    header: u64,
+    clock: &ClockRef,
+) -> Result<Result<Option<String>, String>> {
+    let level = files.iter().map(Entry::level).max().unwrap_or(0).saturating_add(1);
+    let inputs = files.iter().map(|entry| Input::whole(*entry, header)).collect();
+    let added = match splice(snapshot.root(), inputs, level).await? {
+        Ok(added) => added,
+        Err(name) => return Ok(Err(name)),
+    };
+    let name = added.file.name.clone();
+    let edit = Edit::compact(files.iter().map(|it| it.name.to_owned()).collect(), vec![added]);
+    Ok(Ok(snapshot.publish(edit, clock.now_ms()).await?.then_some(name)))
+}

@@ -8,6 +8,7 @@ pub(crate) mod pieces;
 pub(crate) mod position;
 pub(crate) mod pushdown;
 pub(crate) mod reader;
+mod relocate;
 pub(crate) mod sequence;
 pub(crate) mod tail;
 #[cfg(test)]
@@ -20,6 +21,7 @@ mod text_file;
 mod text_pieces;
 mod text_reader;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -31,12 +33,15 @@ use self::pieces::{EndedPiece, FilePieces};
 use self::position::Position;
 use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
+use self::relocate::Relocator;
 use self::text_file::{TextFile, TextOrigin};
-use super::commit::log::CommitLog;
+use super::commit::locations;
+use super::commit::log::{CommitLog, Since};
 use super::options::Options;
 use super::table_root::TableRoot;
 use super::watch::follow::{GuardedPieces, LogFollower};
 use super::watch::monitor::{self, DirectoryMonitor, Poller};
+use super::watch::undecided::{self, Undecided};
 use crate::connector::options::{OptionError, OptionResult, has_order_columns};
 use crate::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState,
@@ -61,6 +66,7 @@ pub struct FilesystemSource {
     limit: Option<u64>,
     has_watermark: bool,
     context: ConnectorContext,
+    relocator: Relocator,
 }
 
 impl FilesystemSource {
@@ -100,6 +106,7 @@ impl FilesystemSource {
             limit: spec.limit,
             has_watermark: spec.watermark.is_some(),
             context: context.clone(),
+            relocator: Relocator::default(),
         })
     }
 
@@ -132,7 +139,7 @@ impl FilesystemSource {
 
     /// Opens a split's file at its position. Returns `None` if it is finished or all its rows are
     /// pruned.
-    async fn open_file(&self, split: &Split, position: &Position) -> Result<Option<OpenFile>> {
+    async fn open_file(&self, split: &Split, position: &mut Position) -> Result<Option<OpenFile>> {
         if position.ended {
             return Ok(None);
         }
@@ -157,32 +164,116 @@ impl FilesystemSource {
                 .await
                 .map(Some);
         }
-        let root = self.root()?;
-        let path = Path::parse(&split.id)
-            .map_err(|error| Error::storage(format!("open '{}'", split.id), error.into()))?;
-        let file = match &position.log {
-            // A listing may miss a file that is being renamed.
-            Some(log) => match root.find(&path, &log.identity).await? {
-                None => root.find(&path, &log.identity).await?,
-                found => found,
-            },
-            None => root.head(&path).await?,
-        };
-        let file = match file {
-            // A monitored file may be renamed after it was found.
-            None if self.options.monitor.is_some() && position.log.is_none() => {
-                let files = root.files_so_far(&mut CommitLog::default()).await?;
-                files.into_iter().find(|file| position.is_in(file))
-            }
-            file => file,
-        };
-        let file = file.ok_or_else(|| {
-            let name = root.display(&path);
-            Error::Invalid(format!("file '{name}' of table at '{}' is gone", root.url()))
-        })?;
-        position.check(&file, &root.display(&path))?;
+        let Some((root, file)) = self.locate(split, position).await? else { return Ok(None) };
         OpenFile::open(&root, file, position, &wanted).await
     }
+
+    /// Finds the file of a split, and the root to read it through. If the file has been compacted
+    /// and deleted, `position` moves to the same rows in their new file. Returns `None` if no rows
+    /// are left to read there.
+    async fn locate(
+        &self,
+        split: &Split,
+        position: &mut Position,
+    ) -> Result<Option<(TableRoot, ObjectMeta)>> {
+        let root = self.root()?;
+        let mut path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
+        if let Some(log) = &position.log {
+            // A listing may miss a file that is being renamed.
+            let file = match root.find(&path, &log.identity).await? {
+                None => root.find(&path, &log.identity).await?,
+                found => found,
+            };
+            let file = file.ok_or_else(|| gone(&root, &path, position))?;
+            position.check(&file, &root.display(&path))?;
+            return Ok(Some((root, file)));
+        }
+        loop {
+            if let Some((root, file)) = locations::open(&root, &path).await? {
+                // Without an etag the file is under a hidden name, and only its size is certain.
+                if file.e_tag.is_some() || !position.has_size(file.size) {
+                    position.check(&file, &root.display(&path))?;
+                }
+                return Ok(Some((root, file)));
+            }
+            let is_rows = self.options.format == Format::Parquet;
+            let Some(moved) = self.relocator.find(&root, &path, position, is_rows).await? else {
+                break;
+            };
+            *position = moved;
+            if position.ended {
+                return Ok(None);
+            }
+            path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
+        }
+        if self.options.monitor.is_some() {
+            // A monitored file may be renamed after it was found.
+            let files = root.files_so_far(&mut CommitLog::default()).await?;
+            if let Some(file) = files.into_iter().find(|file| position.is_in(file)) {
+                return Ok(Some((root, file)));
+            }
+        }
+        Err(gone(&root, &path, position))
+    }
+
+    /// Checks that the rows which a job has yet to read from these splits are still in the table.
+    ///
+    /// # Errors
+    /// `Restore` if a removal has taken some of them, and `Storage`.
+    pub(crate) async fn check_restore(&self, splits: &[Split]) -> Result<()> {
+        if self.input.is_some() {
+            return Ok(());
+        }
+        let root = self.root()?;
+        if root.is_pattern() || root.head(&root.path).await?.is_some() {
+            return Ok(());
+        }
+        let log = CommitLog::list(&root, Since::LastOverwrite).await?;
+        if !log.end().state().is_maintained {
+            return Ok(());
+        }
+        let mut splits = sequence::files_of(splits)?;
+        let refuse = |reason: String| Error::Restore {
+            what: format!("the position in the table at '{}'", root.url()),
+            reason,
+        };
+        if monitor::has_missed_removal(monitor::take_shards(&mut splits), &log) {
+            let reason = "rows that the job has not read were removed by retention, DROP PARTITION, \
+                          TRUNCATE or REPAIR; start the job again without its checkpoint";
+            return Err(refuse(reason.to_owned()));
+        }
+        let table: HashSet<&str> = log.visible().into_iter().collect();
+        for SplitState { split, .. } in &splits {
+            let mut position = Position::parse(&split.position)?;
+            let path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
+            if position.ended || table.contains(root.relative(&path)) {
+                continue;
+            }
+            match self.locate(split, &mut position).await {
+                Err(Error::Invalid(reason)) => return Err(refuse(reason)),
+                other => drop(other?),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn parse_path(path: &str) -> Result<Path> {
+    Path::parse(path).map_err(|error| Error::storage(format!("open '{path}'"), error.into()))
+}
+
+fn gone(root: &TableRoot, path: &Path, position: &Position) -> Error {
+    let hint = if position.is_committed {
+        ": its rows were removed from the table, or it was deleted by hand, a loss that \
+         ALTER TABLE … REPAIR accepts"
+    } else {
+        ""
+    };
+    Error::Invalid(format!(
+        "file '{}' of table at '{}' is gone{hint}",
+        root.display(path),
+        root.url()
+    ))
 }
 
 #[async_trait]
@@ -210,7 +301,7 @@ impl Source for FilesystemSource {
             let rotates = self.options.follow && !self.root()?.is_remote();
             let is_one = self.has_watermark || rotates || self.has_changes();
             return Ok(if self.options.follow {
-                monitor::unknown(is_one)
+                undecided::unknown(&self.root()?, is_one).await
             } else {
                 DirectoryMonitor::unknown(is_one)
             });
@@ -219,9 +310,10 @@ impl Source for FilesystemSource {
             let position = Position::default().print();
             return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
-        let files = self.root()?.files().await?;
+        let (files, log) = self.root()?.files_and_log().await?;
+        let begin = if log.is_empty() { Position::begin } else { Position::begin_committed };
         let split = |(file, rank): (ObjectMeta, i64)| {
-            let position = Position { rank, ..Position::begin(&file) }.print();
+            let position = Position { rank, ..begin(&file) }.print();
             Split { id: file.location.into(), position }
         };
         let mut splits: Vec<Split> = files.into_iter().zip(0..).map(split).collect();
@@ -233,8 +325,9 @@ impl Source for FilesystemSource {
         if self.options.format != Format::Parquet || !self.bounded() {
             return Ok(vec![split]);
         }
-        let whole = Position::parse(&split.position)?;
-        let opened = self.open_file(&split, &whole).await?.map(|file| file.rows);
+        let mut whole = Position::parse(&split.position)?;
+        let opened = self.open_file(&split, &mut whole).await?.map(|file| file.rows);
+        let opened = opened.filter(|_| whole.moved.is_none());
         let Some(Opened::Parquet(file)) = opened else { return Ok(vec![split]) };
         let part = |rows: std::ops::Range<u64>| {
             let position = Position { row: rows.start, until: Some(rows.end), ..whole.clone() };
@@ -244,8 +337,8 @@ impl Source for FilesystemSource {
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
-        let position = Position::parse(&split.position)?;
-        Ok(match self.open_file(split, &position).await? {
+        let mut position = Position::parse(&split.position)?;
+        Ok(match self.open_file(split, &mut position).await? {
             Some(file) => Box::new(FileReader::new(file, position, self.limit)?),
             None => Box::new(EndedReader(Position { ended: true, ..position })),
         })
@@ -269,9 +362,9 @@ impl FilesystemSource {
 #[async_trait]
 impl Divisible for FilesystemSource {
     async fn pieces(&self, split: &Split, size: PieceSize) -> Result<Box<dyn Pieces>> {
-        let position = Position::parse(&split.position)?;
+        let mut position = Position::parse(&split.position)?;
         let id = split.id.clone();
-        let opened = self.open_file(split, &position).await.transpose();
+        let opened = self.open_file(split, &mut position).await.transpose();
         if let Some(file) = opened {
             let pieces = file.map(|file| FilePieces::new(&id, file, position.clone(), size));
             let is_guarded = position.log.as_ref().is_some_and(|log| log.end.is_some());
@@ -291,7 +384,9 @@ impl Divisible for FilesystemSource {
             return Ok(None);
         }
         let (root, poller) = (self.root()?, Poller::new(Arc::clone(&self.context.clock), interval));
-        Ok(Some(if self.options.follow {
+        Ok(Some(if self.options.follow && undecided::is_undecided(splits) {
+            Arc::new(Undecided::new(root, poller, self.options.clone(), splits))
+        } else if self.options.follow && !monitor::tracks_commits(splits) {
             Arc::new(LogFollower::new(root, poller, self.options.clone(), splits)?)
         } else {
             Arc::new(DirectoryMonitor::new(root, poller, splits)?)

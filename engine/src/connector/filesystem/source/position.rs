@@ -8,7 +8,8 @@ use crate::connector::position_version::versioned;
 use crate::{Error, Result};
 
 /// The newest version of a position that this release reads. Version 1 does not state its version.
-const VERSION: u64 = 1;
+/// Version 2 adds [`Position::moved`], and is written only with it.
+const VERSION: u64 = 2;
 
 /// The read position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,6 +32,10 @@ pub(crate) struct Position {
     pub(crate) is_closed: bool,
     /// The rank of the file in the order of the table's rows.
     pub(crate) rank: i64,
+    /// Whether a commit log names the file.
+    pub(crate) is_committed: bool,
+    /// The path of the compacted file that the position refers to, if the split's own is gone.
+    pub(crate) moved: Option<String>,
 }
 
 /// Identifies a followed file, regardless of its name.
@@ -61,6 +66,13 @@ impl Position {
         Self { file: Some(Version::of(file)), ..Self::default() }
     }
 
+    /// Returns the position at the start of a file that a commit log names.
+    pub(crate) fn begin_committed(file: &ObjectMeta) -> Self {
+        // A file without an etag was found under a hidden name, and its metadata may change.
+        let file = file.e_tag.is_some().then(|| Version::of(file));
+        Self { file, is_committed: true, ..Self::default() }
+    }
+
     /// Decodes a position from a checkpoint.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let invalid = || Error::Restore {
@@ -83,12 +95,14 @@ impl Position {
             log: value.get("log").and_then(LogId::of_json),
             is_closed: value.get("closed").is_some(),
             rank: value.get("rank").and_then(Value::as_i64).unwrap_or(0),
+            is_committed: value.get("committed").is_some(),
+            moved: value.get("moved").and_then(Value::as_str).map(str::to_owned),
         })
     }
 
     /// Encodes the position for a checkpoint.
     pub(crate) fn print(&self) -> String {
-        let Self { byte, lines, row, until, ended, file, log, is_closed, rank } = self;
+        let Self { byte, lines, row, until, ended, file, log, is_closed, rank, .. } = self;
         let file = file.as_ref().map(Version::to_json);
         let mut position = json!({
             "byte": byte, "lines": lines, "row": row, "until": until, "ended": ended, "file": file
@@ -101,6 +115,13 @@ impl Position {
         }
         if *is_closed {
             position["closed"] = true.into();
+        }
+        if self.is_committed {
+            position["committed"] = true.into();
+        }
+        if let Some(moved) = &self.moved {
+            position["version"] = VERSION.into();
+            position["moved"] = moved.as_str().into();
         }
         position.to_string()
     }
@@ -123,6 +144,11 @@ impl Position {
     /// Returns whether the position is in this file, whatever its name is now.
     pub(crate) fn is_in(&self, file: &ObjectMeta) -> bool {
         self.file.as_ref().is_some_and(|it| it.etag.is_some() && *it == Version::of(file))
+    }
+
+    /// Returns whether the file that the position refers to had this size, if that is known.
+    pub(crate) fn has_size(&self, bytes: u64) -> bool {
+        self.file.as_ref().is_none_or(|file| file.bytes == bytes)
     }
 
     /// Fails if `found` is not the file that the position refers to. `name` is used in the message.
@@ -216,6 +242,8 @@ mod tests {
                 file,
                 is_closed: log.is_some(),
                 log,
+                is_committed: true,
+                moved: until.map(|_| "t/other".to_owned()),
             };
             assert_eq!(Position::parse(&position.print()).unwrap(), position);
         }
@@ -227,7 +255,7 @@ mod tests {
     #[test]
     fn a_position_of_a_newer_version_is_refused() {
         assert!(Position::parse(r#"{"version":1,"byte":1,"lines":2,"row":3}"#).is_ok());
-        let error = Position::parse(r#"{"version":2,"byte":1,"lines":2,"row":3}"#).unwrap_err();
-        assert!(error.to_string().contains("the position in a file: it has version 2"), "{error}");
+        let error = Position::parse(r#"{"version":3,"byte":1,"lines":2,"row":3}"#).unwrap_err();
+        assert!(error.to_string().contains("the position in a file: it has version 3"), "{error}");
     }
 }

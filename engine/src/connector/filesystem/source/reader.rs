@@ -64,6 +64,13 @@ impl OpenFile {
             let file = TextFile { origin: TextOrigin::File(root, meta), options: wanted.options };
             return Self::open_text(&file, folders, position, wanted).await.map(Some);
         }
+        if !wanted.options.added_columns.is_empty() {
+            let InFile::Rows(_) = wanted.predicates.in_file(&folders)? else { return Ok(None) };
+            let file =
+                ParquetFile::open_whole(Arc::clone(&root.store), meta.clone(), &name).await?;
+            let lacking = lacking_added(file.fields(), &folders, wanted)?;
+            folders.extend(lacking);
+        }
         let InFile::Rows(predicate) = wanted.predicates.in_file(&folders)? else { return Ok(None) };
         let (projection, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
         let store = Arc::clone(&root.store);
@@ -266,11 +273,29 @@ fn lacking(
                 "'{file}': there is no column '{name}' among {names}, and it is NOT NULL"
             )));
         }
-        let null = ScalarValue::try_from(field.data_type());
-        let null = null.map_err(|error| Error::compute("make a column of nulls", error))?;
-        Ok((name.clone(), null))
+        null_of(field)
     };
     declared.iter().filter(is_lacking).map(null).collect()
+}
+
+/// Returns a NULL for each column that ALTER TABLE added after a Parquet file was written.
+fn lacking_added(
+    stored: &Fields,
+    known: &[(String, ScalarValue)],
+    wanted: &ReadRequest<'_>,
+) -> Result<Vec<(String, ScalarValue)>> {
+    let is_lacking = |field: &&FieldRef| {
+        wanted.options.added_columns.contains(field.name())
+            && stored.find(field.name()).is_none()
+            && known.iter().all(|(name, _)| name != field.name())
+    };
+    wanted.table_schema.fields().iter().filter(is_lacking).map(null_of).collect()
+}
+
+fn null_of(field: &FieldRef) -> Result<(String, ScalarValue)> {
+    let null = ScalarValue::try_from(field.data_type());
+    let null = null.map_err(|error| Error::compute("make a column of nulls", error))?;
+    Ok((field.name().clone(), null))
 }
 
 /// The reader of a finished file, which need not exist any more.

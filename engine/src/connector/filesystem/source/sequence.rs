@@ -100,6 +100,19 @@ fn parse(position: &str) -> Result<Vec<Split>> {
     })
 }
 
+/// Returns the splits of single files and the placeholders, taking them out of any sequence.
+pub(super) fn files_of(splits: &[Split]) -> Result<Vec<SplitState>> {
+    let mut files = Vec::new();
+    for split in splits {
+        if split.id == ALL_FILES {
+            files.extend(parse(&split.position)?);
+        } else {
+            files.push(split.clone());
+        }
+    }
+    Ok(files.into_iter().map(SplitState::unread).collect())
+}
+
 struct SequenceReader {
     source: Arc<FilesystemSource>,
     /// The id of the file that is being read, and its reader.

@@ -5,3 +5,4 @@
 
 pub(crate) mod follow;
 pub(crate) mod monitor;
+pub(crate) mod undecided;

@@ -1,6 +1,8 @@
 //! Publishes the staged files of a checkpoint, atomically and exactly once.
 
 mod overwriting;
+mod rebase;
+mod roll_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,19 +10,20 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 
-use super::log::{CommitLog, LogEnd, Since, folders, pack};
-use super::record::{Author, Change, Commit, CommitTimes, TableFile};
+use super::log::{CommitLog, LogEnd, Since, first_commit};
+use super::log_files::pack;
+use super::record::{Author, Change, Commit, CommitTimes, folders};
 use crate::connector::filesystem::file_format::FileFormat;
 use crate::connector::filesystem::partition::commit::PartitionCommit;
 use crate::connector::filesystem::sink::name_limits::check_length;
 use crate::connector::filesystem::sink::writer::{Prepared, STAGING, Staged, join};
-use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{CommitId, Committable};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Generation, OperatorId, Result};
 
 /// How many files are moved at once.
-const MOVES_AT_ONCE: usize = 8;
+const MOVES_AT_ONCE: usize = 16;
 
 /// Performs the commits of one sink of a job.
 pub(crate) struct Committer<'a> {
@@ -72,13 +75,13 @@ impl Committer<'_> {
             }
             _ => self.look(id).await?,
         };
-        let added = staged.iter().map(|staged| &staged.file);
+        let added = staged.iter().map(|staged| staged.file.name.as_str());
         let added: BTreeSet<String> = folders(added).map(str::to_owned).collect();
         let attempt = staged.iter().filter_map(|staged| self.attempt_of(&staged.name, id)).min();
         let mut published = None;
         if !known.end.contains(&author) && (id.last || !staged.is_empty()) {
             if known.end.is_empty() {
-                known.end.publish(self.root, &self.first().await?).await?;
+                known.end.publish(self.root, &first_commit(self.root, self.now_ms).await?).await?;
             }
             if !staged.is_empty() {
                 let commit = self.put_in_place(author, Change::Append, staged, time).await?;
@@ -116,12 +119,10 @@ impl Committer<'_> {
         Ok(CommitterState { generation, end, partitions: known, attempt: None })
     }
 
-    /// Writes a pack if the published commit completes one. A failure does not affect the commit,
-    /// and the next pack covers what this one would have.
+    /// Writes a pack if the published commit completes one.
     async fn pack(&self, published: Option<u64>) {
-        let Some(number) = published else { return };
-        if let Err(error) = pack(self.root, number).await {
-            tracing::warn!(table = self.root.url(), %error, "could not compact the commit log");
+        if let Some(number) = published {
+            pack(self.root, number).await;
         }
     }
 
@@ -148,32 +149,6 @@ impl Committer<'_> {
         Ok((staged, time))
     }
 
-    /// Rolls back the files that the job published after the checkpoint that it is restored from.
-    pub(crate) async fn roll_back(&self, id: &CommitId) -> Result<()> {
-        let author = Author::new(id, self.sink);
-        let mut log = CommitLog::list(self.root, Since::Beginning).await?;
-        self.begin(&mut log).await?;
-        let published = log.publish(self.root, Commit::roll_back(author.clone())).await?;
-        self.delete(log.undone_by(&author)).await?;
-        self.pack(published).await;
-        Ok(())
-    }
-
-    async fn begin(&self, log: &mut CommitLog) -> Result<()> {
-        if log.is_empty() {
-            log.publish(self.root, self.first().await?).await?;
-        }
-        Ok(())
-    }
-
-    /// Builds the first commit, which adopts the files that are already in the directory.
-    async fn first(&self) -> Result<Commit> {
-        let all = self.root.list(&self.root.path).await?;
-        let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
-        let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
-        Ok(Commit::new(None, Change::Append, files.collect()))
-    }
-
     /// Moves staged files to their final names, and builds the commit that adds them.
     async fn put_in_place(
         &self,
@@ -189,7 +164,7 @@ impl Committer<'_> {
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
         let times = follows_time.then_some(CommitTimes { published_ms: self.now_ms, reached_ms });
-        Ok(Commit { times, ..Commit::new(Some(author), change, files) })
+        Ok(Commit { times, ..Commit::new(Some(author), change, files, self.now_ms) })
     }
 
     /// Writes the success file of each complete partition. It is rewritten if this commit adds rows

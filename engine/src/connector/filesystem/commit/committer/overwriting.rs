@@ -14,10 +14,12 @@ use object_store::{ObjectMeta, ObjectStoreExt as _};
 use serde_json::{Value, json};
 
 use super::{Committer, mark_in};
+use crate::connector::filesystem::commit::locations::unplaced;
 use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
 use crate::connector::filesystem::commit::overwrite::{Base, Overwrite};
 use crate::connector::filesystem::commit::ownership::{deletable, replaceable_files};
 use crate::connector::filesystem::commit::packs::FOLDER;
+use crate::connector::filesystem::commit::provenance;
 use crate::connector::filesystem::commit::record::{Author, Change, Commit};
 use crate::connector::filesystem::commit::version::check_version;
 use crate::connector::filesystem::sink::writer::{Staged, join};
@@ -106,12 +108,15 @@ impl Committer<'_> {
         let base = self.base(&id.job, started).await?;
         if log.is_empty() {
             replaceable_files(self.root, self.format).await?;
-            self.begin(log).await?;
+            log.begin(self.root, self.now_ms).await?;
         }
         let new_files = || staged.iter().map(|staged| staged.file.name.as_str());
         let (mut in_place, mut warning) = (None, None);
         while !log.end().contains(&author) && !log.end().has_later_overwrite(&author) {
-            let table = log.entries();
+            let Some((table, base)) = self.rebase(log, base.as_ref()).await? else {
+                log.refresh(self.root, Since::Beginning).await?;
+                continue;
+            };
             let replacement = match overwrite.replacement(&table, base.as_ref(), new_files()) {
                 Ok(replacement) => replacement,
                 Err(conflict) => {
@@ -142,11 +147,16 @@ impl Committer<'_> {
 
     async fn delete_replaced(&self, replaced: Vec<Entry<'_>>) -> Result<()> {
         let (mut adopted, mut names) = (Vec::new(), Vec::new());
+        let mut hidden = Vec::new();
         for entry in replaced {
+            if entry.rewritten.is_some() {
+                hidden.extend([unplaced(entry.name), provenance::name_of(entry.name)]);
+            }
             if entry.is_adopted { adopted.push(entry.name) } else { names.push(entry.name) }
         }
         names.extend(deletable(self.root, self.format, adopted).await?);
-        self.delete(names).await
+        self.delete(names).await?;
+        self.delete(hidden).await
     }
 
     /// Returns whether it is certain, without reading old commits, that neither this generation nor

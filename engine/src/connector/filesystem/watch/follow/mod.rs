@@ -25,8 +25,11 @@ use object_store::path::Path;
 
 pub(crate) use self::guard::GuardedPieces;
 use self::names::{generation, sequence_of};
-use super::monitor::{Poller, Shard, malformed_shard, sort_by_time, take_shards, version_of};
+use super::monitor::{
+    Poller, Shard, compacted, malformed_shard, sort_by_time, take_shards, version_of,
+};
 use crate::connector::filesystem::commit::log::CommitLog;
+use crate::connector::filesystem::commit::splice::is_compacted;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::tail::Tail;
@@ -349,6 +352,16 @@ impl Watch for LogFollower {
         self.lock().commits = commits;
         let mut listed = listed?;
         listed.retain(|file| self.is_own(&self.root.identity_of(file)));
+        // Only files that were there at the start are known not to repeat rows.
+        let is_new = |file: &&ObjectMeta| {
+            let logs = &self.lock().logs;
+            is_compacted(file.location.as_ref())
+                && !logs.is_empty()
+                && !logs.contains_key(&self.root.identity_of(file))
+        };
+        if let Some(file) = listed.iter().find(is_new) {
+            return Err(compacted(&self.root, file));
+        }
         sort_by_time(&mut listed);
         // A cut may end during this poll, after the search for the log's copy has skipped it.
         let being_cut = self.being_cut();

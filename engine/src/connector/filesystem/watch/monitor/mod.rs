@@ -1,20 +1,24 @@
 //! Polls a table for new files.
 
+mod commits;
 mod known_files;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 
-use self::known_files::KnownFiles;
-use crate::connector::filesystem::commit::log::CommitLog;
+use self::commits::Unread;
+pub(crate) use self::commits::{has_missed_removal, tracks_commits};
+use self::known_files::{Cursor, KnownFiles};
+use crate::connector::filesystem::commit::log::{CommitLog, Since};
+use crate::connector::filesystem::commit::splice::is_compacted;
 use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::table_root::TableRoot;
+use crate::connector::filesystem::table_root::{TableRoot, version_hash};
 use crate::connector::{Split, SplitState, Watch};
 use crate::hash::hash_bytes;
 use crate::time::{ClockRef, Instant, TimestampMs};
@@ -110,6 +114,11 @@ impl Poller {
         Self { clock, interval, last: Mutex::default() }
     }
 
+    /// Returns a poller with the same interval, whose first poll is due at once.
+    pub(crate) fn restarted(&self) -> Self {
+        Self::new(Arc::clone(&self.clock), self.interval)
+    }
+
     pub(crate) fn now(&self) -> Instant {
         self.clock.instant()
     }
@@ -134,7 +143,8 @@ impl Poller {
 /// Polls for new files.
 ///
 /// A file is read once it has been unchanged for an interval, so that it is not read while it is
-/// being copied. After that it may be renamed, but it must not change.
+/// being copied. After that it may be renamed, but it must not change. A table with a commit log
+/// is followed by its commits instead.
 pub(crate) struct DirectoryMonitor {
     root: TableRoot,
     poller: Poller,
@@ -148,6 +158,8 @@ struct State {
     seen: HashMap<u64, u64>,
     log: CommitLog,
     has_looked: bool,
+    /// How far the last poll has read the commit log, until its splits are added.
+    reached: Option<Cursor>,
 }
 
 impl std::fmt::Debug for DirectoryMonitor {
@@ -164,8 +176,13 @@ impl DirectoryMonitor {
         splits: &mut Vec<SplitState>,
     ) -> Result<Self> {
         let known = KnownFiles::restore(take_shards(splits))?;
-        let state =
-            State { known, seen: HashMap::new(), log: CommitLog::default(), has_looked: false };
+        let state = State {
+            known,
+            seen: HashMap::new(),
+            log: CommitLog::default(),
+            has_looked: false,
+            reached: None,
+        };
         Ok(Self { root, poller, state: Mutex::new(state) })
     }
 
@@ -194,9 +211,8 @@ impl DirectoryMonitor {
         let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
         let vanished = state.known.vanished(&seen);
         let mut found = Vec::new();
-        // Files that are committed are complete.
-        let are_committed = !state.log.is_empty();
-        for (index, file) in (0..).zip(files) {
+        let has_begun = state.has_looked || !state.known.is_empty();
+        for file in files {
             let (name, version) = (name_of(&file), version_hash(&file));
             let before = state.seen.get(&name);
             match state.known.is_unchanged(name, version) {
@@ -212,12 +228,15 @@ impl DirectoryMonitor {
                 state.known.insert(name, version);
                 continue;
             }
-            let is_complete =
-                are_committed || self.is_complete(&file, before == Some(&version), now);
-            if state.known.is_own(name, version) && is_complete && file.size > 0 {
-                let rank =
-                    if are_committed { index } else { file.last_modified.timestamp_micros() };
-                found.push((rank, file));
+            let is_own = state.known.is_own(name, version);
+            if is_own && has_begun && before.is_none() && is_compacted(file.location.as_ref()) {
+                return Err(compacted(&self.root, &file));
+            }
+            // A compacted file is complete when it appears.
+            let is_complete = is_compacted(file.location.as_ref())
+                || self.is_complete(&file, before == Some(&version), now);
+            if is_own && is_complete && file.size > 0 {
+                found.push((file.last_modified.timestamp_micros(), file));
             }
         }
         // An empty directory may be an unavailable mount.
@@ -229,6 +248,22 @@ impl DirectoryMonitor {
         state.seen = seen;
         state.has_looked = true;
         Ok(found)
+    }
+
+    /// Reads the new commits, if the table has a log, or else lists the table's files.
+    async fn list(&self, log: &mut CommitLog) -> Result<Vec<ObjectMeta>> {
+        if !log.is_empty() {
+            log.refresh(&self.root, Since::LastOverwrite).await?;
+        }
+        if log.is_empty() { self.root.files_so_far(log).await } else { Ok(Vec::new()) }
+    }
+
+    /// Returns the splits of the rows that were committed since the last poll.
+    async fn committed(&self, log: &mut CommitLog) -> Result<Vec<Split>> {
+        let known = self.lock().known.clone();
+        let (splits, reached) = Unread::new(&self.root, &known).find(log).await?;
+        self.lock().reached = Some(reached);
+        Ok(splits)
     }
 
     /// Returns whether a file has been unchanged for long enough to be read.
@@ -251,6 +286,16 @@ impl DirectoryMonitor {
     }
 }
 
+/// Returns the error for a compacted file that appears to a job which does not track commits.
+pub(crate) fn compacted(root: &TableRoot, file: &ObjectMeta) -> Error {
+    Error::Invalid(format!(
+        "file '{}' was made by a compaction and may repeat rows that the job has read: read the \
+         table's own directory with 'source.monitor-interval', or write the table with \
+         'auto-compaction' = 'false'",
+        root.display(&file.location)
+    ))
+}
+
 fn temporary_suffix(path: &str) -> Option<&'static str> {
     let suffix = &path[path.rfind('.')?..];
     TEMPORARY_SUFFIXES.into_iter().find(|it| it.eq_ignore_ascii_case(suffix))
@@ -264,14 +309,6 @@ pub(crate) fn sort_by_time(files: &mut [ObjectMeta]) {
     });
 }
 
-/// Returns a hash that changes with a file's content. A local file keeps it when it is renamed.
-fn version_hash(file: &ObjectMeta) -> u64 {
-    match &file.e_tag {
-        Some(etag) => hash_bytes(etag.as_bytes()),
-        None => hash_bytes(format!("{} {}", file.size, file.last_modified).as_bytes()),
-    }
-}
-
 /// Returns the lower half of [`version_hash`].
 pub(crate) fn version_of(file: &ObjectMeta) -> u32 {
     version_hash(file) as u32
@@ -282,9 +319,20 @@ impl Watch for DirectoryMonitor {
     async fn look(&self) -> Result<Vec<Split>> {
         let now = self.poller.next().await;
         let mut log = std::mem::take(&mut self.lock().log);
-        let files = self.root.files_so_far(&mut log).await;
-        self.lock().log = log;
-        let mut found = self.sort_out(files?, now)?;
+        let mut files = self.list(&mut log).await?;
+        if !log.is_empty() {
+            let found = self.committed(&mut log).await;
+            self.lock().log = log;
+            return found;
+        }
+        if self.lock().known.has_cursor() {
+            // The table is being deleted, and its log has gone before these files.
+            let is_part = |file: &ObjectMeta| {
+                file.location.filename().is_some_and(|it| it.starts_with("part-"))
+            };
+            files.retain(|file| !is_part(file) && !is_compacted(file.location.as_ref()));
+        }
+        let mut found = self.sort_out(files, now)?;
         found.sort_unstable_by(|one, other| {
             (one.0, &one.1.location).cmp(&(other.0, &other.1.location))
         });
@@ -297,6 +345,10 @@ impl Watch for DirectoryMonitor {
 
     fn add(&self, found: &[Split]) {
         let state = &mut *self.lock();
+        if let Some(reached) = state.reached.take() {
+            state.seen.clear();
+            return state.known.advance(&reached);
+        }
         for split in found {
             let name = hash_bytes(split.id.as_bytes());
             if let Some(version) = state.seen.get(&name) {

@@ -251,9 +251,9 @@ async fn a_list_of_version_1_is_resumed_and_a_newer_one_is_refused() {
     assert_eq!(watched.watch.splits(), old);
     assert_eq!(watched.look().await, ["b"]);
 
-    let newer = Split { position: r#"{"version":3}"#.to_owned(), ..shard(0) };
+    let newer = Split { position: r#"{"version":4}"#.to_owned(), ..shard(0) };
     let poller = Poller::new(watched.clock, SECOND);
     let error =
         DirectoryMonitor::new(root, poller, &mut vec![SplitState::unread(newer)]).unwrap_err();
-    assert!(error.to_string().contains("the list of monitored files: it has version 3"), "{error}");
+    assert!(error.to_string().contains("the list of monitored files: it has version 4"), "{error}");
 }

@@ -1,0 +1,91 @@
+//! Copies the rows of Parquet files, which may have different columns.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
+
+use super::{Opened, Upload};
+use crate::format::{Compression, CsvStyle, Encoder, Format, ParquetFile};
+use crate::{Error, Result};
+
+/// Returns the columns that a file stores.
+pub(crate) async fn columns(file: &Opened) -> Result<Fields> {
+    Ok(open(file).await?.fields().clone())
+}
+
+async fn open(file: &Opened) -> Result<ParquetFile> {
+    ParquetFile::open_whole(Arc::clone(&file.root.store), file.meta.clone(), &file.name()).await
+}
+
+/// Returns the columns of both files, or `None` if they disagree about a type. A column that one
+/// of them lacks is nullable.
+pub(crate) fn union(one: &Fields, other: &Fields) -> Option<Fields> {
+    let nullable = |field: &FieldRef| Arc::new(field.as_ref().clone().with_nullable(true));
+    let merged = |field: &FieldRef| match other.find(field.name()) {
+        Some((_, same)) if same.data_type() != field.data_type() => None,
+        Some((_, same)) if !same.is_nullable() => Some(Arc::clone(field)),
+        _ => Some(nullable(field)),
+    };
+    let added = other.iter().filter(|field| one.find(field.name()).is_none());
+    one.iter().map(merged).chain(added.map(|field| Some(nullable(field)))).collect()
+}
+
+/// Writes a Parquet file with all columns of its inputs.
+pub(super) struct ParquetCopy {
+    schema: SchemaRef,
+    encoder: Encoder,
+}
+
+impl ParquetCopy {
+    pub(super) async fn new(files: &[Opened]) -> Result<Self> {
+        let mut all: Option<Fields> = None;
+        for file in files {
+            let own = columns(file).await?;
+            all = Some(union(all.as_ref().unwrap_or(&own), &own).ok_or_else(|| file.changed())?);
+        }
+        let schema = Arc::new(Schema::new(all.unwrap_or_default()));
+        let encoder =
+            Encoder::new(Format::Parquet, &CsvStyle::default(), Compression::None, &schema)?;
+        Ok(Self { schema, encoder })
+    }
+
+    /// Copies ranges of rows, and returns the rows of each. Parquet has no lines.
+    pub(super) async fn copy(
+        &mut self,
+        file: &Opened,
+        ranges: &[Range<u64>],
+        upload: &mut Upload,
+    ) -> Result<Vec<(u64, u64)>> {
+        let file = Arc::new(open(file).await?);
+        let mut copied = Vec::new();
+        for range in ranges {
+            let (mut reader, mut count) = (Arc::clone(&file).rows(range.clone())?, 0);
+            while let Some(rows) = reader.read().await? {
+                count += rows.num_rows() as u64;
+                let rows = self.widened(&rows)?;
+                upload.put(self.encoder.encode(&rows)?).await?;
+                tokio::task::coop::consume_budget().await;
+            }
+            copied.push((count, 0));
+        }
+        Ok(copied)
+    }
+
+    /// Fills the columns that the rows lack with NULL.
+    fn widened(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+        let column = |field: &FieldRef| {
+            let nulls = || new_null_array(field.data_type(), rows.num_rows());
+            rows.column_by_name(field.name()).map_or_else(nulls, Arc::clone)
+        };
+        let columns = self.schema.fields().iter().map(column).collect();
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
+        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+            .map_err(|error| Error::compute("compact the rows of a file", error))
+    }
+
+    pub(super) fn finish(self) -> Result<Vec<u8>> {
+        self.encoder.finish()
+    }
+}
