@@ -211,6 +211,7 @@ impl Provenance {
             commits: (commits().min()?, commits().max()?),
             times: times().min().zip(times().max()),
             level,
+            runs: self.runs.len() as u64,
             folded: None,
         })
     }

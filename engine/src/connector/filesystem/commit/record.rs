@@ -66,6 +66,9 @@ pub(crate) struct Rewritten {
     pub(crate) times: Option<(TimestampMs, TimestampMs)>,
     /// How many times its rows have been compacted, at most.
     pub(crate) level: u32,
+    /// The number of runs in its provenance.
+    #[serde(default)]
+    pub(crate) runs: u64,
     /// Set if upserts were folded into the file, which then has no provenance: the authors of the
     /// folded commits, with the lowest and the highest checkpoint of each generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -74,6 +74,7 @@ impl Edit {
             ),
             times: times.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1))),
             level: 1,
+            runs: 0,
             folded: Some(Author::extremes(authors)),
         };
         let names = inputs.iter().map(|entry| entry.name.to_owned()).collect();

@@ -15,6 +15,8 @@ const TIER_FILES: usize = 10;
 const LEVEL_MAX: u32 = 5;
 /// The maximum number of files in one merge.
 const INPUTS_MAX: usize = 2000;
+/// The maximum number of runs in a file. Its provenance is held in memory while it is written.
+const RUNS_MAX: u64 = 250_000;
 
 /// When files are merged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,12 +86,14 @@ impl Limits {
     /// Returns how many of the first files fit into one. It is at least 1.
     fn fitting(&self, files: &[Entry<'_>]) -> usize {
         let span_ms = self.span.map_or(u128::MAX, |span| span.as_millis());
-        let (mut bytes, mut oldest, mut newest) = (0, i64::MAX, i64::MIN);
+        let (mut bytes, mut runs, mut oldest, mut newest) = (0, 0, i64::MAX, i64::MIN);
         let fits = |entry: &&Entry<'_>| {
             bytes += entry.bytes;
-            let Some(times) = entry.times else { return bytes <= self.file_bytes };
+            runs += entry.rewritten.map_or(1, |it| it.runs);
+            let has_room = bytes <= self.file_bytes && runs <= RUNS_MAX;
+            let Some(times) = entry.times else { return has_room };
             (oldest, newest) = (oldest.min(times.0), newest.max(times.1));
-            bytes <= self.file_bytes && u128::from(newest.abs_diff(oldest)) <= span_ms
+            has_room && u128::from(newest.abs_diff(oldest)) <= span_ms
         };
         files.iter().take(INPUTS_MAX).take_while(fits).count().max(1)
     }

@@ -9,6 +9,7 @@ pub(crate) mod text;
 use std::ops::Range;
 use std::sync::Arc;
 
+use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectMeta;
 use object_store::buffered::BufWriter;
 use tokio::io::AsyncWriteExt as _;
@@ -28,6 +29,8 @@ use crate::{Error, Result};
 const UPLOAD_BYTES: usize = 8 << 20;
 /// How many parts are uploaded at once.
 const UPLOADS_AT_ONCE: usize = 2;
+/// How many files are opened at once.
+const OPENS_AT_ONCE: usize = 8;
 
 /// A file to copy from. It must have been written by a sink or by [`splice`].
 pub(crate) struct Input<'a> {
@@ -138,9 +141,11 @@ pub(crate) async fn splice(
     let (first, header) = inputs.first().map(|it| (it.entry, it.header)).ok_or_else(nothing)?;
     let (id, extensions) = (uuid::Uuid::new_v4().simple(), extensions(first.name));
     let name = in_folder(first.folder(), &format!("compacted-{id}{extensions}"));
+    let opens: Vec<_> = inputs.iter().map(|input| Opened::new(root, input.entry.name)).collect();
+    let opened: Vec<_> = futures::stream::iter(opens).buffered(OPENS_AT_ONCE).try_collect().await?;
     let mut files = Vec::new();
-    for input in &inputs {
-        match Opened::new(root, input.entry.name).await? {
+    for (input, file) in inputs.iter().zip(opened) {
+        match file {
             Some(file) if file.meta.size == input.entry.bytes => files.push(file),
             Some(file) => return Err(file.changed()),
             None => return Ok(Err(input.entry.name.to_owned())),

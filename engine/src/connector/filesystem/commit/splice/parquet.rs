@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
+use futures::{StreamExt, TryStreamExt};
 
-use super::{Opened, Upload};
+use super::{OPENS_AT_ONCE, Opened, Upload};
 use crate::format::{Compression, CsvStyle, Encoder, Format, ParquetFile};
 use crate::{Error, Result};
 
@@ -41,8 +42,10 @@ pub(super) struct ParquetCopy {
 impl ParquetCopy {
     pub(super) async fn new(files: &[Opened]) -> Result<Self> {
         let mut all: Option<Fields> = None;
-        for file in files {
-            let own = columns(file).await?;
+        let reads: Vec<_> = files.iter().map(columns).collect();
+        let read: Vec<_> =
+            futures::stream::iter(reads).buffered(OPENS_AT_ONCE).try_collect().await?;
+        for (file, own) in files.iter().zip(read) {
             all = Some(union(all.as_ref().unwrap_or(&own), &own).ok_or_else(|| file.changed())?);
         }
         let schema = Arc::new(Schema::new(all.unwrap_or_default()));
