@@ -66,6 +66,15 @@ impl Part {
         self.content.waiting_bytes as u64 + self.encoder.held_bytes()
     }
 
+    /// Returns whether the file has about `bytes` or more. The encoder is flushed to find out if
+    /// what it holds could make the difference.
+    pub(crate) fn is_about(&mut self, bytes: u64) -> Result<bool> {
+        if self.bytes() + self.encoder.held_bytes() >= bytes {
+            self.content.push(self.encoder.flush()?);
+        }
+        Ok(self.bytes() >= bytes - bytes / 8)
+    }
+
     /// Queues spooled rows for encoding, and returns the total size of the queue.
     pub(crate) fn defer(&mut self, rows: Extent) -> u64 {
         self.deferred.push(rows);

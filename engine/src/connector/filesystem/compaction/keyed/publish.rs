@@ -1,0 +1,174 @@
+//! Runs the folds that a table needs, and commits them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::base::Target;
+use super::fold::Fold;
+use super::plan::{base_files, expired, folds, has_enough_deltas, has_only_deletions};
+use super::table::KeyedTable;
+use crate::Result;
+use crate::connector::filesystem::commit::log::Entry;
+use crate::connector::filesystem::commit::packs::FOLDER;
+use crate::connector::filesystem::commit::record::Author;
+use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
+use crate::connector::filesystem::horizons::{Fate, Horizons};
+use crate::connector::filesystem::sink::writer::join;
+
+/// How much memory a fold uses to sort deltas.
+const SORT_BYTES: usize = 64 << 20;
+/// How long after its last record an overwrite counts as running.
+const OVERWRITE_MS: i64 = 60 * 60 * 1000;
+
+/// How a table is folded.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FoldRequest {
+    /// `compaction.file-size`.
+    pub(crate) file_bytes: u64,
+    /// `compaction.grace-period`.
+    pub(crate) grace: Duration,
+    /// Whether all deltas are folded, however small they are.
+    pub(crate) is_now: bool,
+}
+
+/// The files of a fold, and what its commit needs to know about them.
+struct Planned {
+    folder: String,
+    names: Vec<String>,
+    base_files: usize,
+    is_first: bool,
+    authors: Vec<Author>,
+}
+
+impl KeyedTable {
+    /// Folds the partitions that are due, and removes expired deletion files. Returns the numbers
+    /// of replaced and of new files.
+    pub(crate) async fn fold(
+        &self,
+        snapshot: &mut Snapshot,
+        request: FoldRequest,
+    ) -> Result<(usize, usize)> {
+        let (mut replaced, mut added) = (0, 0);
+        let root = snapshot.root().clone();
+        for Planned { folder, names, base_files, is_first, authors } in
+            self.plan(snapshot, request.is_now).await?
+        {
+            if self.is_being_overwritten(snapshot).await? {
+                return Ok((replaced, added));
+            }
+            let file_bytes = request.file_bytes;
+            let target = Target { table: self, root: &root, folder: &folder, file_bytes };
+            let fold =
+                Fold { target, inputs: &names, base_files, is_first, memory_bytes: SORT_BYTES };
+            let Some(inputs) = entries_named(snapshot, &names) else { continue };
+            let files = match fold.run().await {
+                Ok(Some(files)) => files,
+                Ok(None) => continue,
+                Err(error) if request.is_now => return Err(error),
+                // The deltas can still be concatenated, and other partitions folded.
+                Err(error) => {
+                    tracing::warn!(table = root.url(), folder, %error, "could not fold upserts");
+                    continue;
+                }
+            };
+            let count = files.len();
+            let edit = Edit::fold(&inputs, files, authors, None);
+            if snapshot.publish(edit, self.context.clock.now_ms()).await? {
+                (replaced, added) = (replaced + names.len(), added + count);
+            }
+        }
+        self.remove_deletions(snapshot, request).await?;
+        Ok((replaced, added))
+    }
+
+    async fn plan(&self, snapshot: &Snapshot, is_now: bool) -> Result<Vec<Planned>> {
+        let mut partitions = partitions(snapshot);
+        if !partitions.keys().all(|folder| self.is_own_folder(folder)) {
+            return Ok(Vec::new());
+        }
+        partitions.retain(|_, files| {
+            files.retain(|file| !has_only_deletions(file));
+            if is_now { base_files(files) < files.len() } else { has_enough_deltas(files) }
+        });
+        if partitions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (horizons, mut planned) = (Horizons::read(snapshot.root()).await?, Vec::new());
+        for (folder, files) in partitions {
+            let (mut authors, mut fates) = (Vec::new(), Vec::new());
+            for file in &files {
+                let own = snapshot.authors(file).await?;
+                fates.push(fate(file, &own, &horizons, snapshot));
+                authors.push(own);
+            }
+            for range in folds(&files, &fates, is_now) {
+                let files = &files[range.clone()];
+                let mut names: Vec<_> = files.iter().map(|it| it.name.to_owned()).collect();
+                let (base_files, is_first) = (base_files(files), range.start == 0);
+                names[..base_files].sort_unstable();
+                let (folder, authors) = (folder.to_owned(), authors[range].concat());
+                planned.push(Planned { folder, names, base_files, is_first, authors });
+            }
+        }
+        Ok(planned)
+    }
+
+    async fn remove_deletions(&self, snapshot: &mut Snapshot, request: FoldRequest) -> Result<()> {
+        let now_ms = self.context.clock.now_ms();
+        let grace_ms = i64::try_from(request.grace.as_millis()).unwrap_or(i64::MAX);
+        let mut files = Vec::new();
+        for partition in partitions(snapshot).values() {
+            files.extend(expired(partition, now_ms.saturating_sub(grace_ms), request.is_now));
+        }
+        let Some(last) = files.iter().map(|file| file.last_commit).max() else { return Ok(()) };
+        if !self.is_being_overwritten(snapshot).await? {
+            let edit = Edit::fold(&files, Vec::new(), Vec::new(), Some(last));
+            snapshot.publish(edit, now_ms).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether an INSERT OVERWRITE is running. It could not tell the rows that it replaces
+    /// from later ones in a new base file, and would fail.
+    async fn is_being_overwritten(&self, snapshot: &Snapshot) -> Result<bool> {
+        let root = snapshot.root();
+        let records = root.list(&join(&root.path, &format!("{FOLDER}/_held"))?).await?;
+        let cutoff_ms = self.context.clock.now_ms().saturating_sub(OVERWRITE_MS);
+        Ok(records.values().any(|record| record.last_modified.timestamp_millis() > cutoff_ms))
+    }
+}
+
+/// Returns the files of each partition, in the order of their changes.
+fn partitions(snapshot: &Snapshot) -> BTreeMap<&str, Vec<Entry<'_>>> {
+    let mut partitions: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for entry in snapshot.entries() {
+        partitions.entry(entry.folder()).or_default().push(entry);
+    }
+    partitions
+}
+
+/// Returns the entries of files, or `None` if one has left the table.
+fn entries_named<'a>(snapshot: &'a Snapshot, names: &[String]) -> Option<Vec<Entry<'a>>> {
+    let all: BTreeMap<_, _> = snapshot.entries().into_iter().map(|it| (it.name, it)).collect();
+    names.iter().map(|name| all.get(name.as_str()).copied()).collect()
+}
+
+/// Returns the fate that all commits of a file share. Files of other programs have none.
+fn fate(
+    file: &Entry<'_>,
+    authors: &[Author],
+    horizons: &Horizons,
+    snapshot: &Snapshot,
+) -> Option<Fate> {
+    // Release 0.1.0 stored neither horizons nor times, and retained two checkpoints.
+    let may_be_undone = |author: &Author| {
+        let last = || snapshot.last_epoch(&author.job, &author.sink);
+        !horizons.knows(author) && author.epoch > 1 && last() <= Some(author.epoch + 1)
+    };
+    if file.is_adopted || (file.times.is_none() && authors.iter().any(may_be_undone)) {
+        return None;
+    }
+    let mut fates = authors.iter().map(|author| horizons.fate(Some(author)));
+    let first = fates.next()?;
+    fates.all(|fate| fate == first).then_some(first)
+}

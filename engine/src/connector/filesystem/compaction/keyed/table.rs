@@ -1,0 +1,86 @@
+//! The definition of an upsert table, as a fold needs it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, FieldRef, SchemaRef};
+use arrow::row::{RowConverter, SortField};
+
+use crate::connector::ConnectorContext;
+use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::partition::partitioner::partition_folder;
+use crate::connector::filesystem::partition::values;
+use crate::connector::options::has_order_columns;
+use crate::format::parse_value;
+use crate::function::holds_floats;
+use crate::graph::{SinkSpec, SinkTarget};
+
+/// An upsert table whose changes can be folded.
+#[derive(Debug)]
+pub(crate) struct KeyedTable {
+    pub(super) options: Options,
+    /// The options with which its files are read as plain lines, once, and without skipping any.
+    pub(super) reading: BTreeMap<String, String>,
+    /// The row kind, followed by the table's columns.
+    pub(super) lines: SchemaRef,
+    /// The columns of `lines` that the files hold.
+    pub(super) stored: SchemaRef,
+    /// The indices of the key columns in `stored`. The others are partition columns.
+    pub(super) key: Vec<usize>,
+    partition_by: Vec<FieldRef>,
+    pub(super) context: ConnectorContext,
+}
+
+impl KeyedTable {
+    /// Returns `None` unless a sink writes an upsert table as CSV, JSON or Parquet. A key with
+    /// floating-point numbers is not folded either: whether -0.0 is 0.0 depends on the reader.
+    pub(crate) fn of(spec: &SinkSpec, context: &ConnectorContext) -> Option<Self> {
+        let SinkTarget::Connector { options, partition_by, primary_key, .. } = &spec.target else {
+            return None;
+        };
+        let (parsed, fields) = (Options::parse(options).ok()?, spec.schema.fields());
+        let is_ordered = |column: &usize| {
+            fields.get(*column).map(|field| field.data_type()).is_some_and(|it| {
+                !holds_floats(it) && RowConverter::supports_fields(&[SortField::new(it.clone())])
+            })
+        };
+        let can_fold = has_order_columns(options)
+            && parsed.format.messages().is_none()
+            && fields.first()?.data_type() == &DataType::Utf8View
+            && !primary_key.is_empty()
+            && primary_key.iter().all(is_ordered)
+            && partition_by.iter().all(|column| primary_key.contains(column));
+        if !can_fold {
+            return None;
+        }
+        let stored: Vec<_> = (0..fields.len()).filter(|it| !partition_by.contains(it)).collect();
+        let place = |column: &usize| stored.iter().position(|it| it == column);
+        let mut reading = options.clone();
+        reading.retain(|key, _| {
+            !["changelog.", "source.", "dead-letter."].iter().any(|it| key.starts_with(it))
+                && key != "on-error"
+                && !key.ends_with(".ignore-parse-errors")
+        });
+        Some(Self {
+            options: parsed,
+            reading,
+            lines: Arc::clone(&spec.schema),
+            stored: Arc::new(spec.schema.project(&stored).ok()?),
+            key: primary_key.iter().filter_map(place).collect(),
+            partition_by: partition_by.iter().map(|it| Arc::clone(&fields[*it])).collect(),
+            context: context.clone(),
+        })
+    }
+
+    /// Returns whether a folder is named as this table's writers name it. If all are, then all
+    /// changes of a key are in one folder.
+    pub(super) fn is_own_folder(&self, folder: &str) -> bool {
+        let file = format!("{folder}/");
+        let mut found = values(&file);
+        let respelled = self.partition_by.iter().map(|column| {
+            let value = parse_value(column.data_type(), found.next()?.1.as_deref())?;
+            partition_folder(column.name(), &value).ok()
+        });
+        respelled.collect::<Option<Vec<_>>>().is_some_and(|parts| parts.join("/") == folder)
+    }
+}
