@@ -152,6 +152,15 @@ pub trait Source: Debug + Send + Sync {
     /// `Storage` if the split cannot be read, and `Restore` if its position is invalid.
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>>;
 
+    /// Checks that the unfinished splits of a checkpoint can still be read. This is called before a
+    /// job is restored to a checkpoint that the user has chosen.
+    ///
+    /// # Errors
+    /// `Restore` if their data has been removed; `Storage`.
+    async fn check_restore(&self, _splits: &[Split]) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns the source as [`Divisible`] if several readers can share a split.
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
         None

@@ -1,6 +1,7 @@
 //! Performs the effects of a [`JobManager`], and feeds their outcomes back to it.
 //!
 //! - `preparation`, `adoption`: find where a job starts, or take over its running tasks
+//! - `removed_data`: refuses a restore that needs rows which have left their table
 //! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
 //! - `worker_channel`: sends the commands for one worker in order
 //! - `store_effects`: writes manifests and `head`
@@ -15,6 +16,7 @@ pub mod attempts;
 mod committer;
 mod outboxes;
 mod preparation;
+mod removed_data;
 mod sources;
 mod status;
 mod store_effects;

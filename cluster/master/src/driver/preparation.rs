@@ -79,6 +79,9 @@ impl Preparation {
             None => Some(self.beginning().await?),
             Some(_) => None,
         };
+        if let Some(savepoint) = fresh.as_ref().and_then(|start| start.restored.as_ref()) {
+            self.runner.check_sources(&self.graph, savepoint).await?;
+        }
         let (held, restored) = self.claim().await?;
         let start = match fresh.or(restored.map(from_checkpoint)) {
             Some(start) => start,
@@ -133,7 +136,10 @@ impl Preparation {
     async fn check_tables(&self) -> Result<()> {
         let Some(RestorePoint::Epoch(epoch)) = self.config.restore else { return Ok(()) };
         let Some(held) = self.store.head().await? else { return Ok(()) };
-        self.runner.check_tables(&self.graph, &held.head.writes_as(&self.config.job), epoch).await
+        let manifest = self.store.manifest(&self.store.find(epoch).await?).await?;
+        self.runner
+            .check_tables(&self.graph, &held.head.writes_as(&self.config.job), &manifest)
+            .await
     }
 
     /// Checks that the job may write to its sinks that have an outbox.

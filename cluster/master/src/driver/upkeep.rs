@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::ClockRef;
+use rainstorm_engine::connector::Committable;
 use rainstorm_engine::connector::maintenance::{Horizon, Upkeep};
-use rainstorm_engine::connector::{self, Committable};
 use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::{Epoch, Error, JobId, OperatorId, Result};
 use rainstorm_jobs::Head;
@@ -17,7 +17,6 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::JobRunner;
 use super::committer::{Committer, tables};
 use crate::registry::job::Job;
 
@@ -27,24 +26,6 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// How long a stopped job waits for its tables to store its horizon.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
-
-impl JobRunner {
-    /// Checks that a job's tables still have what it had written at a checkpoint. `job` is the name
-    /// under which it writes.
-    ///
-    /// # Errors
-    /// `Restore` if rows have been removed since; `Storage`.
-    pub async fn check_tables(&self, graph: &JobGraph, job: &JobId, epoch: Epoch) -> Result<()> {
-        for spec in tables(graph) {
-            // The tasks report a sink that cannot be created.
-            let sink = connector::sink(spec, &self.connectors).ok();
-            if let Some(upkeep) = sink.and_then(|sink| sink.upkeep()) {
-                upkeep.check_restore(job, epoch).await?;
-            }
-        }
-        Ok(())
-    }
-}
 
 /// Returns the horizon of a job. A job without a name cannot be restored to an older checkpoint.
 pub(super) fn horizon_of(head: &Head, job: &JobId, is_named: bool) -> Horizon {
