@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 use datafusion::logical_expr::Expr;
 
 use super::file_format::FileFormat;
+use super::maintenance::Settings;
 use super::partition::commit::{PREFIXES, PartitionCommit};
-use super::retention::Retention;
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
 use super::{FilesystemSink, FilesystemSource};
@@ -197,10 +197,8 @@ impl Connector for Filesystem {
         let spec = table.source_spec(self.name());
         let source = FilesystemSource::from_spec(&spec, &ConnectorContext::for_planning())?;
         source.check_decoder(&table.partition_by)?;
-        if let Some(retention) = Retention::parse(&table.options)? {
-            let name = |index: &usize| table.table_schema.field(*index).name().as_str();
-            retention.check(&table.partition_by.iter().map(name).collect::<Vec<_>>())?;
-        }
+        let name = |index: &usize| table.table_schema.field(*index).name().as_str();
+        Settings::check(&table.options, &table.partition_by.iter().map(name).collect::<Vec<_>>())?;
         let (source_mode, sink_mode) = if source.has_changes() {
             (SourceMode::Changelog, SinkMode::Changelog)
         } else {

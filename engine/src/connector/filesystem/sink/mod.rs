@@ -22,9 +22,11 @@ use self::writer::{Names, STAGING, TableWriter};
 use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
 use super::commit::overwrite::{Base, Overwrite};
+use super::maintenance::Maintainer;
 use super::options::Options;
 use super::partition::commit::Trigger;
 use super::table_root::TableRoot;
+use crate::connector::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::connector::options::has_order_columns;
 use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
 use crate::format::{Format, check_type};
@@ -46,6 +48,7 @@ pub struct FilesystemSink {
     /// The state cached by the last commit.
     known: Mutex<Option<CommitterState>>,
     warnings: Mutex<Vec<String>>,
+    maintainer: Arc<Maintainer>,
 }
 
 impl FilesystemSink {
@@ -103,6 +106,7 @@ impl FilesystemSink {
             context: context.clone(),
             known: Mutex::default(),
             warnings: Mutex::default(),
+            maintainer: Arc::new(Maintainer::new(spec, context)?),
         })
     }
 
@@ -207,6 +211,14 @@ impl Sink for FilesystemSink {
         let before = known.take();
         *known = Some(committer.commit(before, id, committables).await?);
         Ok(())
+    }
+
+    fn upkeep(&self) -> Option<Arc<dyn Upkeep>> {
+        Some(Arc::<Maintainer>::clone(&self.maintainer))
+    }
+
+    async fn maintain(&self, operation: &Maintenance) -> Result<Outcome> {
+        self.maintainer.execute(operation).await
     }
 
     async fn take_warnings(&self) -> Vec<String> {
