@@ -220,7 +220,7 @@ impl FilesystemSource {
     ///
     /// # Errors
     /// `Restore` if a removal has taken some of them, and `Storage`.
-    pub(crate) async fn check_restore(&self, splits: &[Split]) -> Result<()> {
+    async fn check_unread(&self, splits: &[Split]) -> Result<()> {
         if self.input.is_some() {
             return Ok(());
         }
@@ -342,6 +342,10 @@ impl Source for FilesystemSource {
             Some(file) => Box::new(FileReader::new(file, position, self.limit)?),
             None => Box::new(EndedReader(Position { ended: true, ..position })),
         })
+    }
+
+    async fn check_restore(&self, splits: &[Split]) -> Result<()> {
+        self.check_unread(splits).await
     }
 
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {

@@ -55,6 +55,10 @@ impl Source for FileSequence {
         Ok(vec![Split { id: ALL_FILES.to_owned(), position: print(&entries) }])
     }
 
+    async fn check_restore(&self, splits: &[Split]) -> Result<()> {
+        self.0.check_restore(splits).await
+    }
+
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         let mut files: Vec<_> =
             parse(&split.position)?.into_iter().map(SplitState::unread).collect();
