@@ -95,7 +95,7 @@ impl ScriptRun {
             if let Some(checkpoint) = self.checkpoint_at(number, point).await? {
                 // A resumed job may run with its stored graph, so it is checked when it starts.
                 if !self.is_resumed {
-                    self.check_fit(number, plans[number - 1], &checkpoint).await?;
+                    self.check_fit(number, plans[number - 1], point, &checkpoint).await?;
                 }
                 self.restored.insert(number, checkpoint);
             }
@@ -138,11 +138,13 @@ impl ScriptRun {
         )))
     }
 
-    /// Refuses a checkpoint that does not fit the step's job.
+    /// Refuses a checkpoint that does not fit the step's job, or a chosen one whose rows have been
+    /// removed from a table.
     async fn check_fit(
         &self,
         number: usize,
         plan: &JobPlan,
+        point: RestorePoint,
         checkpoint: &CheckpointRef,
     ) -> Result<(), Error> {
         let store = self.checkpoints(number);
@@ -150,7 +152,12 @@ impl ScriptRun {
         let manifest = store.manifest(checkpoint).await?;
         let graph = restore::with_stored_ids(&plan.graph, &manifest);
         restore::check_semantics(&graph, self.semantics[number - 1], &manifest)?;
-        restore::check(&graph, &held.head, &manifest)
+        restore::check(&graph, &held.head, &manifest)?;
+        if point == RestorePoint::Latest {
+            return Ok(());
+        }
+        let job = held.head.writes_as(&self.job_ids[number - 1]);
+        self.scripts.runner.check_tables(&graph, &job, &manifest).await
     }
 
     /// Refuses a savepoint that does not fit. Returns its number if the job restores it like one of
