@@ -71,6 +71,10 @@ impl KeyedTable {
                     continue;
                 }
             };
+            if self.is_being_overwritten(snapshot).await? {
+                // It started during the fold. The sweep deletes the new files.
+                return Ok((replaced, added));
+            }
             let count = files.len();
             let edit = Edit::fold(&inputs, files, authors, None);
             if snapshot.publish(edit, self.context.clock.now_ms()).await? {
