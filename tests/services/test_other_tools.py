@@ -78,12 +78,12 @@ def test_pyarrow_filters_strings_also_nested(rainstorm: Rainstorm) -> None:
 @pytest.mark.parametrize("kind", ["parquet", "csv", "json"])
 def test_globs_do_not_match_staged_files(rainstorm: Rainstorm, kind: str) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
-    create = table("t", "(n BIGINT)", path, ", 'sink.rolling-policy.file-size' = '1 b'", kind)
+    rolling = ", 'sink.rolling-policy.rollover-interval' = '10 ms'"
+    create = table("t", "(n BIGINT)", path, rolling, kind)
     rainstorm.start_cluster()
     rainstorm.sql(f"{create} INSERT INTO t VALUES (-1)")
-    # An overwrite keeps its files staged until it ends, and this one never does.
-    script = f"{create} {numbers(source)} INSERT OVERWRITE t SELECT n FROM numbers;"
-    rainstorm.submit("w", f"SET 'execution.checkpointing.interval' = '100 ms'; {script}")
+    script = f"{create} {numbers(source)} INSERT INTO t SELECT n FROM numbers;"
+    rainstorm.submit("w", f"SET 'execution.checkpointing.interval' = '1 h'; {script}")
     feed(source, range(10))
     wait_until("a file is staged", lambda: any(path.glob("_staging/**/*.staged")))
     assert duck(f"SELECT n FROM read_{kind}('{path}/**/*.{kind}*')") == [(-1,)]
