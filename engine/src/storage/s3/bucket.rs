@@ -27,6 +27,8 @@ use super::access::Access;
 use super::failure::{Refusal, describe, permanent, transient};
 use super::transport::Connector;
 
+/// Begins the name of the object on which conditional writes are tested.
+const PROBE: &str = "_probe-";
 /// How many clients a process keeps.
 const CLIENTS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 /// How often an object is created if the service reports a concurrent write that leaves nothing.
@@ -168,11 +170,11 @@ impl Bucket {
         let check = || async {
             // Some services would create the bucket.
             self.check_exists("write", key).await?;
-            let name = format!("_probe-{}", unique_id().simple());
+            let name = format!("{PROBE}{}", unique_id().simple());
             let probe = key.parent().unwrap_or_default().join(name);
             let outcome = self.honours_conditions(&probe).await;
             if !outcome.as_ref().is_err_and(|error| Refusal::of(error).is_none()) {
-                // A probe that stays is harmless: tables ignore names that start with `_`.
+                // A probe that stays is harmless: listings leave it out.
                 let _ = self.client.delete(&probe).await;
             }
             match outcome {
@@ -204,6 +206,12 @@ impl Bucket {
         is_rejected(PutMode::Create).await?;
         Ok(is_rejected(PutMode::Create).await? && is_rejected(PutMode::Update(other)).await?)
     }
+}
+
+/// Returns whether an object is a probe, which may be in any directory that a process writes to.
+pub(super) fn is_probe(object: &Path) -> bool {
+    let id = object.filename().and_then(|name| name.strip_prefix(PROBE));
+    id.is_some_and(|id| uuid::Uuid::try_parse(id).is_ok())
 }
 
 fn has_status(error: &Error, status: StatusCode) -> bool {

@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::access::{Access, Options, References};
-use super::bucket::Bucket;
+use super::bucket::{Bucket, is_probe};
 use super::failure::{permanent, transient};
 use crate::ErrorKind;
 
@@ -131,7 +131,8 @@ impl S3Store {
             let objects = objects
                 .map_ok(move |meta| below(&root, meta))
                 .try_filter(move |meta| {
-                    std::future::ready(offset.as_ref().is_none_or(|it| meta.location > *it))
+                    let is_after = offset.as_ref().is_none_or(|it| meta.location > *it);
+                    std::future::ready(is_after && !is_probe(&meta.location))
                 })
                 .map_err(move |error| bucket.failed("list", &key, error));
             Ok(objects.boxed())
@@ -233,9 +234,10 @@ impl ObjectStore for S3Store {
         let listed = bucket.client.list_with_delimiter(Some(&key)).await;
         let listed = listed.map_err(|error| bucket.failed("list", &key, error))?;
         let prefixes = listed.common_prefixes.iter();
+        let objects = listed.objects.into_iter().filter(|meta| !is_probe(&meta.location));
         Ok(ListResult {
             common_prefixes: prefixes.map(|it| root.parts().chain(it.parts()).collect()).collect(),
-            objects: listed.objects.into_iter().map(|meta| below(&root, meta)).collect(),
+            objects: objects.map(|meta| below(&root, meta)).collect(),
         })
     }
 
