@@ -89,6 +89,9 @@ impl LineFormat {
         let owned = |text: &str| Some(text.to_owned());
         let message = MESSAGE_FIELDS.iter().find_map(|names| take(&mut pairs, names, owned));
         let message = message.as_deref().unwrap_or(line);
+        // In a syslog line without a host, `ERROR:` looks like a tag.
+        let tag = pairs.iter().find(|(name, _)| name == "program" && matches!(self, Self::Syslog));
+        let level = level.or_else(|| level::in_capitals(&tag?.1));
         let level = level.or_else(|| level::in_words(message)).unwrap_or(Level::Info);
         let mut text = Text::new(format_args!("{message}"));
         for (name, value) in pairs {
@@ -252,6 +255,7 @@ mod tests {
             check("syslog", &line, &format!("3 ERROR {expected}"));
         }
         check("syslog", "<12>disk is full", "7 WARN disk is full");
+        check("syslog", "1970-01-01T00:00:03Z ERROR: a", "3 ERROR a program=ERROR");
         check("syslog", "<15>su: a", "7 DEBUG a program=su");
     }
 

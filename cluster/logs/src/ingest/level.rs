@@ -35,7 +35,8 @@ pub(super) fn named(name: &str) -> Option<Level> {
     })
 }
 
-fn in_capitals(word: &str) -> Option<Level> {
+/// Parses a level that is written in capitals.
+pub(super) fn in_capitals(word: &str) -> Option<Level> {
     match word {
         "EMERG" | "EMERGENCY" | "PANIC" | "DPANIC" | "ALERT" | "FATAL" | "FATA" | "FTL"
         | "CRIT" | "CRITICAL" | "SEVERE" | "ERR" | "ERRO" | "ERROR" | "EROR" => Some(Level::Error),
