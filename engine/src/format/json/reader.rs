@@ -125,6 +125,10 @@ impl JsonDecoder {
     }
 
     fn end_document(&mut self, start: Start) {
+        // Arrow takes a number at the end of its input to be cut off.
+        if self.records[self.complete_bytes()..].last().is_some_and(u8::is_ascii_digit) {
+            self.extend_record(b"\n");
+        }
         self.end_record(start.line);
         if let Some(documents) = &mut self.documents {
             documents.starts.resize(self.ends.len(), start);

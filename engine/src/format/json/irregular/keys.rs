@@ -1,6 +1,7 @@
 //! Matches keys that differ from a declared name in letter case.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields};
@@ -89,15 +90,24 @@ pub(super) struct Respeller {
 pub(super) struct Findings {
     /// The objects in which a key or a field has several matches, with the reason.
     pub(super) ambiguous: BTreeMap<usize, String>,
-    /// For the name of a field: whether a key had it, and the first object with another spelling.
-    spellings: BTreeMap<String, (bool, Option<(usize, String)>)>,
+    /// By the address of the field, because fields at different depths may share a name.
+    spellings: BTreeMap<usize, Spellings>,
+}
+
+/// The keys that have matched one field.
+struct Spellings {
+    field: FieldRef,
+    has_exact: bool,
+    /// The first object with a key in another letter case, and that key.
+    other: Option<(usize, String)>,
 }
 
 impl Findings {
     /// Returns each field that was read from keys of two spellings, an object, and the warning.
     pub(super) fn mixed(&self) -> impl Iterator<Item = (&str, usize, String)> {
-        self.spellings.iter().filter_map(|(name, (has_exact, other))| {
-            let (object, key) = other.as_ref().filter(|_| *has_exact)?;
+        self.spellings.values().filter_map(|spellings| {
+            let (object, key) = spellings.other.as_ref().filter(|_| spellings.has_exact)?;
+            let name = spellings.field.name();
             let text = format!(
                 "field '{name}' is read from the key '{key}' too; if that is another field, {ADVICE}"
             );
@@ -105,15 +115,13 @@ impl Findings {
         })
     }
 
-    fn note(&mut self, name: &str, key: &str, object: usize) {
-        if !self.spellings.contains_key(name) {
-            self.spellings.insert(name.to_owned(), (false, None));
-        }
-        let Some((has_exact, other)) = self.spellings.get_mut(name) else { return };
-        if key == name {
-            *has_exact = true;
+    fn note(&mut self, field: &FieldRef, key: &str, object: usize) {
+        let new = || Spellings { field: Arc::clone(field), has_exact: false, other: None };
+        let spellings = self.spellings.entry(Arc::as_ptr(field).addr()).or_insert_with(new);
+        if key == field.name() {
+            spellings.has_exact = true;
         } else {
-            other.get_or_insert_with(|| (object, key.to_owned()));
+            spellings.other.get_or_insert_with(|| (object, key.to_owned()));
         }
     }
 }
@@ -168,7 +176,7 @@ impl Walk<'_, '_> {
             };
             match found {
                 Ok(Some(field)) => {
-                    self.findings.note(field.name(), key, self.object);
+                    self.findings.note(field, key, self.object);
                     if key != field.name() {
                         spare.clear();
                         quote(field.name(), spare);

@@ -27,6 +27,9 @@ use crate::Result;
 use crate::format::field::repaired;
 use crate::format::notes::{InputNotes, Note};
 
+/// How many objects are searched together for a key in another letter case.
+const PROBED_OBJECTS: usize = 32;
+
 /// What all readers of one JSON file share.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JsonFile {
@@ -192,9 +195,6 @@ impl FileRows {
         }
     }
 }
-
-/// How many objects are searched together for a key in another letter case.
-const PROBED_OBJECTS: usize = 32;
 
 /// Returns the number of lines before the first syntax error of a record, if it has one.
 pub(super) fn lines_before_error(record: &[u8]) -> Option<u64> {

@@ -122,6 +122,7 @@ fn an_exact_key_wins_over_another_letter_case() {
     assert_eq!(read("größe INT", r#"{"GR\u00d6\u00dfE":1}"#), ["1"]);
     assert_eq!(read("r ROW", r#"{"R":{"X":1,"Y":"a","y":"b"}}"#), ["{x: 1, y: b}"]);
     assert_eq!(read("r ROW", r#"{"r":{"x":1,"Y" : "a"}}"#), ["{x: 1, y: a}"]);
+    assert_eq!(read("x INT, r ROW", r#"{"X":1,"r":{"x":2}}"#), ["1|{x: 2, y: NULL}"]);
     assert_eq!(read("m MAP", r#"{"M":{"Key":1}}"#), ["{Key: 1}"]);
     assert_eq!(read("a INT, A INT", "{\"A\":1}\n{\"a\":2}"), ["NULL|1", "2|NULL"]);
     assert_eq!(read("a INT", "{\"A\":1,\"a\":null}\n{\"A\":2}"), ["NULL", "NULL"]);
