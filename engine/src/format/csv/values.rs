@@ -93,7 +93,8 @@ pub(super) fn advice(data_type: &DataType, text: &str, rules: ValueRules) -> Opt
             "'csv.decimal-separator' is ',', and thousands separators are not supported"
         }
         _ if !has_commas && is_split_by(',') => {
-            "if ',' is the decimal separator, set 'csv.decimal-separator' = ','"
+            "thousands separators are not supported; if ',' is the decimal separator, set \
+             'csv.decimal-separator' = ','"
         }
         _ if data_type.is_integer()
             && rules.decimal_separator.is_none()

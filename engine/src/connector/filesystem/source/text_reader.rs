@@ -12,7 +12,7 @@ use super::text_content::TextContent;
 use super::text_file::{Provenance, TextFile};
 use crate::connector::filesystem::options::TextOptions;
 use crate::format::message::{CodecSpec, MessageFormat};
-use crate::format::notes::InputNotes;
+use crate::format::notes::{InputNotes, Note};
 use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
     JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
@@ -328,7 +328,13 @@ impl TextRows {
 
     /// Returns the warnings about the rows that were read since the last call.
     pub(crate) fn take_notes(&mut self) -> InputNotes {
-        self.decoder.take_notes()
+        let mut notes = self.decoder.take_notes();
+        if self.dropped_rows() > 0 {
+            let text = "rows of only delimiters at the end of a file were dropped, and are counted \
+                        as skipped";
+            notes.add("separator rows".to_owned(), Note::Warning(text.to_owned()));
+        }
+        notes
     }
 
     /// Returns the next rows, or `None` at the end. Cancel safe.
