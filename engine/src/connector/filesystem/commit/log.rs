@@ -454,7 +454,7 @@ pub(super) async fn first_commit(root: &TableRoot, now_ms: TimestampMs) -> Resul
     let files = root.list(&root.path).await?.into_iter().filter(|(name, _)| !is_hidden(name));
     let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
     let mut commit = Commit::new(None, Change::Append, files.collect(), now_ms);
-    commit.log.id = Some(uuid::Uuid::new_v4().simple().to_string());
+    commit.log.id = Some(rainstorm_base::ids::unique_id().simple().to_string());
     Ok(commit)
 }
 

@@ -69,7 +69,7 @@ impl EditRecord {
     }
 
     async fn put(&self, root: &TableRoot, now_ms: TimestampMs, state: &str) -> Result<String> {
-        let (time, id) = (now_ms.max(0), uuid::Uuid::new_v4().simple());
+        let (time, id) = (now_ms.max(0), rainstorm_base::ids::unique_id().simple());
         let name = format!("{}{time:020}-{id}-{state}", records_folder());
         let path = join(&root.path, &name)?;
         let put = root.store.put(&path, json!(self).to_string().into()).await;

@@ -71,7 +71,7 @@ pub(super) async fn record(
         Loss { job, sink, first, last, had_horizon: retained.is_some() }
     };
     let record = Record { reason, losses: firsts.into_iter().map(loss).collect() };
-    let path = folder(root)?.join(uuid::Uuid::new_v4().simple().to_string());
+    let path = folder(root)?.join(rainstorm_base::ids::unique_id().simple().to_string());
     write_record(root, &path, &record).await?;
     Ok(Some(path))
 }

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::position::Position;
 use crate::Result;
-use crate::connector::filesystem::commit::log::{CommitLog, Since};
+use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
 use crate::connector::filesystem::commit::provenance::{Provenance, Span, base_name};
 use crate::connector::filesystem::commit::record::folder_of;
 use crate::connector::filesystem::sink::writer::join;
@@ -69,7 +69,7 @@ impl Cache {
     /// Reads the new commits. Returns whether the compacted files have changed.
     async fn refresh(&mut self, root: &TableRoot) -> Result<bool> {
         self.log.refresh(root, Since::LastOverwrite).await?;
-        let entries = self.log.entries().into_iter().rev().filter(|entry| entry.is_spliced());
+        let entries = self.log.entries().into_iter().rev().filter(Entry::is_spliced);
         let compacted: Vec<String> = entries.map(|entry| entry.name.to_owned()).collect();
         self.indexes.retain(|name, _| compacted.contains(name));
         Ok(std::mem::replace(&mut self.compacted, compacted) != self.compacted)

@@ -139,7 +139,7 @@ pub(crate) async fn splice(
 ) -> Result<Result<Added, String>> {
     let nothing = || Error::Internal("there are no rows to compact".to_owned());
     let (first, header) = inputs.first().map(|it| (it.entry, it.header)).ok_or_else(nothing)?;
-    let (id, extensions) = (uuid::Uuid::new_v4().simple(), extensions(first.name));
+    let (id, extensions) = (rainstorm_base::ids::unique_id().simple(), extensions(first.name));
     let name = in_folder(first.folder(), &format!("compacted-{id}{extensions}"));
     let opens: Vec<_> = inputs.iter().map(|input| Opened::new(root, input.entry.name)).collect();
     let opened: Vec<_> = futures::stream::iter(opens).buffered(OPENS_AT_ONCE).try_collect().await?;

@@ -65,7 +65,8 @@ pub(super) struct SortedWriter<'a> {
 
 impl<'a> SortedWriter<'a> {
     pub(super) fn new(target: Target<'a>, kind: Kind, schema: &SchemaRef) -> Self {
-        let (schema, id) = (Arc::clone(schema), uuid::Uuid::new_v4().simple().to_string());
+        let (schema, id) =
+            (Arc::clone(schema), rainstorm_base::ids::unique_id().simple().to_string());
         Self { target, kind, schema, id, spool: Spool::default(), open: None, files: Vec::new() }
     }
 

@@ -3,13 +3,11 @@
 //! A fold decodes rows by the table's definition. Another job may have written the files with a
 //! definition that has more columns, so each file is checked before any is read.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, stream};
-use serde::de::IgnoredAny;
 
 use super::merge::{Batches, failed};
 use super::table::KeyedTable;
@@ -143,7 +141,8 @@ async fn has_declared_fields(table: &KeyedTable, file: &Opened) -> Result<bool> 
                 return Ok(!has_header || names.iter().all(|name| in_file.contains(name)));
             }
         } else if let Some(end) = memchr::memchr(b'\n', &start).or(ended.then_some(start.len())) {
-            let fields = serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(&start[..end]);
+            let fields =
+                serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(&start[..end]);
             let are_declared = fields.is_ok_and(|it| it.keys().all(|name| in_file.contains(name)));
             return Ok(start.is_empty() || are_declared);
         }
