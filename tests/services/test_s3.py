@@ -1,13 +1,17 @@
 """Tables, `fs` and checkpoints on S3, through a proxy that injects faults."""
 
+import io
 import itertools
 import random
 import threading
 from collections import Counter
+from urllib.parse import unquote
 
+import pyarrow
 import pytest
 from broker import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm
+from pyarrow import parquet
 from seaweedfs import ACCESS_KEY, READER_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
 
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
@@ -77,6 +81,20 @@ def first_attempts(fault):
     return decide
 
 
+# It comes first, because a new SeaweedFS makes the writes to a second bucket wait just as long.
+def test_a_request_that_hangs_is_repeated(rainstorm, proxy, bucket):
+    count, repeated = itertools.count(), threading.Event()
+
+    def hang_once(_):
+        if next(count) == 0:
+            repeated.wait(TIMEOUT_SECONDS)
+        repeated.set()
+
+    proxy.fault = hang_once
+    assert "no such file" in rainstorm.attempt("fs", "ls", f"s3://{bucket}/none").stderr
+    assert proxy.requests[0].path == proxy.requests[1].path
+
+
 @pytest.mark.parametrize("file_format", ["parquet", "csv"])
 def test_a_table_is_written_overwritten_and_read(rainstorm, bucket, file_format):
     t = table(f"s3://{bucket}/a b/t", file_format=file_format)
@@ -143,18 +161,31 @@ def test_failed_requests_lose_and_double_nothing(rainstorm, proxy, bucket, fault
     assert rainstorm.sql(t + TOTALS) == exactly(1000)
 
 
-def test_a_request_that_hangs_is_repeated(rainstorm, s3, proxy, bucket):
-    s3.request("PUT", f"{bucket}/t/", b"")
-    s3.request("PUT", f"{bucket}/t/a.csv", b"1\n2\n")
-    count, repeated = itertools.count(), threading.Event()
+def test_directory_markers_are_not_files(rainstorm, s3, bucket):
+    rainstorm.sql(table(f"s3://{bucket}/in") + "INSERT INTO t VALUES (1)")
+    (name,) = (key for key in s3.keys(bucket) if key.endswith(".parquet"))
+    s3.request("PUT", f"{bucket}/t/empty/")
+    s3.request("PUT", f"{bucket}/t/a.parquet", s3.request("GET", f"{bucket}/{name}"))
+    assert rainstorm.sql(table(f"s3://{bucket}/t") + TOTALS) == exactly(1)
 
-    def hang_once(_):
-        if next(count) == 0:
-            repeated.wait(TIMEOUT_SECONDS)
-        repeated.set()
 
-    proxy.fault = hang_once
-    assert rainstorm.sql(table(f"s3://{bucket}/t", file_format="csv") + TOTALS) == exactly(2)
+def test_a_scan_opens_several_files_at_once(rainstorm, s3, proxy, bucket):
+    for number in range(20):
+        file = io.BytesIO()
+        ids = pyarrow.table({"id": range(number * 100 + 1, number * 100 + 101)})
+        parquet.write_table(ids, file, row_group_size=30)
+        s3.request("PUT", f"{bucket}/t/{number}.parquet", file.getvalue())
+    count, together = itertools.count(), threading.Barrier(8, timeout=10)
+
+    def await_others(request):
+        if request.path.endswith(".parquet") and next(count) < together.parties:
+            together.wait()
+
+    proxy.fault = await_others
+    assert rainstorm.sql(table(f"s3://{bucket}/t") + TOTALS) == exactly(2000)
+    assert not together.broken
+    query = f"SELECT COUNT(*) AS n FROM 's3://{bucket}/t/*.parquet' WHERE id > 1950"
+    assert rainstorm.sql(query) == [{"n": 50}]
 
 
 def test_fs_transfers_a_large_file_in_parts_although_responses_are_lost(rainstorm, proxy, bucket):
@@ -247,19 +278,25 @@ def test_a_key_is_refused_as_a_plain_setting(rainstorm):
     assert SECRET_KEY not in error
 
 
+def source_of(request):
+    return unquote(request.headers.get("x-amz-copy-source", ""))
+
+
 def test_a_master_is_killed_during_commits_and_compaction(rainstorm, proxy, bucket):
     t = table(f"s3://{bucket}/t", ", 'compaction.grace-period' = '1 s'")
     rainstorm.start_cluster()
     rainstorm.submit(
         "job",
         f"""SET 'execution.checkpointing.dir' = 's3://{bucket}/checkpoints';
-        {t} {numbers(20_000, 1000)} INSERT INTO t SELECT id FROM numbers;""",
+        SET 'parallelism.default' = '1';
+        {t} {numbers(10**9, 1000)} INSERT INTO t SELECT id FROM numbers;""",
     )
     moments = {
-        "a file is moved": lambda it: "x-amz-copy-source" in it.headers,
+        "a staged file is moved": lambda it: "/_staging/" in source_of(it),
         "a commit is written": lambda it: it.method == "PUT" and "/_commits/0" in it.path,
         "a checkpoint commits": lambda it: it.method == "PUT" and it.path.endswith("/head"),
-        "a compaction writes": lambda it: it.method == "PUT" and "compact" in it.path,
+        "a compaction writes": lambda it: it.method == "PUT" and "/_provenance/" in it.path,
+        "a replaced file is moved": lambda it: "/t/part-" in source_of(it),
     }
     for description, matches in moments.items():
         killed = threading.Event()
@@ -273,5 +310,21 @@ def test_a_master_is_killed_during_commits_and_compaction(rainstorm, proxy, buck
         wait_until(description, killed.is_set)
         rainstorm.kill_node("m1")
         rainstorm.start_node("m1")
-    assert rainstorm.wait_for_state("job", "finished", "failed")["state"] == "finished"
-    assert rainstorm.sql(t + TOTALS) == exactly(20_000)
+    proxy.requests.clear()
+    is_commit = moments["a commit is written"]
+    wait_until("the job commits again", lambda: sum(map(is_commit, proxy.requests[:])) >= 5)
+    rainstorm.run("cancel", "job")
+    rows = rainstorm.sql(t + TOTALS)
+    assert rows == exactly(rows[0]["top"])
+
+
+def test_a_table_is_maintained_and_exported(rainstorm, bucket):
+    t = f"""CREATE TEMPORARY TABLE t (id BIGINT, p STRING) PARTITIONED BY (p) WITH (
+      'connector' = 'filesystem', 'path' = 's3://{bucket}/t', 'format' = 'parquet');"""
+    rainstorm.sql(
+        f"""{t} INSERT INTO t VALUES (1, 'a:ü'), (9, 'b'); INSERT INTO t VALUES (2, 'a:ü');
+        ALTER TABLE t COMPACT; ALTER TABLE t DROP PARTITION (p = 'b');
+        COPY (SELECT id FROM t) TO 's3://{bucket}/out.csv';"""
+    )
+    assert rainstorm.sql(t + TOTALS) == exactly(2)
+    assert rainstorm.sql(TOTALS.replace("FROM t", f"FROM 's3://{bucket}/out.csv'")) == exactly(2)
