@@ -347,7 +347,7 @@ impl ResultView {
         self.progress.clear();
         if let Some(writer) = &mut self.writer {
             // The next write of rows reports a failure.
-            let _ = writer.make_room(&mut self.out);
+            let _ = writer.make_room();
         }
         write_stderr(&format!("{message}\n"));
     }

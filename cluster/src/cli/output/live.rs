@@ -1,15 +1,17 @@
 //! Shows an updating result as a table that is redrawn in place.
 
 use std::fmt::Write as _;
-use std::io::{self, Write};
+use std::io;
 use std::time::{Duration, Instant};
 
 use arrow::array::{Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
+use rainstorm_engine::escape;
 use rainstorm_proto::client::{RowsStarted, SortColumn};
 
 use super::fold::Fold;
+use super::stdout::write_exact;
 use super::{Style, terminal_width};
 
 /// The shortest time between two frames.
@@ -62,31 +64,35 @@ impl LiveTable {
     }
 
     /// Replaces the frame on the screen, and returns the number of rows of the result.
-    pub(super) fn draw(&mut self, style: Style, out: &mut dyn Write) -> io::Result<usize> {
+    pub(super) fn draw(&mut self, style: Style) -> io::Result<usize> {
+        let (text, rows) = self.render(style).map_err(io::Error::other)?;
+        write_exact(text.as_bytes()).map(|()| rows)
+    }
+
+    /// Returns the text that replaces the frame, and the number of rows of the result.
+    fn render(&mut self, style: Style) -> Result<(String, usize), ArrowError> {
         let began = Instant::now();
         let size = terminal_size::terminal_size_of(io::stdout());
         let height = size.map_or(DEFAULT_HEIGHT, |(_, height)| usize::from(height.0));
         let style = Style { width: terminal_width(), ..style };
-        let rows = self.fold.result(&self.order).map_err(io::Error::other)?;
-        let lines = frame(&rows, style, height.saturating_sub(RESERVED_LINES));
-        let lines = lines.map_err(io::Error::other)?;
+        let rows = self.fold.result(&self.order)?;
+        let lines = frame(&rows, style, height.saturating_sub(RESERVED_LINES))?;
         // Wrapping is off, so that each line takes one line of the screen.
         let mut text = self.move_to_top() + "\x1b[?7l";
         for line in &lines {
             // Writing into a string does not fail.
-            let _ = writeln!(text, "\x1b[K{line}");
+            let _ = writeln!(text, "\x1b[K{}", escape::text(line));
         }
-        out.write_all((text + "\x1b[J\x1b[?7h").as_bytes())?;
         (self.lines, self.is_outdated) = (lines.len(), false);
         self.next_frame = Instant::now() + INTERVAL.max(PAUSE_FACTOR * began.elapsed());
-        out.flush().map(|()| rows.num_rows())
+        Ok((text + "\x1b[J\x1b[?7h", rows.num_rows()))
     }
 
     /// Removes the frame from the screen, so that other text can be written above the next one.
-    pub(super) fn erase(&mut self, out: &mut dyn Write) -> io::Result<()> {
-        out.write_all((self.move_to_top() + "\x1b[J").as_bytes())?;
+    pub(super) fn erase(&mut self) -> io::Result<()> {
+        let text = self.move_to_top() + "\x1b[J";
         (self.lines, self.is_outdated) = (0, true);
-        out.flush()
+        write_exact(text.as_bytes())
     }
 
     fn move_to_top(&self) -> String {
@@ -140,12 +146,10 @@ mod tests {
         let started = RowsStarted { visible: 2, retracts: true, ..RowsStarted::default() };
         let mut table = LiveTable::new(&first.schema(), &started).unwrap();
         table.push(first, None).unwrap();
-        table.draw(STYLE, &mut Vec::new()).unwrap();
+        table.render(STYLE).unwrap();
         assert_eq!(table.delay(), None);
         table.push(counts(&[(1, 1), (1, 2)]), Some(&Int8Array::from(vec![-1, 1]))).unwrap();
-        let mut out = Vec::new();
-        assert_eq!(table.draw(STYLE, &mut out).unwrap(), 2);
-        let text = String::from_utf8(out).unwrap().replace("\x1b[K", "");
+        let text = table.render(STYLE).unwrap().0.replace("\x1b[K", "");
         assert!(text.starts_with("\r\x1b[5A"), "{text:?}");
         assert!(text.contains(" 1 | 2\n 2 | 1\n(2 rows)\n"), "{text:?}");
     }

@@ -189,8 +189,8 @@ impl RowWriter {
     ///
     /// # Errors
     /// If writing fails.
-    pub(crate) fn make_room(&mut self, out: &mut dyn Write) -> io::Result<()> {
-        if let Mode::Live(table) = &mut self.mode { table.erase(out) } else { Ok(()) }
+    pub(crate) fn make_room(&mut self) -> io::Result<()> {
+        if let Mode::Live(table) = &mut self.mode { table.erase() } else { Ok(()) }
     }
 
     /// Returns whether rows wait for the end of a pipe. A pipe cannot be read again, so these rows
@@ -259,7 +259,7 @@ impl RowWriter {
             return preview.show(fold, &self.started, self.style, out);
         }
         if let Mode::Live(table) = &mut self.mode {
-            return table.draw(self.style, out).map(drop);
+            return table.draw(self.style).map(drop);
         }
         let Mode::Buffered(buffered) = &mut self.mode else { return Ok(()) };
         let rows = concat_batches(&self.schema, &std::mem::take(buffered));
@@ -301,7 +301,7 @@ impl RowWriter {
                 self.rows = rows.num_rows();
                 self.style.inserted(&rows).map_err(io::Error::other)?
             }
-            Mode::Live(mut table) => return table.draw(self.style, out),
+            Mode::Live(mut table) => return table.draw(self.style),
             Mode::Direct { layout: Some(_), .. } => table::footer(self.rows).into_bytes(),
             Mode::Direct { .. } => Vec::new(),
         };

@@ -83,7 +83,7 @@ pub(super) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-fn write_exact(bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_exact(bytes: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     stdout.write_all(bytes)?;
     stdout.flush()
