@@ -130,6 +130,7 @@ macro_rules! items {
 }
 
 items! {
+    compacted_tables_and_kept_definitions_of_0_2_0_resume: "0.2.0-tables/maintained",
     change_formats_and_late_rows_of_0_2_0_resume: "0.2.0-connectors/formats",
     dialects_and_time_zones_of_0_2_0_are_kept: "0.2.0-dialects/dialects",
     job_records_of_0_2_0_restore: "0.2.0-job-record/restores",

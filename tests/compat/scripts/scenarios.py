@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import formats
 import inputs
 import jobs
+import maintained
 import semantics
 from checkpoints import describe_state, latest_manifests
 from cluster import Cluster, checkpoint_of, wait_until
@@ -144,6 +145,25 @@ class Formats(Streams):
 
     def final_checks(self) -> dict[str, Command]:
         return super().final_checks() | {"late_rows": query(formats.LATE_ROWS_QUERY)}
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
+
+
+class Maintained(Streams):
+    """Compacted tables, a job that follows one, and a job whose function has been dropped."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, [*maintained.WRITERS, maintained.FOLLOWER])
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(maintained.FUNCTION)
+        super().begin(cluster, will_stop)
+        cluster.sql("DROP FUNCTION shout")
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if will_stop:
+            cluster.sql(maintained.COMPACT)
 
     def is_enough(self, job: Job, state: str) -> bool:
         return Scenario.is_enough(self, job, state)
@@ -452,6 +472,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("ranks", jobs.RANKS),
         Streams("tables", jobs.TABLES),
         Formats("formats"),
+        Maintained("maintained"),
         Restores("restores"),
         Corrections("corrections"),
         Dialects("dialects", semantics.PINNED),
