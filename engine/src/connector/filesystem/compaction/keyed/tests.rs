@@ -81,7 +81,7 @@ async fn lines(table: &Table) -> Vec<String> {
     lines
 }
 
-fn line(&(key, value): &Change) -> String {
+fn line((key, value): Change) -> String {
     value.map_or_else(|| format!("-D|{key}|NULL"), |value| format!("+I|{key}|v{value}"))
 }
 
@@ -103,7 +103,7 @@ proptest! {
     ) {
         let table = upserts("json");
         let rows = batches.iter().map(|changes| {
-            let lines: Vec<_> = changes.iter().map(line).collect();
+            let lines: Vec<_> = changes.iter().copied().map(line).collect();
             Ok(table.batch(&lines.iter().map(String::as_str).collect::<Vec<_>>()).rows().clone())
         });
         let keys = Keys::new(&table.schema, &[1]).unwrap();
@@ -113,7 +113,7 @@ proptest! {
             sorted.try_collect().await.unwrap()
         });
         let map: BTreeMap<_, _> = batches.concat().into_iter().collect();
-        let expected: Vec<_> = map.into_iter().map(|change| line(&change)).collect();
+        let expected: Vec<_> = map.into_iter().map(line).collect();
         prop_assert_eq!(found.iter().flat_map(rows_as_text).collect::<Vec<_>>(), expected);
     }
 
@@ -126,7 +126,7 @@ proptest! {
         let (table, request) = (upserts(format), FoldRequest { file_bytes, ..NOW });
         let found = block_on(async {
             for ((changes, is_folded), epoch) in commits.iter().zip(1..) {
-                commit(&table, epoch, &changes.iter().map(line).collect::<Vec<_>>()).await;
+                commit(&table, epoch, &changes.iter().copied().map(line).collect::<Vec<_>>()).await;
                 if *is_folded {
                     fold(&table, request).await;
                 }
@@ -136,7 +136,7 @@ proptest! {
         });
         let map: BTreeMap<_, _> = commits.into_iter().flat_map(|(changes, _)| changes).collect();
         let live = map.into_iter().filter(|(_, value)| value.is_some());
-        prop_assert_eq!(found, live.map(|change| line(&change)).collect::<Vec<_>>());
+        prop_assert_eq!(found, live.map(line).collect::<Vec<_>>());
     }
 }
 
@@ -168,7 +168,7 @@ async fn a_savepoint_divides_the_folds() {
 #[tokio::test]
 async fn small_deltas_do_not_rewrite_a_large_base() {
     let (table, background) = (upserts("json"), FoldRequest { is_now: false, ..NOW });
-    let rows = |keys: std::ops::Range<i32>| keys.map(|it| line(&(it, Some(0)))).collect::<Vec<_>>();
+    let rows = |keys: std::ops::Range<i32>| keys.map(|it| line((it, Some(0)))).collect::<Vec<_>>();
     commit(&table, 1, &rows(0..100)).await;
     assert_eq!(fold(&table, background).await, (0, 0));
     assert_eq!(fold(&table, NOW).await, (1, 1));

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Compacted, Policy, Request, run};
 use crate::Result;
 use crate::connector::filesystem::FilesystemSource;
+use crate::connector::filesystem::commit::log::Entry;
 use crate::connector::filesystem::commit::record::Reason;
 use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
 use crate::connector::filesystem::options::Options;
@@ -116,7 +117,7 @@ async fn rows_keep_their_order_and_replaced_files_stay_hidden_for_the_grace_peri
         commit(&table, 1..13).await;
         assert_eq!(compact(&table).await, Compacted { files_before: 12, files_after: 1 });
         assert_eq!(rows_in_order(&table).await, numbers(1..13));
-        assert!(snapshot(&table).await.sweep(Duration::from_secs(60), 59_999).await.unwrap());
+        assert!(snapshot(&table).await.sweep(Duration::from_mins(1), 59_999).await.unwrap());
         let files = data_files(&table);
         let retired = files.iter().filter(|name| name.ends_with(".retired")).count();
         assert_eq!((files.len(), retired), (13, 12), "{files:?}");
@@ -135,7 +136,7 @@ async fn files_and_rewrites_grow_with_the_logarithm_of_the_commits() {
     }
     sweep(&table).await;
     let snapshot = snapshot(&table).await;
-    let levels: Vec<_> = snapshot.entries().iter().map(|entry| entry.level()).collect();
+    let levels: Vec<_> = snapshot.entries().iter().map(Entry::level).collect();
     assert_eq!(levels, [2, 2, 1, 1, 1, 1, 1]);
     assert_eq!(rows_in_order(&table).await, numbers(1..251));
     let files = table.files();
