@@ -399,10 +399,12 @@ impl ContextProvider for Binder<'_> {
                 followed(table).filter(|_| self.follows).as_ref().unwrap_or(table),
             ),
             Some(Relation::View(view)) => self.view(view),
-            None => match crate::infer::registered(name.table()) {
-                Some(table) => self.table_in_dialect(&table),
-                None => plan_err!("there is no table or view '{name}'"),
-            },
+            None => {
+                let Some(table) = crate::infer::registered(name.table()) else {
+                    return plan_err!("there is no table or view '{name}'");
+                };
+                self.table_in_dialect(&table)
+            }
         }
     }
 

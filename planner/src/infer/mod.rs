@@ -109,16 +109,13 @@ pub(crate) fn add_columns(
 ) -> Result<(), SqlErrors> {
     check_keys(table, written, span)?;
     let path = table.options.get(PATH).map_or("", String::as_str);
-    let (mut columns, partitioned_by, options) = match scope::written(path) {
-        Some(own) => {
-            table.primary_key.clone_from(&own.primary_key);
-            (own.physical_columns().cloned().collect(), own.partitioned_by, own.options)
-        }
-        None => {
-            let found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
-            let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
-            (columns.collect::<Result<Vec<_>, _>>()?, found.partitioned_by, found.options)
-        }
+    let (mut columns, partitioned_by, options) = if let Some(own) = scope::written(path) {
+        table.primary_key.clone_from(&own.primary_key);
+        (own.physical_columns().cloned().collect(), own.partitioned_by, own.options)
+    } else {
+        let found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
+        let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
+        (columns.collect::<Result<Vec<_>, _>>()?, found.partitioned_by, found.options)
     };
     for (key, value) in options.into_iter().filter(|(key, _)| key != DIALECT) {
         table.options.entry(key).or_insert(value);
