@@ -49,7 +49,9 @@ impl Dialect for RainstormDialect {
         let [first, second] = parser.peek_tokens();
         let Token::Word(word) = first else { return None };
         match (word.keyword, second) {
-            (Keyword::TABLE, Token::Word(_)) => Some(table_argument::parse_table(parser)),
+            (Keyword::TABLE, Token::Word(_) | Token::SingleQuotedString(_)) => {
+                Some(table_argument::parse_table(parser))
+            }
             (Keyword::CAST, Token::LParen) => Some(parse_cast(parser, CastKind::Cast)),
             (Keyword::INTERVAL, Token::SingleQuotedString(_)) => Some(interval::parse(parser)),
             (Keyword::MAP, Token::LBracket) if !is_element(parser) => Some(parse_map(parser)),

@@ -10,6 +10,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
 
 use super::dialect::RainstormDialect;
+use super::paths::Paths;
 use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, TABLE};
@@ -147,8 +148,12 @@ fn given_twice(option: &TableOption) -> SqlError {
 ///
 /// # Errors
 /// The first misplaced hint.
-pub(super) fn attach(statement: &mut Statement, hints: Vec<Hint>) -> Result<(), SqlError> {
-    let mut attachment = Attachment { hints };
+pub(super) fn attach(
+    statement: &mut Statement,
+    hints: Vec<Hint>,
+    tokens: &[TokenWithSpan],
+) -> Result<(), SqlError> {
+    let mut attachment = Attachment { hints, paths: Paths::among(tokens) };
     attachment.statement(statement)?;
     let Some(misplaced) = attachment.hints.first() else { return Ok(()) };
     if misplaced.is_ttl {
@@ -166,6 +171,8 @@ pub(super) fn attach(statement: &mut Statement, hints: Vec<Hint>) -> Result<(), 
 
 struct Attachment {
     hints: Vec<Hint>,
+    /// A hint is attached by position, which a path does not have yet.
+    paths: Paths,
 }
 
 impl Attachment {
@@ -191,6 +198,7 @@ impl Attachment {
     }
 
     fn visit(&mut self, query: &mut impl VisitMut) -> Result<(), SqlError> {
+        self.paths.place(&mut *query);
         match visit_mut(query, self) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(error) => Err(error),

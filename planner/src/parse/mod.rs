@@ -15,6 +15,7 @@ mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod json;
 mod like;
+mod paths;
 pub(crate) mod pin;
 mod query;
 mod secret;
@@ -112,7 +113,7 @@ fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedSta
         let retried = tokens::with_parenthesized_values(&tokens).and_then(|it| parse(it).0.ok());
         retried.ok_or_else(|| tokens::name_unsupported(&tokens, error))
     })?;
-    hint::attach(&mut statement, hints)?;
+    hint::attach(&mut statement, hints, &tokens)?;
     Ok(ParsedStatement { statement, span })
 }
 
@@ -123,7 +124,7 @@ pub(crate) fn placed(error: SqlError, script: &str, statement: Span) -> SqlError
 }
 
 /// Finds the string literal that a message quotes, if the statement has exactly one such literal.
-/// sqlparser records no position for a name such as that in `FROM 'file.csv'`.
+/// sqlparser records no position for a name such as that in `DESCRIBE 'file.csv'`.
 fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
     let tokens = split::split(script).ok()?.into_iter().flatten().filter(|token| {
         let is_inside = statement.start <= token.span.start && token.span.end <= statement.end;
