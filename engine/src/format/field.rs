@@ -180,6 +180,9 @@ fn instant(text: &str) -> Option<DateTime<Utc>> {
 
 /// Parses a decimal and rounds it half away from zero, as casts do, which Arrow's parser does not.
 fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
+    if overflows_arrow(text) {
+        return None;
+    }
     let Ok(finer) = parse_decimal::<Decimal128Type>(text, DECIMAL128_MAX_PRECISION, scale + 1)
     else {
         // A number with the maximum precision has no extra digit to round by.
@@ -187,6 +190,13 @@ fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     };
     let rounded = (finer + 5 * finer.signum()) / 10;
     (rounded.unsigned_abs() < 10_u128.pow(precision.into())).then_some(rounded)
+}
+
+/// Returns whether a number in scientific notation is so extreme that Arrow's parser of decimals
+/// would overflow or divide by zero.
+pub(super) fn overflows_arrow(text: &str) -> bool {
+    let last_digits = text.bytes().rev().take_while(u8::is_ascii_digit).count();
+    (last_digits > 4 || text.len() > 60) && text.contains(['e', 'E'])
 }
 
 fn base64(text: &str) -> Option<Vec<u8>> {
@@ -290,6 +300,7 @@ mod tests {
             Some("0.12345678901234567890123456789012345678"),
         );
         check(&DataType::Decimal128(5, 2), "12345", None);
+        check(&DataType::Decimal128(5, 2), "1e99999999999", None);
         check(&DataType::Date32, "2001-02-03", Some("2001-02-03"));
         check(&DataType::Utf8View, " as it is ", Some(" as it is "));
     }

@@ -13,6 +13,7 @@ use arrow::datatypes::{
 };
 
 use super::edit::{Edited, each_value};
+use crate::format::field::overflows_arrow;
 use crate::format::time_text::per_second;
 use crate::json::scan::Kind;
 
@@ -59,6 +60,9 @@ impl EpochUnit {
 
     /// Converts a JSON number of this unit to nanoseconds, unless that overflows.
     fn nanos_of(self, number: &str) -> Option<i128> {
+        if overflows_arrow(number) {
+            return None;
+        }
         let billionths = parse_decimal::<Decimal128Type>(number, DECIMAL128_MAX_PRECISION, 9);
         Some(billionths.ok()?.checked_mul(self.nanos)?.div_euclid(SECOND))
     }

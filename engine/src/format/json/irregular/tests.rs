@@ -165,7 +165,9 @@ fn numbers_as_times_have_a_unit() {
     assert_eq!(table.read(r#"{"t":981173106}"#), ["1970-01-12T08:32:53.106", warning]);
     table.file.epoch_unit = EpochUnit::named("seconds");
     assert_eq!(table.read(r#"{"t":981173106.25}"#), ["2001-02-03T04:05:06.250"]);
-    assert!(table.read(r#"{"t":1e30}"#)[0].starts_with("1! field 't'"));
+    for content in [r#"{"t":1e30}"#, r#"{"t":1e99999999999}"#] {
+        assert!(table.read(content)[0].starts_with("1! field 't'"));
+    }
     let mut table = Table::new("d DATE");
     assert!(table.read(r#"{"d":981173106000}"#)[0].ends_with("= 'milliseconds'"));
     table.file.epoch_unit = EpochUnit::named("milliseconds");
