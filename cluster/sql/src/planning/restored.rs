@@ -154,7 +154,13 @@ impl ScriptPlanner {
             return first.job_name.clone();
         }
         let oldest = Started { version: SemanticsVersion::V1, ..Started::default() };
-        self.plan_as(session, request, &oldest).await.ok()?.job_name
+        if let Ok(planned) = self.plan_as(session, request, &oldest).await {
+            return planned.job_name;
+        }
+        // It may be valid only with the definitions in its record. Its SET alone also names it.
+        let set = request.text.split(';').find(|statement| statement.contains(super::JOB_NAME));
+        let naming = ExecuteRequest { text: set.unwrap_or_default().to_owned(), ..request.clone() };
+        self.plan_as(session, &naming, &oldest).await.ok()?.job_name
     }
 }
 
