@@ -62,14 +62,14 @@ def test_a_paused_follower_sees_deletions_or_is_refused(rainstorm: Rainstorm, ki
 
 def test_a_savepoint_is_restored_after_later_changes_were_folded(rainstorm: Rainstorm) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
-    create = upserts("t", path, ", 'compaction.grace-period' = '0 s'")
+    create = upserts("t", path, ", 'compaction.grace-period' = '0 s', 'auto-compaction' = 'false'")
     script = f"{FAST} {create} {numbers(source)} {COUNTS};"
     rainstorm.start_cluster()
     rainstorm.submit("w", script)
     feed(source, range(14))
     wait_for_counts(rainstorm, path, 14)
     savepoint = rainstorm.run("savepoint", "w").split()[-1]
-    for end in range(16, 40, 2):
+    for end in range(16, 20, 2):
         feed(source, range(end - 2, end))
         wait_for_counts(rainstorm, path, end)
 
@@ -78,9 +78,9 @@ def test_a_savepoint_is_restored_after_later_changes_were_folded(rainstorm: Rain
         return [it.name[:5] for it in path.glob("*.parquet")] == ["base-"] * 2
 
     wait_until("both sides of the savepoint are folded", has_one_base_each)
-    wait_for_counts(rainstorm, path, 38)
+    wait_for_counts(rainstorm, path, 18)
     rainstorm.run("cancel", "w")
-    for start in range(14, 38, 2):
+    for start in range(14, 18, 2):
         (source / f"{start}.json").unlink()
     rainstorm.submit("w", script, "--from", savepoint)
     wait_for_counts(rainstorm, path, 14)

@@ -133,7 +133,7 @@ def test_duckdb_finds_the_current_rows_of_an_upsert_table(rainstorm: Rainstorm) 
             rainstorm.start_node("w1")
         if end % 30 == 0:
             rainstorm.sql(f"{create} ALTER TABLE t COMPACT")
-    expected = dict(see(90))
+    expected: dict[int, int] = dict(see(90))
     rainstorm.sql(f"{create} INSERT INTO t VALUES (0, 100), (1, 101)")
     expected |= {0: 100, 1: 101}
     wait_until("the later job wins", lambda: duck(query) == sorted(expected.items()))
