@@ -4,7 +4,7 @@ import pytest
 from broker import wait_until
 from program import Rainstorm, Row
 
-ROWS = 1500
+ROWS = 40_000
 SETTINGS = "SET 'execution.checkpointing.interval' = '50 ms';"
 NUMBERS = f"""CREATE TEMPORARY TABLE numbers (id BIGINT) WITH (
     'connector' = 'datagen', 'rows-per-second' = '200', 'fields.id.kind' = 'sequence',
@@ -51,7 +51,7 @@ def test_a_savepoint_is_restored_from_within_a_compacted_file(
     rainstorm.run("cancel", "write")
     compact_and_delete(rainstorm, options)
 
-    rainstorm.submit("write", write, "--from", savepoint)
+    rainstorm.submit("write", write.replace("'200'", "'1000000'"), "--from", savepoint)
     rainstorm.wait_for_state("write", "finished")
     assert counts(rainstorm, "t", options) == {"n": ROWS, "ids": ROWS}
 
@@ -68,9 +68,12 @@ def test_a_stopped_follower_resumes_within_a_compacted_file(
     rainstorm.submit("follow", follow)
     wait_until("rows are copied", lambda: counts(rainstorm, "copy", options)["n"] > 0)
     rainstorm.run("cancel", "follow")
-    rainstorm.wait_for_state("write", "finished")
+    seen = counts(rainstorm, "t", options)["n"]
+    wait_until("there are later rows", lambda: counts(rainstorm, "t", options)["n"] > seen)
+    rainstorm.run("cancel", "write")
     compact_and_delete(rainstorm, options)
+    rows = counts(rainstorm, "t", options)["n"]
 
     rainstorm.submit("follow", follow, "--restore")
-    wait_until("all rows are copied", lambda: counts(rainstorm, "copy", options)["ids"] == ROWS)
-    assert counts(rainstorm, "copy", options)["n"] == ROWS
+    wait_until("all rows are copied", lambda: counts(rainstorm, "copy", options)["ids"] == rows)
+    assert counts(rainstorm, "copy", options)["n"] == rows
