@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Result;
 use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::commit::record::Reason;
+use crate::connector::filesystem::commit::record::{Author, Reason};
 use crate::connector::filesystem::commit::snapshot::Snapshot;
 use crate::connector::filesystem::horizons::{Horizons, read_records, write_record};
 use crate::connector::filesystem::sink::writer::join;
@@ -98,8 +98,10 @@ pub(super) async fn find(
         return Ok(Some(format!("{cause} has removed rows that the job had written by then")));
     }
     let entries = snapshot.entries();
-    let mut folded = entries.iter().filter_map(|it| it.rewritten?.folded.as_ref()).flatten();
-    let is_folded = folded.any(|it| it.job == job && it.sink == sink && it.epoch > checkpoint);
+    let is_undone = |it: &Author| it.job == job && it.sink == sink && it.epoch > checkpoint;
+    // A rollback drops a base file whose commits it undoes altogether.
+    let mut folded = entries.iter().filter_map(|it| it.rewritten?.folded.as_ref());
+    let is_folded = folded.any(|all| all.iter().any(is_undone) && !all.iter().all(is_undone));
     Ok(is_folded.then(|| "later upserts have been merged into its base files".to_owned()))
 }
 
