@@ -47,7 +47,10 @@ def committed(broker: Broker, group: str, topic: str) -> int:
 
 
 class Copy:
-    """A job on a cluster that copies the table `t` to files."""
+    """A job on a cluster that copies the table `t` to files.
+
+    Compaction is off, because `copied` reads the files directly while the job runs.
+    """
 
     def __init__(self, broker: Broker, rainstorm: Rainstorm, options: dict[str, str]) -> None:
         self.broker, self.rainstorm, self.options = broker, rainstorm, EARLIEST | options
@@ -59,7 +62,7 @@ class Copy:
             {table(self.broker, self.options | options)}
             CREATE TEMPORARY TABLE files (n INT) WITH (
               'connector' = 'filesystem', 'path' = '{self.rainstorm.directory}/out',
-              'format' = 'json');
+              'format' = 'json', 'auto-compaction' = 'false');
             INSERT INTO files SELECT n FROM t;"""
         self.rainstorm.submit("copy", script, *flags)
 

@@ -92,7 +92,8 @@ async fn second_commit(directory: &Path) {
     }
     loop {
         let listed = run(directory, &["fs", "ls", "-r", "/copied/_commits"]).await.stdout;
-        if listed.lines().count() >= 2 {
+        // The folder also holds records that are not commits. Their names begin with `_`.
+        if listed.lines().filter(|line| line.contains("/_commits/0")).count() >= 2 {
             return;
         }
     }

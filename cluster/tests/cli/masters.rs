@@ -71,9 +71,8 @@ async fn files_and_jobs_survive_the_master_that_leads() {
     let submitted = run(here, &submit).await;
     assert_eq!(submitted.code, Some(0), "{}", submitted.stderr);
     // Once something of it is kept.
-    while run(here, &["fs", "ls", "-r", "/copied/_commits", "--master", &by]).await.code != Some(0)
-    {
-    }
+    let list = ["fs", "ls", "-r", "/copied/_commits", "--master", &by];
+    while !run(here, &list).await.stdout.contains("/_commits/0") {}
 
     let by = masters.kill(&leader).await;
     let next = roles(here, &by, &three).await.remove(0);

@@ -163,9 +163,12 @@ async fn tables_live_on_in_the_catalog() -> Result<(), Failed> {
     place.run(["sql", "-c", view]).await.success()?;
     let rows = place.run(["sql", "-c", "SELECT n FROM answer", "--format", "csv"]).await;
     expect_equal(&rows.success()?, "n\n42\n")?;
-    let script = place.script("SHOW VIEWS;", &["--format", "csv"]).await?;
-    if script.contains("answer") {
-        return Err(format!("a script sees the prompt's views:\n{script}").into());
+    let text = "CREATE VIEW hidden AS SELECT n FROM answer; SELECT n FROM hidden;";
+    expect_equal(&place.script(text, &["--format", "csv"]).await?, "n\n42\n")?;
+    expect_contains(&place.script("SHOW VIEWS;", &["--format", "csv"]).await?, "answer")?;
+    let views = place.run(["sql", "-c", "SHOW VIEWS", "--format", "csv"]).await.success()?;
+    if views.contains("hidden") {
+        return Err(format!("the prompt sees a script's views:\n{views}").into());
     }
     Ok(())
 }

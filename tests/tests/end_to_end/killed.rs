@@ -170,8 +170,9 @@ async fn files_as_they_come_are_copied_once() -> Result<(), Failed> {
 }
 
 fn has_commit(place: &Path) -> bool {
-    let commits = std::fs::read_dir(place.join("copied/_commits"));
-    commits.is_ok_and(|mut commits| commits.next().is_some())
+    let Ok(entries) = std::fs::read_dir(place.join("copied/_commits")) else { return false };
+    // The folder also holds records that are not commits. Their names begin with `_`.
+    entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with('0'))
 }
 
 /// How many numbers were written, from 1 on.
