@@ -82,9 +82,10 @@ impl ObjectStore for Mortal {
         self.store.list_with_delimiter(prefix).await
     }
 
-    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        write(&self.writes_left)?;
-        self.store.copy_opts(from, to, options).await
+    async fn copy_opts(&self, from: &Path, to: &Path, _: CopyOptions) -> Result<()> {
+        // The local store would make a hard link, onto which a later rename does nothing.
+        let bytes = self.store.get_opts(from, GetOptions::default()).await?.bytes().await?;
+        self.put_opts(to, bytes.into(), PutOptions::default()).await.map(drop)
     }
 }
 
