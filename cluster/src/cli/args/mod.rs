@@ -332,7 +332,7 @@ pub(crate) struct Check {
     pub(crate) format: Format,
     #[command(flatten)]
     pub(crate) script: ScriptOptions,
-    /// Accepted for symmetry with `run`; a script does not see the stored catalog
+    /// Accepted for symmetry with `run`; the check does not see the stored catalog
     #[arg(long, value_name = "HOST:PORT", hide = true)]
     master: Option<String>,
     /// Accepted for symmetry with `run`

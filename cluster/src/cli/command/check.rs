@@ -64,7 +64,7 @@ async fn findings(request: ExecuteRequest) -> Result<Vec<Finding>> {
     result.await.map_err(|_| CliError::new("the planner failed; this is a bug"))
 }
 
-/// Plans in an empty session, because a script does not see the stored catalog.
+/// Plans in an empty session, because there is no cluster whose catalog could be read.
 fn plan(request: ExecuteRequest) -> Vec<Finding> {
     let mut session = Session::default();
     let mut settings: Vec<_> = request.settings.into_iter().collect();
