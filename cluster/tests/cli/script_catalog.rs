@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::clusters::local;
 use crate::quorum::eventually;
-use crate::{Ran, run};
+use crate::{Ran, interrupt, run};
 
 const DEFINITIONS: &str = "
     CREATE TABLE orders (n INT) WITH ('connector' = 'values', 'rows' = '{\"n\": 1}');
@@ -93,7 +93,8 @@ async fn a_submitted_job_keeps_its_definitions_when_the_catalog_changes() {
     client.succeeds(&["submit", "job.sql"]).await;
     client.sees_more("old").await;
     client.sql("DROP VIEW labelled").await;
-    cluster.kill().await.unwrap();
+    interrupt(&cluster).await;
+    cluster.wait().await.unwrap();
     let (_cluster, address, _) = local(here).await;
     let client = Client { here, address };
     client.sees_more("old").await;
