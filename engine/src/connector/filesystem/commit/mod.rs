@@ -12,6 +12,7 @@ pub(crate) mod committer;
 pub(crate) mod locations;
 pub(crate) mod log;
 mod log_files;
+pub(crate) mod names;
 pub(crate) mod overwrite;
 pub(crate) mod ownership;
 pub(crate) mod packs;

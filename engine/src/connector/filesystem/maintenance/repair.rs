@@ -5,16 +5,12 @@ use std::collections::HashSet;
 use super::Maintainer;
 use super::statements::{ATTEMPTS_MAX, count};
 use crate::Result;
+use crate::connector::filesystem::commit::names::is_written_by_job;
 use crate::connector::filesystem::commit::ownership::deletable;
+use crate::connector::filesystem::commit::provenance::base_name;
 use crate::connector::filesystem::commit::record::{Reason, TableFile};
 use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
 use crate::connector::filesystem::table_root::is_hidden;
-
-/// How many numbers end the name of a writer's file: the generation, attempt, stage and subtask,
-/// and the file's own.
-const NUMBERS_OF_PART: usize = 5;
-/// The length of the random id in the name of a rewritten file.
-const ID_DIGITS: usize = 32;
 
 /// Repairs a table, and describes the changes.
 pub(super) async fn run(table: &Maintainer, snapshot: &mut Snapshot) -> Result<String> {
@@ -63,7 +59,7 @@ async fn adopt(table: &Maintainer, snapshot: &mut Snapshot) -> Result<(usize, Ve
         let root = snapshot.root();
         let mut found = root.list(&root.path).await?;
         found.retain(|name, _| {
-            !is_hidden(name) && !known.contains(name) && Some(file_name(name)) != success_file
+            !is_hidden(name) && !known.contains(name) && Some(base_name(name)) != success_file
         });
         let others = found.keys().map(String::as_str).filter(|name| !is_written_by_job(name));
         let others = others.collect();
@@ -82,54 +78,4 @@ async fn adopt(table: &Maintainer, snapshot: &mut Snapshot) -> Result<(usize, Ve
         }
     }
     Err(table.kept_changing())
-}
-
-fn file_name(name: &str) -> &str {
-    name.rsplit('/').next().unwrap_or(name)
-}
-
-/// Returns whether a file is named as sinks and compaction name theirs. If such a file is not in
-/// the table, it is about to be committed, or has been rolled back or replaced.
-fn is_written_by_job(name: &str) -> bool {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    match file_name(name).split_once('-') {
-        Some(("part", rest)) => {
-            // The job's name may have dots, and the format's name may have dashes.
-            let mut stems = rest.match_indices('.').map(|(end, _)| &rest[..end]);
-            stems.any(|stem| {
-                stem.matches('-').count() >= NUMBERS_OF_PART
-                    && stem.rsplit('-').take(NUMBERS_OF_PART).all(is_number)
-            })
-        }
-        Some(("compacted" | "base" | "deleted", rest)) => rest
-            .split(['-', '.'])
-            .any(|id| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit())),
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_files_of_jobs_are_told_from_those_of_other_programs() {
-        for name in [
-            "part-copy-1f0c2ab9-1-1-0-0-0.parquet",
-            "dt=1/part-v1.2-12-3-0-7-0000000015.debezium-json.gz",
-            "compacted-0123456789abcdef0123456789abcdef.csv",
-            "dt=1/base-0123456789abcdef0123456789abcdef-0.json",
-        ] {
-            assert!(is_written_by_job(name), "{name}");
-        }
-        for name in [
-            "part-0.parquet",
-            "part-00000-5f3c9a1e-1234-4321-9876-0a1b2c3d4e5f-c000.snappy.parquet",
-            "part-2026-01-31-12-00.csv",
-            "base-rates.csv",
-            "compacted-part-1.csv",
-        ] {
-            assert!(!is_written_by_job(name), "{name}");
-        }
-    }
 }

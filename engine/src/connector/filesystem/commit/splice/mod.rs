@@ -79,12 +79,6 @@ impl Opened {
     }
 }
 
-/// Returns whether a path has the name that [`splice`] gives to its files.
-pub(crate) fn is_compacted(path: &str) -> bool {
-    let id = base_name(path).strip_prefix("compacted-").and_then(|rest| rest.split_once('.'));
-    id.is_some_and(|(id, _)| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
-
 /// Returns the extensions of a name that a sink gave to a file, such as `.csv.gz`.
 pub(crate) fn extensions(name: &str) -> &str {
     let compression = Compression::of_file_name(name).extension();

@@ -29,7 +29,7 @@ use super::monitor::{
     Poller, Shard, compacted, malformed_shard, sort_by_time, take_shards, version_of,
 };
 use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::commit::splice::is_compacted;
+use crate::connector::filesystem::commit::names::is_rewritten;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::tail::Tail;
@@ -355,7 +355,7 @@ impl Watch for LogFollower {
         // Only files that were there at the start are known not to repeat rows.
         let is_new = |file: &&ObjectMeta| {
             let logs = &self.lock().logs;
-            is_compacted(file.location.as_ref())
+            is_rewritten(file.location.as_ref())
                 && !logs.is_empty()
                 && !logs.contains_key(&self.root.identity_of(file))
         };

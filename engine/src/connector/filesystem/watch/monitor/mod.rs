@@ -16,7 +16,7 @@ use self::commits::Unread;
 pub(crate) use self::commits::{has_missed_removal, tracks_commits};
 use self::known_files::{Cursor, KnownFiles};
 use crate::connector::filesystem::commit::log::{CommitLog, Since};
-use crate::connector::filesystem::commit::splice::is_compacted;
+use crate::connector::filesystem::commit::names::is_rewritten;
 use crate::connector::filesystem::source::position::Position;
 use crate::connector::filesystem::table_root::{TableRoot, version_hash};
 use crate::connector::{Split, SplitState, Watch};
@@ -229,11 +229,11 @@ impl DirectoryMonitor {
                 continue;
             }
             let is_own = state.known.is_own(name, version);
-            if is_own && has_begun && before.is_none() && is_compacted(file.location.as_ref()) {
+            if is_own && has_begun && before.is_none() && is_rewritten(file.location.as_ref()) {
                 return Err(compacted(&self.root, &file));
             }
             // A compacted file is complete when it appears.
-            let is_complete = is_compacted(file.location.as_ref())
+            let is_complete = is_rewritten(file.location.as_ref())
                 || self.is_complete(&file, before == Some(&version), now);
             if is_own && is_complete && file.size > 0 {
                 found.push((file.last_modified.timestamp_micros(), file));
@@ -330,7 +330,7 @@ impl Watch for DirectoryMonitor {
             let is_part = |file: &ObjectMeta| {
                 file.location.filename().is_some_and(|it| it.starts_with("part-"))
             };
-            files.retain(|file| !is_part(file) && !is_compacted(file.location.as_ref()));
+            files.retain(|file| !is_part(file) && !is_rewritten(file.location.as_ref()));
         }
         let mut found = self.sort_out(files, now)?;
         found.sort_unstable_by(|one, other| {
