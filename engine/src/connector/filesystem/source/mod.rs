@@ -3,6 +3,7 @@
 mod blocks;
 mod context;
 pub(crate) mod file_metadata;
+mod locate;
 mod messages;
 pub(crate) mod pieces;
 pub(crate) mod position;
@@ -21,7 +22,6 @@ mod text_file;
 mod text_pieces;
 mod text_reader;
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -35,8 +35,6 @@ use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
 use self::relocate::Relocator;
 use self::text_file::{TextFile, TextOrigin};
-use super::commit::locations;
-use super::commit::log::{CommitLog, Since};
 use super::options::Options;
 use super::table_root::TableRoot;
 use super::watch::follow::{GuardedPieces, LogFollower};
@@ -167,113 +165,6 @@ impl FilesystemSource {
         let Some((root, file)) = self.locate(split, position).await? else { return Ok(None) };
         OpenFile::open(&root, file, position, &wanted).await
     }
-
-    /// Finds the file of a split, and the root to read it through. If the file has been compacted
-    /// and deleted, `position` moves to the same rows in their new file. Returns `None` if no rows
-    /// are left to read there.
-    async fn locate(
-        &self,
-        split: &Split,
-        position: &mut Position,
-    ) -> Result<Option<(TableRoot, ObjectMeta)>> {
-        let root = self.root()?;
-        let mut path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
-        if let Some(log) = &position.log {
-            // A listing may miss a file that is being renamed.
-            let file = match root.find(&path, &log.identity).await? {
-                None => root.find(&path, &log.identity).await?,
-                found => found,
-            };
-            let file = file.ok_or_else(|| gone(&root, &path, position))?;
-            position.check(&file, &root.display(&path))?;
-            return Ok(Some((root, file)));
-        }
-        loop {
-            if let Some((root, file)) = locations::open(&root, &path).await? {
-                // Without an etag the file is under a hidden name, and only its size is certain.
-                if file.e_tag.is_some() || !position.has_size(file.size) {
-                    position.check(&file, &root.display(&path))?;
-                }
-                return Ok(Some((root, file)));
-            }
-            let is_rows = self.options.format == Format::Parquet;
-            let Some(moved) = self.relocator.find(&root, &path, position, is_rows).await? else {
-                break;
-            };
-            *position = moved;
-            if position.ended {
-                return Ok(None);
-            }
-            path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
-        }
-        if self.options.monitor.is_some() {
-            // A monitored file may be renamed after it was found.
-            let files = root.files_so_far(&mut CommitLog::default()).await?;
-            if let Some(file) = files.into_iter().find(|file| position.is_in(file)) {
-                return Ok(Some((root, file)));
-            }
-        }
-        Err(gone(&root, &path, position))
-    }
-
-    /// Checks that the rows which a job has yet to read from these splits are still in the table.
-    ///
-    /// # Errors
-    /// `Restore` if a removal has taken some of them, and `Storage`.
-    async fn check_unread(&self, splits: &[Split]) -> Result<()> {
-        if self.input.is_some() {
-            return Ok(());
-        }
-        let root = self.root()?;
-        if root.is_pattern() || root.head(&root.path).await?.is_some() {
-            return Ok(());
-        }
-        let log = CommitLog::list(&root, Since::LastOverwrite).await?;
-        if !log.end().state().is_maintained {
-            return Ok(());
-        }
-        let mut splits = sequence::files_of(splits)?;
-        let refuse = |reason: String| Error::Restore {
-            what: format!("the position in the table at '{}'", root.url()),
-            reason,
-        };
-        if monitor::has_missed_removal(monitor::take_shards(&mut splits), &log) {
-            let reason = "rows that the job has not read were removed by retention, DROP PARTITION, \
-                          TRUNCATE or REPAIR; start the job again without its checkpoint";
-            return Err(refuse(reason.to_owned()));
-        }
-        let table: HashSet<&str> = log.visible().into_iter().collect();
-        for SplitState { split, .. } in &splits {
-            let mut position = Position::parse(&split.position)?;
-            let path = parse_path(position.moved.as_ref().unwrap_or(&split.id))?;
-            if position.ended || table.contains(root.relative(&path)) {
-                continue;
-            }
-            match self.locate(split, &mut position).await {
-                Err(Error::Invalid(reason)) => return Err(refuse(reason)),
-                other => drop(other?),
-            }
-        }
-        Ok(())
-    }
-}
-
-fn parse_path(path: &str) -> Result<Path> {
-    Path::parse(path).map_err(|error| Error::storage(format!("open '{path}'"), error.into()))
-}
-
-fn gone(root: &TableRoot, path: &Path, position: &Position) -> Error {
-    let hint = if position.is_committed {
-        ": its rows were removed from the table, or it was deleted by hand, a loss that \
-         ALTER TABLE … REPAIR accepts"
-    } else {
-        ""
-    };
-    Error::Invalid(format!(
-        "file '{}' of table at '{}' is gone{hint}",
-        root.display(path),
-        root.url()
-    ))
 }
 
 #[async_trait]
