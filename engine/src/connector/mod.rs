@@ -214,6 +214,12 @@ pub trait SplitReader: Send {
         None
     }
 
+    /// Returns whether the split joins several inputs, each with its own order of event times. Its
+    /// watermark then advances only when it ends.
+    fn joins_inputs(&self) -> bool {
+        false
+    }
+
     /// Returns the number of malformed rows that were skipped since the split was opened.
     fn skipped_rows(&self) -> u64;
 

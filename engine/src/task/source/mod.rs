@@ -361,7 +361,8 @@ impl SourceDriver {
         let end = |split: &mut OpenSplit| {
             let piece = self.pool.as_ref().zip(split.piece_of.take());
             let ended = piece.map(|(pool, key)| pool.end_piece(key));
-            split.state.watermark = ended.flatten().unwrap_or(split.state.watermark);
+            let own = split.state.watermark.max(split.deferred_watermark);
+            split.state.watermark = ended.flatten().unwrap_or(own);
             let stays_open = self.stays_open.filter(|_| ended != Some(None));
             match stays_open {
                 Some(stays_open) => split.finish_after(stays_open, now),
@@ -423,9 +424,12 @@ impl SourceDriver {
                 split.state.watermark = split.state.watermark.max(known);
             } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
                 let watermark = batch_watermark(spec, batch.rows())?;
-                split.state.watermark = split.state.watermark.max(watermark);
-                if let (Some(pool), Some(key)) = (&self.pool, split.piece_of) {
-                    pool.rise(key, watermark);
+                let is_deferred = split.reader.as_ref().is_some_and(|it| it.joins_inputs());
+                split.advance(watermark, is_deferred);
+                match self.pool.as_ref().zip(split.piece_of) {
+                    Some((pool, key)) if is_deferred => pool.defer(key, watermark),
+                    Some((pool, key)) => pool.rise(key, watermark),
+                    None => {}
                 }
             }
             if self.limit.is_some_and(|limit| split.rows >= limit) {

@@ -25,6 +25,8 @@ pub(crate) struct SharedSplit {
     by_time: bool,
     /// The highest watermark of the rows that have been read.
     pub(crate) watermark: TimestampMs,
+    /// The watermark that takes effect when the split ends.
+    pub(crate) deferred_watermark: TimestampMs,
     /// Cuts the pieces. `None` before the split is opened and during a cut.
     pub(crate) pieces: Option<Box<dyn Pieces>>,
     /// The cut in progress.
@@ -60,6 +62,7 @@ impl SharedSplit {
             reader,
             by_time,
             watermark: state.watermark,
+            deferred_watermark: TimestampMs::MIN,
             pieces: None,
             cut: None,
             ready: None,

@@ -18,6 +18,8 @@ pub(crate) struct OpenSplit {
     /// The shared split that this is a piece of.
     pub(crate) piece_of: Option<PieceKey>,
     pub(crate) reader: Option<Box<dyn SplitReader>>,
+    /// The watermark that takes effect when the reader ends.
+    pub(crate) deferred_watermark: TimestampMs,
     pub(crate) rows: u64,
     pub(crate) skipped_rows: u64,
     /// The reader's memory after the last read.
@@ -40,6 +42,7 @@ impl OpenSplit {
             state,
             piece_of: None,
             reader: None,
+            deferred_watermark: TimestampMs::MIN,
             rows: 0,
             skipped_rows: 0,
             reader_bytes: 0,
@@ -70,6 +73,13 @@ impl OpenSplit {
     /// Records that the reader has found rows.
     pub(crate) fn found_rows(&mut self) {
         self.silent_since = None;
+    }
+
+    /// Raises the watermark, now or when the reader ends.
+    pub(crate) fn advance(&mut self, watermark: TimestampMs, is_deferred: bool) {
+        let own =
+            if is_deferred { &mut self.deferred_watermark } else { &mut self.state.watermark };
+        *own = watermark.max(*own);
     }
 
     /// Records that the reader has no rows before the given time.

@@ -8,6 +8,7 @@ use arrow::array::{Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
 
+use crate::connector::filesystem::commit::names;
 use crate::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
 use crate::format::{Malformed, RowOrigins};
 use crate::{Error, Result};
@@ -62,6 +63,11 @@ pub(crate) struct FileContext {
 impl FileContext {
     pub(super) fn new(name: &str, projection: Projection, policy: ErrorPolicy) -> Self {
         Self { name: name.into(), projection, policy, logged_rows: AtomicU64::new(0) }
+    }
+
+    /// Returns whether the file is a concatenation of others.
+    pub(super) fn is_compacted(&self) -> bool {
+        names::is_compacted(&self.name)
     }
 
     /// Returns whether the bytes of records are needed, for a dead-letter table.

@@ -222,6 +222,10 @@ impl SplitReader for FileReader {
         self.position.print()
     }
 
+    fn joins_inputs(&self) -> bool {
+        self.parts.is_compacted()
+    }
+
     fn skipped_rows(&self) -> u64 {
         self.skipped_rows
     }

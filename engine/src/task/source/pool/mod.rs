@@ -135,10 +135,11 @@ impl State {
             split.open.is_empty() && !split.has_more()
         })?;
         let split = has_ended.then(|| self.splits.remove(key.0))??;
-        if split.watermark > self.reached.0 {
-            self.reached = (split.watermark, Some(split.id));
+        let watermark = split.watermark.max(split.deferred_watermark);
+        if watermark > self.reached.0 {
+            self.reached = (watermark, Some(split.id));
         }
-        Some(split.watermark)
+        Some(watermark)
     }
 }
 
@@ -311,6 +312,13 @@ impl SplitPool {
             }
         });
         self.tell_progress();
+    }
+
+    /// Records a watermark that takes effect when the piece's split ends.
+    pub(crate) fn defer(&self, key: PieceKey, watermark: TimestampMs) {
+        self.lock().splits.update(key.0, |split| {
+            split.deferred_watermark = split.deferred_watermark.max(watermark);
+        });
     }
 
     fn tell_progress(&self) {
