@@ -22,6 +22,7 @@ pub(super) struct Table {
     pub(super) schema: SchemaRef,
     pub(super) options: Vec<(String, String)>,
     pub(super) partition_by: Vec<usize>,
+    pub(super) primary_key: Vec<usize>,
 }
 
 impl Table {
@@ -33,6 +34,7 @@ impl Table {
             schema: schema(columns),
             options: options.map(|(key, value)| ((*key).into(), (*value).into())).collect(),
             partition_by: Vec::new(),
+            primary_key: Vec::new(),
         }
     }
 
@@ -73,7 +75,7 @@ impl Table {
             options: self.options.iter().cloned().chain(more).collect(),
             overwrite,
             partition_by: self.partition_by.clone(),
-            primary_key: Vec::new(),
+            primary_key: self.primary_key.clone(),
         };
         let spec = SinkSpec {
             id: OperatorId(id),

@@ -105,6 +105,20 @@ impl Added {
     }
 }
 
+/// The parts of a table's definition that compaction must not take from another definition.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct WriterSettings {
+    /// The sorted names of the primary key's columns, once the table has been written as upserts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) key: Vec<String>,
+    /// Whether CSV files begin with a header, if that is the same for all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) has_header: Option<bool>,
+    /// The commit from which on all sinks have had these settings.
+    pub(crate) since: u64,
+}
+
 /// The state of the whole log, which each commit repeats, so that any part of the log has it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -122,6 +136,9 @@ pub(crate) struct LogState {
     /// The last commit with a deletion that was dropped when upserts were folded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) dropped_until: Option<u64>,
+    /// The settings of the sink that has committed last. Release 0.1.0 did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) writer: Option<WriterSettings>,
 }
 
 impl LogState {
@@ -131,6 +148,10 @@ impl LogState {
         self.is_maintained |= other.is_maintained;
         self.removed_until = self.removed_until.max(other.removed_until);
         self.dropped_until = self.dropped_until.max(other.dropped_until);
+        let order = |state: &Self| state.writer.as_ref().map(|it| (it.since, !it.key.is_empty()));
+        if order(other) > order(self) {
+            self.writer.clone_from(&other.writer);
+        }
     }
 }
 

@@ -25,9 +25,11 @@ pub(super) enum Layout {
 
 impl Layout {
     /// Reads the layout of the file `name` of a table with these options and columns.
+    /// `has_header` is what the commit log says about a CSV file.
     pub(super) async fn read(
         file: &Opened,
         name: &str,
+        has_header: Option<bool>,
         options: &Options,
         schema: &Schema,
     ) -> Result<Self> {
@@ -37,13 +39,19 @@ impl Layout {
         }
         match format {
             "parquet" => parquet::columns(file).await.map(Self::Parquet),
-            "csv" => Self::of_csv(file, name, options, schema).await,
+            "csv" => Self::of_csv(file, name, has_header, options, schema).await,
             _ => Ok(if options.format.has_lines() { Self::Lines } else { Self::Other }),
         }
     }
 
-    /// Detects a header as a reader does.
-    async fn of_csv(file: &Opened, name: &str, options: &Options, schema: &Schema) -> Result<Self> {
+    /// Unless `has_header` is known, detects a header as a reader does.
+    async fn of_csv(
+        file: &Opened,
+        name: &str,
+        has_header: Option<bool>,
+        options: &Options,
+        schema: &Schema,
+    ) -> Result<Self> {
         let (mut content, mut text) = (Content::new(file)?, Vec::new());
         let first = loop {
             let block = content.next().await?;
@@ -64,7 +72,8 @@ impl Layout {
         in_file.retain(|column| partition::values(name).all(|(folder, _)| folder != *column));
         in_file.retain(|column| !options.added_columns.contains(column));
         let names = names(&first.fields, &columns);
-        if !options.csv_header.unwrap_or_else(|| is_header(&names, &columns, &in_file)) {
+        let has_header = has_header.or(options.csv_header);
+        if !has_header.unwrap_or_else(|| is_header(&names, &columns, &in_file)) {
             return Ok(Self::Fields(first.fields.len()));
         }
         text.truncate(first.end as usize);

@@ -21,7 +21,6 @@ use super::commit::log::Entry;
 use super::commit::snapshot::{Edit, Snapshot, missing_file};
 use super::commit::splice::{Input, Opened, extensions, splice};
 use super::options::Options;
-use super::table_root::TableRoot;
 use crate::Result;
 use crate::format::Format;
 use crate::time::ClockRef;
@@ -69,7 +68,7 @@ pub(crate) async fn run(snapshot: &mut Snapshot, request: &Request<'_>) -> Resul
         let log = snapshot.log().clone();
         let mut has_changed = false;
         for group in limits.groups(&log.entries()) {
-            let merges = match joinable(snapshot.root(), &group, request).await? {
+            let merges = match joinable(snapshot, &group, request).await? {
                 Ok(merges) => merges,
                 Err(name) => {
                     note_missing(snapshot, &mut missing, name).await?;
@@ -123,11 +122,11 @@ type Merge<'s, 'a> = (&'s [Entry<'a>], u64);
 
 /// Divides a group where its layout changes, or returns the name of a file that is gone.
 async fn joinable<'s, 'a>(
-    root: &TableRoot,
+    snapshot: &Snapshot,
     group: &'s [Entry<'a>],
     request: &Request<'_>,
 ) -> Result<Result<Vec<Merge<'s, 'a>>, String>> {
-    let reads: Vec<_> = group.iter().map(|entry| layout_of(root, entry.name, request)).collect();
+    let reads: Vec<_> = group.iter().map(|entry| layout_of(snapshot, entry, request)).collect();
     let layouts: Vec<_> =
         futures::stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
     let (mut merges, mut start, mut common) = (Vec::new(), 0, Layout::Other);
@@ -146,9 +145,17 @@ async fn joinable<'s, 'a>(
     Ok(Ok(merges))
 }
 
-async fn layout_of(root: &TableRoot, name: &str, request: &Request<'_>) -> Result<Option<Layout>> {
-    let Some(file) = Opened::new(root, name).await? else { return Ok(None) };
-    Layout::read(&file, name, request.options, request.schema).await.map(Some)
+async fn layout_of(
+    snapshot: &Snapshot,
+    entry: &Entry<'_>,
+    request: &Request<'_>,
+) -> Result<Option<Layout>> {
+    let Some(file) = Opened::new(snapshot.root(), entry.name).await? else { return Ok(None) };
+    let writer = snapshot.log().end().state().writer.as_ref();
+    // The commits of release 0.1.0 have neither times nor settings.
+    let writer = writer.filter(|it| it.since <= entry.first_commit() && entry.times.is_some());
+    let has_header = writer.and_then(|writer| writer.has_header);
+    Layout::read(&file, entry.name, has_header, request.options, request.schema).await.map(Some)
 }
 
 /// Replaces files by one and returns its name, or `None` after a conflict. The inner error is the

@@ -22,6 +22,8 @@ use self::writer::{Names, STAGING, TableWriter};
 use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
 use super::commit::overwrite::{Base, Overwrite};
+use super::commit::record::WriterSettings;
+use super::compaction::keyed::key_names;
 use super::maintenance::Maintainer;
 use super::options::Options;
 use super::partition::commit::Trigger;
@@ -42,6 +44,8 @@ pub struct FilesystemSink {
     partition_by: Vec<usize>,
     /// Whether the table is an upsert table.
     has_upserts: bool,
+    /// What each commit records about this definition of the table.
+    settings: WriterSettings,
     /// Set for INSERT OVERWRITE, whose output appears and replaces other files when the job ends.
     overwrite: Option<Overwrite>,
     context: ConnectorContext,
@@ -98,6 +102,7 @@ impl FilesystemSink {
         }
         Ok(Self {
             id: spec.id,
+            settings: writer_settings(spec, &options),
             options,
             schema: SchemaRef::clone(&spec.schema),
             partition_by: partition_by.clone(),
@@ -151,10 +156,18 @@ impl FilesystemSink {
             root,
             sink: self.id,
             format: self.options.format,
+            settings: &self.settings,
             partitions: self.options.commit.as_ref(),
             now_ms: self.context.clock.now_ms(),
         }
     }
+}
+
+fn writer_settings(spec: &SinkSpec, options: &Options) -> WriterSettings {
+    // If readers detect headers, a file gets one whenever its first row looks like one.
+    let has_header = if options.csv.header { Some(true) } else { options.csv_header };
+    let has_header = has_header.filter(|_| options.format == Format::Csv);
+    WriterSettings { key: key_names(spec), has_header, since: 0 }
 }
 
 #[async_trait]

@@ -12,7 +12,7 @@ use object_store::path::Path;
 
 use super::log::{CommitLog, LogEnd, Since, first_commit};
 use super::log_files::pack;
-use super::record::{Author, Change, Commit, CommitTimes, folders};
+use super::record::{Author, Change, Commit, CommitTimes, WriterSettings, folders};
 use crate::connector::filesystem::file_format::FileFormat;
 use crate::connector::filesystem::partition::commit::PartitionCommit;
 use crate::connector::filesystem::sink::name_limits::check_length;
@@ -30,6 +30,7 @@ pub(crate) struct Committer<'a> {
     pub(crate) root: &'a TableRoot,
     pub(crate) sink: OperatorId,
     pub(crate) format: FileFormat,
+    pub(crate) settings: &'a WriterSettings,
     /// The partition commit policy, if any.
     pub(crate) partitions: Option<&'a PartitionCommit>,
     /// The current wall-clock time.
@@ -164,7 +165,9 @@ impl Committer<'_> {
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
         let times = follows_time.then_some(CommitTimes { published_ms: self.now_ms, reached_ms });
-        Ok(Commit { times, ..Commit::new(Some(author), change, files, self.now_ms) })
+        let mut commit = Commit { times, ..Commit::new(Some(author), change, files, self.now_ms) };
+        commit.log.writer = Some(self.settings.clone());
+        Ok(commit)
     }
 
     /// Writes the success file of each complete partition. It is rewritten if this commit adds rows

@@ -7,13 +7,13 @@ use super::base::Target;
 use super::fold::Fold;
 use super::plan::{base_files, expired, folds, has_enough_deltas, has_only_deletions};
 use super::table::KeyedTable;
-use crate::Result;
 use crate::connector::filesystem::commit::log::Entry;
 use crate::connector::filesystem::commit::packs::FOLDER;
 use crate::connector::filesystem::commit::record::Author;
 use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
 use crate::connector::filesystem::horizons::{Fate, Horizons};
 use crate::connector::filesystem::sink::writer::join;
+use crate::{Error, Result};
 
 /// How much memory a fold uses to sort deltas.
 const SORT_BYTES: usize = 64 << 20;
@@ -86,6 +86,7 @@ impl KeyedTable {
     }
 
     async fn plan(&self, snapshot: &Snapshot, is_now: bool) -> Result<Vec<Planned>> {
+        let Some(since) = self.keyed_since(snapshot, is_now)? else { return Ok(Vec::new()) };
         let mut partitions = partitions(snapshot);
         if !partitions.keys().all(|folder| self.is_own_folder(folder)) {
             return Ok(Vec::new());
@@ -102,7 +103,8 @@ impl KeyedTable {
             let (mut authors, mut fates) = (Vec::new(), Vec::new());
             for file in &files {
                 let own = snapshot.authors(file).await?;
-                fates.push(fate(file, &own, &horizons, snapshot));
+                let has_key = file.first_commit() >= since;
+                fates.push(fate(file, &own, &horizons, snapshot).filter(|_| has_key));
                 authors.push(own);
             }
             for range in folds(&files, &fates, is_now) {
@@ -115,6 +117,26 @@ impl KeyedTable {
             }
         }
         Ok(planned)
+    }
+
+    /// Returns the commit from which on the table has been written with the declared key. A fold by
+    /// another key would destroy rows.
+    fn keyed_since(&self, snapshot: &Snapshot, is_now: bool) -> Result<Option<u64>> {
+        let writer = snapshot.log().end().state().writer.as_ref();
+        let Some(writer) = writer.filter(|it| !it.key.is_empty()) else { return Ok(Some(0)) };
+        if writer.key == self.key_names {
+            return Ok(Some(writer.since));
+        }
+        if !is_now || snapshot.entries().is_empty() {
+            return Ok(None);
+        }
+        Err(Error::Invalid(format!(
+            "cannot compact the table at '{}' by PRIMARY KEY ({}): it was written with PRIMARY KEY \
+             ({}); declare that key",
+            snapshot.root().url(),
+            self.key_names.join(", "),
+            writer.key.join(", ")
+        )))
     }
 
     async fn remove_deletions(&self, snapshot: &mut Snapshot, request: FoldRequest) -> Result<()> {

@@ -27,6 +27,8 @@ pub(crate) struct KeyedTable {
     pub(super) stored: SchemaRef,
     /// The indices of the key columns in `stored`. The others are partition columns.
     pub(super) key: Vec<usize>,
+    /// See [`key_names`].
+    pub(super) key_names: Vec<String>,
     partition_by: Vec<FieldRef>,
     pub(super) context: ConnectorContext,
 }
@@ -67,6 +69,7 @@ impl KeyedTable {
             lines: Arc::clone(&spec.schema),
             stored: Arc::new(spec.schema.project(&stored).ok()?),
             key: primary_key.iter().filter_map(place).collect(),
+            key_names: key_names(spec),
             partition_by: partition_by.iter().map(|it| Arc::clone(&fields[*it])).collect(),
             context: context.clone(),
         })
@@ -83,4 +86,16 @@ impl KeyedTable {
         });
         respelled.collect::<Option<Vec<_>>>().is_some_and(|parts| parts.join("/") == folder)
     }
+}
+
+/// Returns the sorted names of the key columns if a sink writes an upsert table, and else none.
+pub(crate) fn key_names(spec: &SinkSpec) -> Vec<String> {
+    let SinkTarget::Connector { options, primary_key, .. } = &spec.target else {
+        return Vec::new();
+    };
+    let key = primary_key.iter().filter(|_| has_order_columns(options));
+    let fields = key.filter_map(|column| spec.schema.fields().get(*column));
+    let mut names: Vec<_> = fields.map(|field| field.name().clone()).collect();
+    names.sort_unstable();
+    names
 }

@@ -28,7 +28,8 @@ const NOW: FoldRequest = FoldRequest { file_bytes: 1 << 20, grace: Duration::ZER
 type Change = (i32, Option<u8>);
 
 fn upserts(format: &str) -> Table {
-    Table::new(COLUMNS, &[("format", format), ("changelog.mode", "upsert")])
+    let table = Table::new(COLUMNS, &[("format", format), ("changelog.mode", "upsert")]);
+    Table { primary_key: vec![1], ..table }
 }
 
 fn keyed(table: &Table) -> Option<KeyedTable> {
@@ -37,7 +38,7 @@ fn keyed(table: &Table) -> Option<KeyedTable> {
         options: table.options.iter().cloned().collect(),
         overwrite: false,
         partition_by: table.partition_by.clone(),
-        primary_key: vec![1],
+        primary_key: table.primary_key.clone(),
     };
     let spec = SinkSpec {
         id: OperatorId(1),
@@ -188,6 +189,18 @@ async fn a_definition_with_fewer_columns_does_not_fold() {
         let narrow = Table { schema: schema("op STRING, k INT"), ..table };
         assert_eq!(fold(&narrow, NOW).await, (0, 0), "{format}");
     }
+}
+
+#[tokio::test]
+async fn files_are_folded_only_by_the_key_that_they_were_written_with() {
+    let wide = Table { primary_key: vec![1, 2], ..upserts("json") };
+    commit(&wide, 1, &["+I|1|a", "+I|1|b"]).await;
+    let narrow = Table { primary_key: vec![1], ..wide };
+    let error = keyed(&narrow).unwrap().fold(&mut snapshot(&narrow).await, NOW).await.unwrap_err();
+    assert!(error.to_string().contains("it was written with PRIMARY KEY (k, v)"), "{error}");
+    commit(&narrow, 2, &["+I|2|a", "+U|2|b"]).await;
+    assert_eq!(fold(&narrow, NOW).await, (1, 1));
+    assert_eq!(lines(&narrow).await, ["+I|1|a", "+I|1|b", "+U|2|b"]);
 }
 
 #[tokio::test]

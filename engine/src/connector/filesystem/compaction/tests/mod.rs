@@ -224,6 +224,17 @@ async fn a_writer_with_fewer_columns_keeps_those_of_newer_files() {
 }
 
 #[tokio::test]
+async fn a_definition_with_other_names_does_not_copy_headers_as_rows() {
+    let mut table = Table::new("a STRING", &[("format", "csv")]);
+    table.append("one", &["1"]).await;
+    table.append("two", &["2"]).await;
+    table.schema = schema("b STRING");
+    assert_eq!(compact(&table).await.files_before, 2);
+    table.schema = schema("a STRING");
+    assert_eq!(rows_in_order(&table).await, ["1", "2"]);
+}
+
+#[tokio::test]
 async fn partitions_are_compacted_separately() {
     let mut table = Table::new("a INT, p INT", &[("format", "csv")]);
     table.partition_by = vec![1];
