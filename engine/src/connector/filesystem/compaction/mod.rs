@@ -9,6 +9,7 @@ mod policy;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
@@ -21,9 +22,9 @@ use super::commit::log::Entry;
 use super::commit::snapshot::{Edit, Snapshot, missing_file};
 use super::commit::splice::{Input, Opened, extensions, splice};
 use super::options::Options;
-use crate::Result;
 use crate::format::Format;
 use crate::time::ClockRef;
+use crate::{ErrorKind, Result};
 
 /// How many files are examined at once.
 const READS_AT_ONCE: usize = 8;
@@ -58,63 +59,83 @@ pub(crate) struct Compacted {
 pub(crate) async fn run(snapshot: &mut Snapshot, request: &Request<'_>) -> Result<Compacted> {
     let Request { policy, file_bytes, span, options, .. } = *request;
     let limits = Limits { policy, file_bytes, span };
-    let mut compacted = Compacted::default();
     if options.format != Format::Parquet && !options.format.has_lines() {
-        return Ok(compacted);
+        return Ok(Compacted::default());
     }
-    let (mut own, mut missing) = (Vec::new(), Vec::new());
+    let mut progress = Progress::default();
+    // The first error of each partition that has failed. The others are still compacted.
+    let mut failed = BTreeMap::new();
     for _ in 0..ROUNDS_MAX {
         // Each merge is published as soon as it is written, which advances the snapshot.
         let log = snapshot.log().clone();
         let mut has_changed = false;
         for group in limits.groups(&log.entries()) {
-            let merges = match joinable(snapshot, &group, request).await? {
-                Ok(merges) => merges,
-                Err(name) => {
-                    note_missing(snapshot, &mut missing, name).await?;
-                    has_changed = true;
-                    break;
-                }
-            };
-            for (files, header) in merges {
-                has_changed = true;
-                match merge(snapshot, files, header, request.clock).await? {
-                    Ok(Some(name)) => compacted.count(files, name, &mut own),
-                    Ok(None) => {}
-                    Err(name) => note_missing(snapshot, &mut missing, name).await?,
-                }
+            let folder = group[0].folder();
+            if failed.contains_key(folder) {
+                continue;
+            }
+            match progress.merge_group(snapshot, &group, request).await {
+                Ok(changed) => has_changed |= changed,
+                Err(error) if error.kind() == ErrorKind::Retry => return Err(error),
+                Err(error) => drop(failed.insert(folder.to_owned(), error)),
             }
         }
         if !has_changed {
             break;
         }
     }
-    Ok(compacted)
+    failed.into_values().next().map_or(Ok(progress.compacted), Err)
 }
 
-impl Compacted {
-    /// Counts a merge. `own` are the files that this run has written and not merged again.
-    fn count(&mut self, inputs: &[Entry<'_>], output: String, own: &mut Vec<String>) {
-        let before = own.len();
-        own.retain(|name| inputs.iter().all(|entry| entry.name != name));
-        self.files_before += inputs.len() - (before - own.len());
-        own.push(output);
-        self.files_after = own.len();
-    }
+/// What one run has done so far.
+#[derive(Default)]
+struct Progress {
+    compacted: Compacted,
+    /// The files that it has written and not merged again.
+    own: Vec<String>,
+    /// The files that it did not find.
+    missing: Vec<String>,
 }
 
-/// Reads the log again, since a file that is gone may have left the table. Fails if the same file
-/// was `missing` before.
-async fn note_missing(
-    snapshot: &mut Snapshot,
-    missing: &mut Vec<String>,
-    name: String,
-) -> Result<()> {
-    if missing.contains(&name) {
-        return Err(missing_file(snapshot.root(), &name));
+impl Progress {
+    /// Merges the files of a group that can be joined. Returns whether the table may have changed.
+    async fn merge_group(
+        &mut self,
+        snapshot: &mut Snapshot,
+        group: &[Entry<'_>],
+        request: &Request<'_>,
+    ) -> Result<bool> {
+        let merges = match joinable(snapshot, group, request).await? {
+            Ok(merges) => merges,
+            Err(name) => return self.note_missing(snapshot, name).await.map(|()| true),
+        };
+        for (files, header) in &merges {
+            match merge(snapshot, files, *header, request.clock).await? {
+                Ok(Some(name)) => self.count(files, name),
+                Ok(None) => {}
+                Err(name) => self.note_missing(snapshot, name).await?,
+            }
+        }
+        Ok(!merges.is_empty())
     }
-    missing.push(name);
-    snapshot.refresh().await
+
+    fn count(&mut self, inputs: &[Entry<'_>], output: String) {
+        let before = self.own.len();
+        self.own.retain(|name| inputs.iter().all(|entry| entry.name != name));
+        self.compacted.files_before += inputs.len() - (before - self.own.len());
+        self.own.push(output);
+        self.compacted.files_after = self.own.len();
+    }
+
+    /// Reads the log again, since a file that is gone may have left the table. Fails if the same
+    /// file was missing before.
+    async fn note_missing(&mut self, snapshot: &mut Snapshot, name: String) -> Result<()> {
+        if self.missing.contains(&name) {
+            return Err(missing_file(snapshot.root(), &name));
+        }
+        self.missing.push(name);
+        snapshot.refresh().await
+    }
 }
 
 /// Files that can be joined, and the length of their header.

@@ -257,3 +257,18 @@ async fn the_error_for_a_missing_file_names_repair() {
     assert!(error.contains("ALTER TABLE … REPAIR"), "{error}");
     assert_eq!(snapshot(&table).await.missing().await.unwrap(), [name]);
 }
+
+#[tokio::test]
+async fn a_damaged_file_stops_only_the_compaction_of_its_partition() {
+    let mut table = Table::new("a INT, p INT", &[("format", "parquet")]);
+    table.partition_by = vec![1];
+    table.append("one", &["1|1", "2|2"]).await;
+    table.append("two", &["3|1", "4|2"]).await;
+    let name = data_files(&table).remove(0);
+    std::fs::write(table.directory.path().join("t").join(&name), "not Parquet at all").unwrap();
+    let error = compact_in(&table, &table.context(), Policy::Now).await.unwrap_err().to_string();
+    assert!(error.contains(&name), "{error}");
+    let snapshot = snapshot(&table).await;
+    let folders: Vec<_> = snapshot.entries().iter().map(Entry::folder).collect();
+    assert_eq!(folders, ["p=1", "p=2", "p=1"]);
+}
