@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use super::log_files::{create, path_of, read, was_packed};
+use super::log_files::{create, exists, read, was_packed};
 use super::packs::{self, CommitRange, FOLDER};
 use super::record::{
     Author, Change, Commit, LogState, Origin, Rewritten, TableFile, folder_of, folders,
@@ -154,12 +154,7 @@ impl LogEnd {
     /// Returns whether the last known commit still exists. The table may have been deleted.
     pub(crate) async fn is_there(&self, root: &TableRoot) -> Result<bool> {
         let Some(last) = self.next.checked_sub(1) else { return Ok(true) };
-        for file in CommitRange::holders_of(last) {
-            if root.head(&path_of(root, file)).await?.is_some() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        exists(root, last).await
     }
 
     fn sink(&self, author: &Author) -> Option<&SinkEnd> {
@@ -259,8 +254,8 @@ impl CommitLog {
         }
         let cover = packs::cover(&files, self.end.next);
         for skipped in packs::gaps(&cover, self.end.next) {
-            // A listing is not atomic: it may miss a new commit but include the next one.
-            if root.head(&path_of(root, skipped)).await?.is_some() {
+            // A listing is not atomic: it may miss a new commit or pack but include the next one.
+            if exists(root, skipped.first).await? {
                 return Ok(Some(skipped.name()));
             }
         }

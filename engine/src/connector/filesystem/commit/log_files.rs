@@ -23,6 +23,17 @@ pub(super) async fn create(root: &TableRoot, file: CommitRange, content: &Value)
     }
 }
 
+/// Returns whether any file contains a commit. Smaller files are tried first, because they are
+/// deleted only after a larger one has been written.
+pub(super) async fn exists(root: &TableRoot, number: u64) -> Result<bool> {
+    for file in CommitRange::holders_of(number) {
+        if root.head(&path_of(root, file)).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Reads a commit or a pack; `None` if the file does not exist.
 pub(super) async fn read(
     root: &TableRoot,

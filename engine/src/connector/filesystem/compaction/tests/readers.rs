@@ -1,6 +1,8 @@
 //! Tests of jobs that read a table while it is compacted.
 
 use super::{commit, compact, numbers, ranked_splits, read, snapshot, source, sweep, tables};
+use crate::connector::filesystem::commit::log::{CommitLog, Since};
+use crate::connector::filesystem::commit::packs::CommitRange;
 use crate::connector::filesystem::commit::record::Reason;
 use crate::connector::filesystem::commit::snapshot::Edit;
 use crate::connector::filesystem::source::position::Position;
@@ -141,4 +143,16 @@ async fn a_restore_that_needs_removed_rows_is_refused() {
         let error = source(&table).check_restore(&needy).await.unwrap_err().to_string();
         assert!(error.contains("were removed"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_listing_that_misses_a_new_pack_is_repeated() {
+    let table = Table::csv();
+    commit(&table, 1..13).await;
+    sweep(&table).await;
+    let root = snapshot(&table).await.root().clone();
+    let mut names = table.names();
+    names.retain(|name| CommitRange::of_name(name).is_some_and(|it| it.first == it.last));
+    let missed = CommitLog::default().read_on(&root, names.iter(), Since::Beginning).await.unwrap();
+    assert_eq!(missed, Some(CommitRange::one(0).name()));
 }
