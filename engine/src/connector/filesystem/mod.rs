@@ -2,7 +2,7 @@
 //!
 //! A table is one file, the files of a directory, or the files that match a glob pattern. A
 //! directory that a job has written has a commit log, which says exactly which files belong to the
-//! table.
+//! table. `selection` applies the log to a pattern, or to the directory of a partition.
 //!
 //! - `source` reads files, and `watch` discovers new files and appended lines.
 //! - `sink` stages files, and `commit` publishes them.
@@ -24,6 +24,7 @@ mod overlap;
 mod partition;
 mod pattern;
 mod retention;
+mod selection;
 mod sink;
 mod source;
 mod system_data;

@@ -78,6 +78,15 @@ impl TableRoot {
         (0..self.path.parts().count()).map(ancestor).collect()
     }
 
+    /// Returns the directories of the tables that this path may select from, the nearest first: the
+    /// directory of a pattern, and those above the directories of partitions.
+    pub(super) fn enclosing(&self) -> Vec<Self> {
+        let own = Self { url: self.display(&self.path), pattern: None, ..self.clone() };
+        let partitions = self.path.as_ref().rsplit('/').take_while(|it| it.contains('=')).count();
+        let above = self.ancestors().into_iter().rev().take(partitions);
+        self.is_pattern().then_some(own).into_iter().chain(above).collect()
+    }
+
     /// Formats a path for messages.
     pub(super) fn display(&self, path: &Path) -> String {
         match self.scheme.as_str() {
@@ -118,11 +127,6 @@ impl TableRoot {
     /// # Errors
     /// `Invalid` if there are neither files nor commits.
     pub(super) async fn files(&self) -> Result<Vec<ObjectMeta>> {
-        Ok(self.files_and_log().await?.0)
-    }
-
-    /// Returns the [files](Self::files), and the log that names them, which may be empty.
-    pub(super) async fn files_and_log(&self) -> Result<(Vec<ObjectMeta>, CommitLog)> {
         let mut log = CommitLog::default();
         let mut files = self.files_so_far(&mut log).await?;
         if files.is_empty() && log.is_empty() {
@@ -131,7 +135,7 @@ impl TableRoot {
         if log.is_empty() {
             files.sort_unstable_by(|one, other| one.location.cmp(&other.location));
         }
-        Ok((files, log))
+        Ok(files)
     }
 
     /// Lists the table's files, which may be none. They are ordered only if there is a commit log.
@@ -197,11 +201,19 @@ impl TableRoot {
         Ok(Ok(files))
     }
 
-    fn holds(&self, name: &str) -> bool {
+    /// Returns whether the path matches a relative name.
+    pub(super) fn holds(&self, name: &str) -> bool {
         !is_hidden(name) && self.pattern.as_ref().is_none_or(|pattern| pattern.matches(name))
     }
 
-    fn nothing(&self) -> Error {
+    /// Returns whether the path may match a file in a relative folder.
+    pub(super) fn reaches(&self, folder: &str) -> bool {
+        let folder: Vec<_> = folder.split_terminator('/').collect();
+        self.pattern.as_ref().is_none_or(|pattern| pattern.reaches(&folder))
+    }
+
+    /// Returns the error for a path without files.
+    pub(super) fn nothing(&self) -> Error {
         let url = &self.url;
         let is_file = self.scheme == FILE;
         let no_choice = if url.contains('{') {

@@ -125,6 +125,11 @@ impl LogEnd {
         &self.state
     }
 
+    /// Returns the jobs that have committed, once for each sink and in any order.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = &str> {
+        self.sinks.keys().map(|(job, _)| job.as_str())
+    }
+
     /// Returns the highest checkpoint that a job's sink has committed, in any generation.
     pub(crate) fn last_epoch(&self, job: &str, sink: &str) -> Option<u64> {
         self.sinks.get(&(job.to_owned(), sink.to_owned()))?.epochs.values().max().copied()

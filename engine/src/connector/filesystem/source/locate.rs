@@ -8,7 +8,8 @@ use object_store::path::Path;
 use super::position::Position;
 use super::{FilesystemSource, sequence};
 use crate::connector::filesystem::commit::locations;
-use crate::connector::filesystem::commit::log::{CommitLog, Since};
+use crate::connector::filesystem::commit::log::CommitLog;
+use crate::connector::filesystem::selection::covering_log;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::filesystem::watch::monitor;
 use crate::connector::{Split, SplitState};
@@ -72,11 +73,7 @@ impl FilesystemSource {
         if self.input.is_some() {
             return Ok(());
         }
-        let root = self.root()?;
-        if root.is_pattern() || root.head(&root.path).await?.is_some() {
-            return Ok(());
-        }
-        let log = CommitLog::list(&root, Since::LastOverwrite).await?;
+        let Some((root, log)) = covering_log(&self.root()?).await? else { return Ok(()) };
         if !log.end().state().is_maintained {
             return Ok(());
         }

@@ -3,11 +3,13 @@
 mod blocks;
 mod context;
 pub(crate) mod file_metadata;
+mod listing;
 mod locate;
 mod messages;
 pub(crate) mod pieces;
 pub(crate) mod position;
 pub(crate) mod pushdown;
+pub(crate) mod rank;
 pub(crate) mod reader;
 mod relocate;
 pub(crate) mod sequence;
@@ -26,7 +28,6 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use object_store::ObjectMeta;
 use object_store::path::Path;
 
 use self::pieces::{EndedPiece, FilePieces};
@@ -201,15 +202,7 @@ impl Source for FilesystemSource {
             let position = Position::default().print();
             return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
-        let (files, log) = self.root()?.files_and_log().await?;
-        let begin = if log.is_empty() { Position::begin } else { Position::begin_committed };
-        let split = |(file, rank): (ObjectMeta, i64)| {
-            let position = Position { rank, ..begin(&file) }.print();
-            Split { id: file.location.into(), position }
-        };
-        let mut splits: Vec<Split> = files.into_iter().zip(0..).map(split).collect();
-        splits.sort_unstable_by(|one, other| one.id.cmp(&other.id));
-        Ok(splits)
+        listing::splits(&self.root()?, self.order_columns.is_some()).await
     }
 
     async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
@@ -217,6 +210,9 @@ impl Source for FilesystemSource {
             return Ok(vec![split]);
         }
         let mut whole = Position::parse(&split.position)?;
+        if whole.until.is_some() {
+            return Ok(vec![split]);
+        }
         let opened = self.open_file(&split, &mut whole).await?.map(|file| file.rows);
         let opened = opened.filter(|_| whole.moved.is_none());
         let Some(Opened::Parquet(file)) = opened else { return Ok(vec![split]) };

@@ -11,6 +11,7 @@ use crate::Result;
 use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
 use crate::connector::filesystem::commit::provenance::{Provenance, Span, base_name};
 use crate::connector::filesystem::commit::record::folder_of;
+use crate::connector::filesystem::selection::covering_log;
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 
@@ -23,6 +24,8 @@ pub(super) struct Relocator(Mutex<Cache>);
 
 #[derive(Debug, Default)]
 struct Cache {
+    /// The directory with the log.
+    table: Option<TableRoot>,
     log: CommitLog,
     /// The compacted files of the table, newest first.
     compacted: Vec<String>,
@@ -47,11 +50,17 @@ impl Relocator {
         position: &Position,
         is_rows: bool,
     ) -> Result<Option<Position>> {
-        if root.is_pattern() || *path == root.path {
+        if *path == root.path {
             return Ok(None);
         }
-        let name = root.relative(path);
         let cache = &mut *self.0.lock().await;
+        if cache.table.is_none()
+            && let Some((table, log)) = covering_log(root).await?
+        {
+            (cache.table, cache.log) = (Some(table), log);
+        }
+        let Some(root) = &cache.table.clone() else { return Ok(None) };
+        let name = root.relative(path);
         let mut is_current = false;
         loop {
             if let Some(moved) = cache.find(root, name, position, is_rows).await? {

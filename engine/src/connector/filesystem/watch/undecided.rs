@@ -6,12 +6,15 @@
 use std::sync::OnceLock;
 
 use async_trait::async_trait;
+use object_store::ObjectMeta;
 
 use super::follow::LogFollower;
-use super::monitor::{self, DirectoryMonitor, Poller, Shard};
+use super::monitor::{self, DirectoryMonitor, Poller, Shard, Unread};
 use crate::Result;
 use crate::connector::filesystem::commit::log::CommitLog;
+use crate::connector::filesystem::commit::names::is_written_by_job;
 use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::selection::Selection;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Split, SplitState, Watch};
 
@@ -28,18 +31,33 @@ enum Followed {
 /// Returns what to follow, or `None` if the table has neither files nor a log.
 async fn choose(root: &TableRoot) -> Result<Option<Followed>> {
     let mut log = CommitLog::default();
-    let has_files = !root.files_so_far(&mut log).await?.is_empty();
-    if !log.is_empty() && log.entries().iter().all(|entry| !entry.is_adopted) {
+    let files = root.files_so_far(&mut log).await?;
+    let are_committed = if log.is_empty() {
+        has_only_committed_rows(root, &files).await?
+    } else {
+        log.entries().iter().all(|entry| !entry.is_adopted)
+    };
+    if are_committed {
         return Ok(Some(Followed::Commits));
     }
-    Ok(has_files.then_some(Followed::Lines))
+    Ok((!files.is_empty()).then_some(Followed::Lines))
+}
+
+/// Returns whether a path selects rows of a table with a log, and no other files.
+async fn has_only_committed_rows(root: &TableRoot, listed: &[ObjectMeta]) -> Result<bool> {
+    if !listed.iter().all(|file| is_written_by_job(file.location.as_ref())) {
+        return Ok(false);
+    }
+    let Some((selection, mut log)) = Selection::find(root, listed).await? else { return Ok(false) };
+    Ok(!listed.is_empty()
+        || !Unread::of_selection(&selection, &[]).find(&mut log).await?.0.is_empty())
 }
 
 /// Returns the splits that a new job begins with; see [`monitor::unknown`].
 pub(crate) async fn unknown(root: &TableRoot, is_one: bool) -> Vec<Split> {
     let splits = monitor::unknown(is_one);
     // A worker reports the error if the table cannot be listed.
-    if root.is_pattern() || matches!(choose(root).await, Ok(Some(Followed::Lines))) {
+    if matches!(choose(root).await, Ok(Some(Followed::Lines))) {
         return splits;
     }
     splits.into_iter().map(|split| Split { position: UNDECIDED.to_owned(), ..split }).collect()

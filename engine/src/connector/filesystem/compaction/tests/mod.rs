@@ -2,6 +2,7 @@
 
 mod crashes;
 mod readers;
+mod selections;
 
 use std::ops::Range;
 use std::time::Duration;

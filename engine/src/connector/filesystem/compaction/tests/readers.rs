@@ -11,13 +11,13 @@ use crate::connector::filesystem::watch::monitor;
 use crate::connector::{Divisible, Read, Source, Split, SplitState};
 use crate::format::testing::rows_as_text;
 
-fn with_option(mut table: Table, key: &str, value: &str) -> Table {
+pub(super) fn with_option(mut table: Table, key: &str, value: &str) -> Table {
     table.options.push((key.to_owned(), value.to_owned()));
     table
 }
 
 /// Resumes a worker from its placeholder splits, and returns the rows of one poll.
-async fn poll(table: &Table, state: &mut Vec<Split>) -> Vec<String> {
+pub(super) async fn poll(table: &Table, state: &mut Vec<Split>) -> Vec<String> {
     let mut splits = state.drain(..).map(SplitState::unread).collect();
     let watch = source(table).watch(&mut splits).unwrap().unwrap();
     let found = watch.look().await.unwrap();

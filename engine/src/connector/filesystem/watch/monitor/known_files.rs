@@ -7,7 +7,8 @@
 //!   renamed file stays with the worker that knows it.
 //!   With `"by_commit"`, the files that sinks have committed are assigned by their commits.
 //! - Version 3 adds `"commit"`, the number of the first unread commit of the table's log, and
-//!   `"log"`, the id of that log. The files are then not listed. `"by_name"` marks a job that began
+//!   `"log"`, the id of that log. `"files"` then has only the files that the log does not decide
+//!   about. `"by_name"` marks a job that began
 //!   with version 1.
 //!
 //! A job keeps the assignment that it began with, because each worker has only its own shards.
@@ -60,7 +61,8 @@ pub(super) struct Committed {
     pub(super) version: u32,
     pub(super) commit: u64,
     pub(super) bytes: u64,
-    pub(super) is_adopted: bool,
+    /// Whether a listing may find it too, so that it must belong to the same shard either way.
+    pub(super) is_listed: bool,
 }
 
 /// The hash of a file's version, as far as it is known.
@@ -108,6 +110,11 @@ impl KnownFiles {
     /// Returns the initial position of a shard.
     pub(crate) fn none() -> String {
         Self { shards_by_commit: true, ..Self::default() }.position(&[], None)
+    }
+
+    /// Returns the state of a reader that has read nothing, and that has all files to itself.
+    pub(super) fn unsharded() -> Self {
+        Self { shards: vec![(Shard { number: 0, of: 1 }, None)], ..Self::default() }
     }
 
     /// Restores the known files from the positions of shards.
@@ -186,7 +193,7 @@ impl KnownFiles {
     /// Returns whether this worker has yet to read a file of the log that ends at `end`.
     pub(super) fn lacks(&self, file: Committed, end: &Cursor) -> bool {
         let key = match file.bytes {
-            _ if file.is_adopted || !self.shards_by_commit => {
+            _ if file.is_listed || !self.shards_by_commit => {
                 self.shard_key(file.name, file.version)
             }
             LARGE_BYTES.. => file.name,
@@ -199,7 +206,6 @@ impl KnownFiles {
 
     /// Records that all commits before a cursor have been read.
     pub(crate) fn advance(&mut self, reached: &Cursor) {
-        self.files.clear();
         for (_, cursor) in &mut self.shards {
             *cursor = Some(reached.clone());
         }

@@ -12,11 +12,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 
-use self::commits::Unread;
-pub(crate) use self::commits::{has_missed_removal, tracks_commits};
+pub(crate) use self::commits::{Unread, has_missed_removal, tracks_commits};
 use self::known_files::{Cursor, KnownFiles};
 use crate::connector::filesystem::commit::log::{CommitLog, Since};
 use crate::connector::filesystem::commit::names::is_rewritten;
+use crate::connector::filesystem::selection::Selection;
 use crate::connector::filesystem::source::position::Position;
 use crate::connector::filesystem::table_root::{TableRoot, version_hash};
 use crate::connector::{Split, SplitState, Watch};
@@ -157,6 +157,8 @@ struct State {
     /// The files of the last poll: the hash of each file's version, by the hash of its name.
     seen: HashMap<u64, u64>,
     log: CommitLog,
+    /// The table that the path selects from, with its log.
+    selection: Option<(Selection, CommitLog)>,
     has_looked: bool,
     /// How far the last poll has read the commit log, until its splits are added.
     reached: Option<Cursor>,
@@ -180,6 +182,7 @@ impl DirectoryMonitor {
             known,
             seen: HashMap::new(),
             log: CommitLog::default(),
+            selection: None,
             has_looked: false,
             reached: None,
         };
@@ -262,8 +265,30 @@ impl DirectoryMonitor {
     async fn committed(&self, log: &mut CommitLog) -> Result<Vec<Split>> {
         let known = self.lock().known.clone();
         let (splits, reached) = Unread::new(&self.root, &known).find(log).await?;
-        self.lock().reached = Some(reached);
+        let state = &mut *self.lock();
+        state.reached = Some(reached);
+        state.seen.clear();
         Ok(splits)
+    }
+
+    /// If the path selects from a table with a log, returns the splits of the rows that were
+    /// committed since the last poll, and removes the files of the table's jobs from `listed`.
+    async fn selected(&self, listed: &mut Vec<ObjectMeta>) -> Result<Option<Vec<Split>>> {
+        let mut found = self.lock().selection.take();
+        match &mut found {
+            Some((selection, log)) => log.refresh(&selection.table, Since::Beginning).await?,
+            None => found = Selection::find(&self.root, listed).await?,
+        }
+        let Some((selection, mut log)) = found.filter(|(_, log)| !log.is_empty()) else {
+            return Ok(None);
+        };
+        let known = self.lock().known.clone();
+        let unread = Unread::of_selection(&selection, listed).except(&known);
+        let (splits, reached) = unread.find(&mut log).await?;
+        selection.remove_logged(&log, listed);
+        let state = &mut *self.lock();
+        (state.reached, state.selection) = (Some(reached), Some((selection, log)));
+        Ok(Some(splits))
     }
 
     /// Returns whether a file has been unchanged for long enough to be read.
@@ -289,8 +314,8 @@ impl DirectoryMonitor {
 /// Returns the error for a compacted file that appears to a job which does not track commits.
 pub(crate) fn compacted(root: &TableRoot, file: &ObjectMeta) -> Error {
     Error::Invalid(format!(
-        "file '{}' was made by a compaction and may repeat rows that the job has read: read the \
-         table's own directory with 'source.monitor-interval', or write the table with \
+        "file '{}' was made by a compaction and may repeat rows that the job has read: monitor \
+         each table by itself with 'source.monitor-interval', or write the table with \
          'auto-compaction' = 'false'",
         root.display(&file.location)
     ))
@@ -325,7 +350,8 @@ impl Watch for DirectoryMonitor {
             self.lock().log = log;
             return found;
         }
-        if self.lock().known.has_cursor() {
+        let selected = self.selected(&mut files).await?;
+        if selected.is_none() && self.lock().known.has_cursor() {
             // The table is being deleted, and its log has gone before these files.
             let is_part = |file: &ObjectMeta| {
                 file.location.filename().is_some_and(|it| it.starts_with("part-"))
@@ -340,14 +366,16 @@ impl Watch for DirectoryMonitor {
             let position = Position { rank, ..Position::begin(&file) }.print();
             Split { id: file.location.into(), position }
         };
-        Ok(found.into_iter().map(split).collect())
+        Ok(found.into_iter().map(split).chain(selected.into_iter().flatten()).collect())
     }
 
     fn add(&self, found: &[Split]) {
         let state = &mut *self.lock();
         if let Some(reached) = state.reached.take() {
-            state.seen.clear();
-            return state.known.advance(&reached);
+            state.known.advance(&reached);
+        }
+        if !state.log.is_empty() {
+            return state.known.retain(|_| false);
         }
         for split in found {
             let name = hash_bytes(split.id.as_bytes());
