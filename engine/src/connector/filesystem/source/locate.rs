@@ -95,7 +95,12 @@ impl FilesystemSource {
                 continue;
             }
             match self.locate(split, &mut position).await {
-                Err(Error::Invalid(reason)) => return Err(refuse(reason)),
+                Err(Error::Invalid(reason)) => match self.base_files(split).await {
+                    Ok(bases) if !bases.is_empty() => {}
+                    Ok(_) => return Err(refuse(reason)),
+                    Err(Error::Invalid(reason)) => return Err(refuse(reason)),
+                    Err(error) => return Err(error),
+                },
                 other => drop(other?),
             }
         }
@@ -103,7 +108,7 @@ impl FilesystemSource {
     }
 }
 
-fn parse_path(path: &str) -> Result<Path> {
+pub(super) fn parse_path(path: &str) -> Result<Path> {
     Path::parse(path).map_err(|error| Error::storage(format!("open '{path}'"), error.into()))
 }
 

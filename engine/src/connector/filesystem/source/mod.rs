@@ -3,6 +3,7 @@
 mod blocks;
 mod context;
 pub(crate) mod file_metadata;
+mod folded;
 mod listing;
 mod locate;
 mod messages;
@@ -30,7 +31,8 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use object_store::path::Path;
 
-use self::pieces::{EndedPiece, FilePieces};
+use self::folded::Claims;
+use self::pieces::{FilePieces, OnlyPiece};
 use self::position::Position;
 use self::pushdown::Predicates;
 use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
@@ -66,6 +68,7 @@ pub struct FilesystemSource {
     has_watermark: bool,
     context: ConnectorContext,
     relocator: Relocator,
+    claims: Claims,
 }
 
 impl FilesystemSource {
@@ -106,6 +109,7 @@ impl FilesystemSource {
             has_watermark: spec.watermark.is_some(),
             context: context.clone(),
             relocator: Relocator::default(),
+            claims: Claims::default(),
         })
     }
 
@@ -142,12 +146,14 @@ impl FilesystemSource {
         if position.ended {
             return Ok(None);
         }
+        let first_name = self.order_columns.is_some().then(|| self.split_name(&split.id));
         let wanted = ReadRequest {
             options: &self.options,
             table_schema: &self.table_schema,
             schema: &self.schema,
             predicates: &self.predicates,
             order_columns: self.order_columns.as_ref(),
+            first_name: first_name.as_deref(),
             context: &self.context,
         };
         if let Some(input) = &self.input {
@@ -225,9 +231,10 @@ impl Source for FilesystemSource {
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         let mut position = Position::parse(&split.position)?;
-        Ok(match self.open_file(split, &mut position).await? {
-            Some(file) => Box::new(FileReader::new(file, position, self.limit)?),
-            None => Box::new(EndedReader(Position { ended: true, ..position })),
+        Ok(match self.open_file(split, &mut position).await {
+            Ok(Some(file)) => Box::new(FileReader::new(file, position, self.limit)?),
+            Ok(None) => Box::new(EndedReader(Position { ended: true, ..position })),
+            Err(error) => self.open_folded(split).await?.ok_or(error)?,
         })
     }
 
@@ -257,6 +264,11 @@ impl Divisible for FilesystemSource {
         let id = split.id.clone();
         let opened = self.open_file(split, &mut position).await.transpose();
         if let Some(file) = opened {
+            if file.is_err()
+                && let Some(reader) = self.open_folded(split).await?
+            {
+                return Ok(Box::new(OnlyPiece::new(id, position, reader)));
+            }
             let pieces = file.map(|file| FilePieces::new(&id, file, position.clone(), size));
             let is_guarded = position.log.as_ref().is_some_and(|log| log.end.is_some());
             if let Some(path) = Path::parse(&id).ok().filter(|_| is_guarded) {
@@ -265,7 +277,7 @@ impl Divisible for FilesystemSource {
             return Ok(Box::new(pieces?));
         }
         let position = Position { ended: true, ..position };
-        Ok(Box::new(EndedPiece { id, position, has_more: true }))
+        Ok(Box::new(OnlyPiece::new(id, position.clone(), Box::new(EndedReader(position)))))
     }
 
     fn watch(&self, splits: &mut Vec<SplitState>) -> Result<Option<Arc<dyn Watch>>> {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::context::FileContext;
 use super::position::Position;
-use super::reader::{EndedReader, FileReader, OpenFile, Opened};
+use super::reader::{FileReader, OpenFile, Opened};
 use super::text_pieces::{Growth, TextPieces};
 use super::text_reader::TextLayout;
 use crate::connector::{PieceSize, Pieces, Split, SplitReader};
@@ -103,23 +103,31 @@ impl Pieces for FilePieces {
     }
 }
 
-/// The single, empty piece of a finished file.
-pub(crate) struct EndedPiece {
-    pub(crate) id: String,
-    pub(crate) position: Position,
-    pub(crate) has_more: bool,
+/// A split that is not divided.
+pub(crate) struct OnlyPiece {
+    id: String,
+    position: Position,
+    reader: Option<Box<dyn SplitReader>>,
+}
+
+impl OnlyPiece {
+    pub(crate) fn new(id: String, position: Position, reader: Box<dyn SplitReader>) -> Self {
+        Self { id, position, reader: Some(reader) }
+    }
 }
 
 #[async_trait]
-impl Pieces for EndedPiece {
+impl Pieces for OnlyPiece {
     async fn next(&mut self) -> Result<(Split, Box<dyn SplitReader>)> {
-        self.has_more = false;
+        let reader = self.reader.take();
+        let reader = reader.ok_or_else(|| Error::Internal("no piece is left".to_owned()))?;
         let split = Split { id: self.id.clone(), position: self.position.print() };
-        Ok((split, Box::new(EndedReader(self.position.clone()))))
+        self.position.ended = true;
+        Ok((split, reader))
     }
 
     fn has_more(&self) -> bool {
-        self.has_more
+        self.reader.is_some()
     }
 
     fn position(&self) -> String {

@@ -32,6 +32,8 @@ pub(crate) struct ReadRequest<'a> {
     pub(crate) predicates: &'a Predicates,
     /// The names of the order columns (rank, file and position), if the table has them.
     pub(crate) order_columns: Option<&'a [String; 3]>,
+    /// The name of the file in which the rows were found, if that may not be the file that is read.
+    pub(crate) first_name: Option<&'a str>,
     pub(crate) context: &'a ConnectorContext,
 }
 
@@ -332,6 +334,8 @@ fn with_order(
     wanted: &ReadRequest<'_>,
 ) -> Vec<(String, ScalarValue)> {
     let Some(columns) = wanted.order_columns else { return known };
+    // The changes of one file keep their order when a compaction moves the unread ones.
+    let name = wanted.first_name.filter(|_| position.moved.is_some()).unwrap_or(name);
     // Only files ranked by modification time can share a rank.
     let name = ScalarValue::Utf8View(wanted.options.monitor.is_some().then(|| name.to_owned()));
     known.extend(columns.iter().cloned().zip([position.rank.into(), name, ScalarValue::Null]));

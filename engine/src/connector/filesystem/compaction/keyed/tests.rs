@@ -11,14 +11,17 @@ use super::input::Inputs;
 use super::merge::{Keys, checked};
 use super::sort::last_changes;
 use super::{FoldRequest, KeyedTable};
-use crate::connector::Sink;
+use crate::connector::filesystem::FilesystemSource;
 use crate::connector::filesystem::commit::snapshot::Snapshot;
+use crate::connector::filesystem::compaction::{Policy, Request, run};
 use crate::connector::filesystem::horizons::Horizons;
+use crate::connector::filesystem::source::testing::read_split;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::filesystem::testing::{Table, id};
 use crate::connector::maintenance::Horizon;
+use crate::connector::{Divisible, Sink, Source, Split, SplitState};
 use crate::format::testing::{rows_as_text, schema};
-use crate::graph::{ChangelogMode, SinkSpec, SinkTarget};
+use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
 use crate::{Epoch, Error, JobId, OperatorId};
 
 const COLUMNS: &str = "op STRING, k INT, v STRING";
@@ -218,11 +221,57 @@ async fn a_base_that_is_not_sorted_is_refused() {
     let keys = Keys::new(&table.schema, &[1]).unwrap();
     let batches = ["+I|2|a", "+I|2|b"].map(|line| Ok(table.batch(&[line]).rows().clone()));
     let unsorted = || Error::Invalid("unsorted".to_owned());
-    let run = checked(Box::pin(futures::stream::iter(batches)), &keys, unsorted);
-    assert_eq!(run.try_collect::<Vec<_>>().await.unwrap_err().to_string(), "unsorted");
+    let rows = checked(Box::pin(futures::stream::iter(batches)), &keys, unsorted);
+    assert_eq!(rows.try_collect::<Vec<_>>().await.unwrap_err().to_string(), "unsorted");
 }
 
 #[test]
 fn floating_point_keys_are_not_folded() {
     assert!(keyed(&Table { schema: schema("op STRING, k DOUBLE"), ..upserts("json") }).is_none());
+}
+
+/// Returns a source that follows a table and reads `columns`, and the splits of its first poll.
+async fn follower(table: &Table, columns: &str) -> (FilesystemSource, Vec<Split>) {
+    let table_schema = schema(&format!("{COLUMNS}, rank BIGINT, file STRING, line BIGINT"));
+    let mut spec = SourceSpec { table_schema, schema: schema(columns), ..table.source_spec() };
+    spec.options.insert("source.monitor-interval".to_owned(), "1 s".to_owned());
+    let source = FilesystemSource::new(&spec, &table.context()).unwrap();
+    let mut shards = source.splits(1).await.unwrap().into_iter().map(SplitState::unread).collect();
+    let found = source.watch(&mut shards).unwrap().unwrap().look().await.unwrap();
+    (source, found)
+}
+
+async fn delete_retired(table: &Table) {
+    snapshot(table).await.sweep(Duration::ZERO, 1 << 42).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_follower_reads_the_base_once_in_place_of_its_folded_files() {
+    let table = upserts("json");
+    commit(&table, 1, &["+I|1|a", "+I|2|b"]).await;
+    commit(&table, 2, &["-D|1|a", "+U|2|c"]).await;
+    let (source, splits) = follower(&table, COLUMNS).await;
+    fold(&table, FoldRequest { grace: Duration::from_mins(1), ..NOW }).await;
+    delete_retired(&table).await;
+    source.check_restore(&splits).await.unwrap();
+    assert_eq!(read_split(&source, &splits[1]).await.unwrap(), ["-D|1|NULL", "+U|2|c"]);
+    assert!(read_split(&source, &splits[0]).await.unwrap().is_empty());
+    fold(&table, NOW).await;
+    let error = source.check_restore(&splits).await.unwrap_err().to_string();
+    assert!(error.contains("deletions that the job has not read"), "{error}");
+}
+
+#[tokio::test]
+async fn changes_keep_their_order_when_their_file_is_concatenated() {
+    let table = upserts("json");
+    commit(&table, 1, &["+I|1|a"]).await;
+    commit(&table, 2, &["+U|1|b"]).await;
+    let (source, splits) = follower(&table, "v STRING, rank BIGINT, file STRING").await;
+    let before = read_split(&source, &splits[1]).await.unwrap();
+    let (options, clock) = (&keyed(&table).unwrap().options, &table.context().clock);
+    let (schema, policy) = (&table.schema, Policy::Now);
+    let request = Request { options, schema, file_bytes: 1 << 20, span: None, policy, clock };
+    assert_eq!(run(&mut snapshot(&table).await, &request).await.unwrap().files_before, 2);
+    delete_retired(&table).await;
+    assert_eq!(read_split(&source, &splits[1]).await.unwrap(), before);
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 
-pub(crate) use self::commits::{Unread, has_missed_removal, tracks_commits};
+pub(crate) use self::commits::{Unread, has_missed_removal, missed_deletions, tracks_commits};
 use self::known_files::{Cursor, KnownFiles};
 use crate::connector::filesystem::commit::log::{CommitLog, Since};
 use crate::connector::filesystem::commit::names::is_rewritten;
