@@ -16,6 +16,7 @@ mod encoding;
 mod envelope;
 mod field;
 mod json;
+mod kind;
 mod limits;
 mod maxwell;
 pub mod message;
@@ -57,6 +58,7 @@ pub(crate) use json::options::{
 pub(crate) use json::reader::{Extent, JsonDecoder};
 pub(crate) use json::values::JsonValues;
 pub(crate) use json::{Detection, JsonFile, JsonHead};
+pub(crate) use kind::Kind;
 pub(crate) use limits::{
     ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
 };

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::csv_layout::{LAYOUT_ROWS, Row, has_header, score, split, title_lines};
-use super::kind::Kind;
 use super::sample::{Text, Values, refused};
-use crate::format::{CsvStyle, CsvSyntax, csv_options, unique_names};
+use crate::format::{CsvStyle, CsvSyntax, Kind, csv_options, unique_names};
 use crate::{Error, Result, option};
 
 const DELIMITER: &str = "csv.field-delimiter";

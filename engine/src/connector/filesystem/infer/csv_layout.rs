@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::kind::Kind;
 use super::sample::{Text, refused};
 use crate::Result;
-use crate::format::{CsvStyle, CsvSyntax, Records, has_blank_after_delimiters};
+use crate::format::{CsvStyle, CsvSyntax, Kind, Records, has_blank_after_delimiters};
 
 /// The number of rows from which the layout is detected.
 pub(super) const LAYOUT_ROWS: usize = 1000;

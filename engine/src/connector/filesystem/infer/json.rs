@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::kind::Kind;
 use super::sample::Text;
+use crate::format::Kind;
 use crate::wording::identifier_sql;
 
 /// A value that is nested more deeply becomes a STRING.

@@ -5,14 +5,12 @@
 //!
 //! - `sample` chooses the files, and reads and decodes their beginnings.
 //! - `csv`, `json` and `footer` (Parquet) derive the columns, and `csv_layout` finds the header.
-//! - `kind` derives the type of scalar values from their text.
 //! - `record` keeps the results, so that a job is planned again with the same columns.
 
 mod csv;
 mod csv_layout;
 mod footer;
 mod json;
-mod kind;
 mod record;
 mod sample;
 #[cfg(test)]
@@ -23,13 +21,12 @@ use std::collections::BTreeMap;
 use object_store::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use self::kind::Kind;
 pub use self::record::InferredTables;
 use self::sample::{Sampler, Values, refused};
 use super::options::is_read_once;
 use super::partition;
 use super::table_root::TableRoot;
-use crate::format::Format;
+use crate::format::{Format, Kind};
 use crate::storage::Storage;
 use crate::{Error, Result};
 

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use arrow::datatypes::{DataType, TimeUnit};
 use regex::Regex;
 
-use crate::format::parse_value;
+use super::parse_value;
 
 /// The number of significant digits that identify a DOUBLE.
 const DOUBLE_DIGITS: usize = 17;
@@ -29,7 +29,7 @@ static TIME: LazyLock<Regex> = LazyLock::new(|| {
 
 /// The narrowest type that holds some values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// There is no value.
     Null,
     Boolean,
@@ -50,7 +50,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Returns the kind of a CSV field or a partition value. `point` is the decimal separator.
-    pub(super) fn of_field(field: &str, point: char) -> Self {
+    pub(crate) fn of_field(field: &str, point: char) -> Self {
         let text = field.trim();
         if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
             return Self::Boolean;
@@ -62,7 +62,7 @@ impl Kind {
     }
 
     /// Returns the kind of a JSON string, which is never taken for a finite number or a boolean.
-    pub(super) fn of_string(text: &str) -> Self {
+    pub(crate) fn of_string(text: &str) -> Self {
         if ["NaN", "Infinity", "-Infinity"].contains(&text) {
             return Self::NotFinite;
         }
@@ -92,7 +92,7 @@ impl Kind {
     }
 
     /// Returns the kind of a number, or `None` if the text is not one.
-    pub(super) fn of_number(text: &str, point: char) -> Option<Self> {
+    pub(crate) fn of_number(text: &str, point: char) -> Option<Self> {
         let unsigned = text.strip_prefix('-').unwrap_or(text);
         let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
             Some((mantissa, exponent)) => (mantissa, Some(exponent.parse::<i32>().ok()?)),
@@ -124,7 +124,7 @@ impl Kind {
     }
 
     /// Returns the narrowest kind that holds the values of both.
-    pub(super) fn merge(self, other: Self) -> Self {
+    pub(crate) fn merge(self, other: Self) -> Self {
         use Kind::{Date, Double, Integer, LongInteger, NotFinite, Null, Text, Timestamp};
         match (self, other) {
             _ if self == other => self,
@@ -143,13 +143,13 @@ impl Kind {
     }
 
     /// Returns whether a column of this kind is not a STRING.
-    pub(super) fn is_typed(self) -> bool {
+    pub(crate) fn is_typed(self) -> bool {
         !matches!(self, Self::Null | Self::NotFinite | Self::Text)
     }
 
     /// Returns the SQL type. Timestamps have at least microseconds, because a finer value outside
     /// the sample would be rounded.
-    pub(super) fn sql(self) -> &'static str {
+    pub(crate) fn sql(self) -> &'static str {
         match self {
             Self::Null | Self::NotFinite | Self::Text => "STRING",
             Self::Boolean => "BOOLEAN",
