@@ -7,6 +7,7 @@ use datafusion::logical_expr::Expr;
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
+use super::options::SAMPLE_SIZE;
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
@@ -49,6 +50,13 @@ const SPECS: &[OptionSpec] = &[
         "added-columns",
         "The columns that older files may lack, separated by semicolons. ALTER TABLE … ADD sets it.",
     ),
+    OptionSpec::new(
+        SAMPLE_SIZE,
+        Size,
+        "How much of the files is read to infer the columns, up to 256 mb. One file is examined \
+         for each 256 kb, and at least 16.",
+    )
+    .or("4 mb"),
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,
@@ -185,7 +193,7 @@ impl Connector for Filesystem {
 
     fn affects_rows(&self, key: &str, _options: &Values) -> bool {
         !["csv.write-header", "auto-compaction", "retention", "added-columns"].contains(&key)
-            && !["compaction.", "s3."].iter().any(|prefix| key.starts_with(prefix))
+            && !["compaction.", "inference.", "s3."].iter().any(|prefix| key.starts_with(prefix))
     }
 
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {

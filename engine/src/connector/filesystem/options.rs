@@ -77,6 +77,12 @@ const ENCODING: &str = "encoding";
 const SKIP_ROWS: &str = "csv.skip-rows";
 const DECIMAL_SEPARATOR: &str = "csv.decimal-separator";
 
+/// The option that sets how much of the files inference reads.
+pub(super) const SAMPLE_SIZE: &str = "inference.sample-size";
+/// The default size of the sample, and the maximum, because it is held in memory.
+const SAMPLE_BYTES: usize = 4 << 20;
+const SAMPLE_BYTES_MAX: usize = 256 << 20;
+
 /// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// The default target size of written files.
@@ -216,6 +222,7 @@ impl Options {
         }
         let compression = compression(options, format)?;
         overwrite::is_dynamic(options)?;
+        sample_bytes(options)?;
         let monitor = rolling::duration(options, "source.monitor-interval")?;
         let follow = boolean(options, "source.follow")?.unwrap_or(false);
         if follow && !format.has_lines() {
@@ -360,6 +367,15 @@ fn file_bytes(options: &BTreeMap<String, String>) -> OptionResult<u64> {
     parse_size(text)
         .filter(|bytes| *bytes > 0)
         .ok_or_else(|| OptionError::invalid_value(KEY, text, "a size such as 128MB"))
+}
+
+/// Returns the size of the sample from which columns are inferred.
+pub(super) fn sample_bytes(options: &BTreeMap<String, String>) -> OptionResult<usize> {
+    let Some(text) = options.get(SAMPLE_SIZE) else { return Ok(SAMPLE_BYTES) };
+    let bytes = parse_size(text.trim()).and_then(|bytes| usize::try_from(bytes).ok());
+    bytes
+        .filter(|bytes| (1 << 10..=SAMPLE_BYTES_MAX).contains(bytes))
+        .ok_or_else(|| OptionError::invalid_value(SAMPLE_SIZE, text, "a size from 1 kb to 256 mb"))
 }
 
 fn csv_header(options: &BTreeMap<String, String>) -> OptionResult<Option<bool>> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::csv_layout::{LAYOUT_ROWS, Row, has_header, score, split, title_lines};
+use super::csv_layout::{Row, first_rows, has_header, rows, score, title_lines};
 use super::sample::{Text, Values, refused};
 use crate::format::{CsvStyle, CsvSyntax, Kind, csv_options, unique_names};
 use crate::{Error, Result, option};
@@ -28,18 +28,19 @@ pub(super) fn columns(texts: &[Text], options: &mut Values) -> Result<Vec<(Strin
     if skipped > 0 {
         options.entry(SKIP_ROWS.to_owned()).or_insert_with(|| skipped.to_string());
     }
-    let files = texts.iter().map(|it| (it, split(it, skipped, (&style, syntax), usize::MAX)));
-    let files: Vec<_> = files.filter(|(_, rows)| !rows.is_empty()).collect();
+    let files = texts.iter().map(|text| (text, first_rows(text, skipped, (&style, syntax))));
+    let files = files.filter(|(_, rows)| !rows.is_empty());
+    let files: Vec<_> = files.map(|(text, rows)| (text, has_header(&rows))).collect();
     let is_headed = match options.get(HEADER) {
         Some(given) if !given.eq_ignore_ascii_case("auto") => given.eq_ignore_ascii_case("true"),
-        _ => files.iter().all(|(_, rows)| has_header(&rows[..rows.len().min(LAYOUT_ROWS)])),
+        _ => files.iter().all(|(_, is_headed)| *is_headed),
     };
     if !is_headed && !options.contains_key(HEADER) {
         check_no_header(&files)?;
     }
     let mut table = Table::default();
-    for (text, rows) in &files {
-        table.add(&text.name, rows, is_headed)?;
+    for (text, _) in &files {
+        table.add(&text.name, rows(text, skipped, (&style, syntax)), is_headed)?;
     }
     // Only with 'auto' does the reader give NULL for a column that a file lacks.
     if !(is_headed && table.has_gaps) {
@@ -67,7 +68,7 @@ fn delimiter(texts: &[Text], skipped: usize, options: &Values) -> &'static str {
         options.insert(DELIMITER.to_owned(), (*delimiter).to_owned());
         options.remove(DECIMAL_SEPARATOR);
         let (style, syntax) = dialect(&options).ok()?;
-        Some(score(&split(text, skipped, (&style, syntax), LAYOUT_ROWS)))
+        Some(score(&first_rows(text, skipped, (&style, syntax))))
     };
     let has_comma = options.get(DECIMAL_SEPARATOR).is_some_and(|it| it == ",");
     let rated = DELIMITERS.map(|it| (it, rate(&it).unwrap_or_default()));
@@ -83,7 +84,7 @@ fn delimiter(texts: &[Text], skipped: usize, options: &Values) -> &'static str {
 fn titles(texts: &[Text], dialect: (&CsvStyle, CsvSyntax)) -> Result<usize> {
     let mut found: Option<(&str, usize)> = None;
     for text in texts {
-        let rows = split(text, 0, dialect, LAYOUT_ROWS);
+        let rows = first_rows(text, 0, dialect);
         if rows.is_empty() {
             continue;
         }
@@ -103,8 +104,8 @@ fn titles(texts: &[Text], dialect: (&CsvStyle, CsvSyntax)) -> Result<usize> {
 }
 
 /// Fails if some file has a header, which would be read as a row.
-fn check_no_header(files: &[(&Text, Vec<Row>)]) -> Result<()> {
-    let headed = files.iter().find(|(_, rows)| has_header(&rows[..rows.len().min(LAYOUT_ROWS)]));
+fn check_no_header(files: &[(&Text, bool)]) -> Result<()> {
+    let headed = files.iter().find(|(_, is_headed)| *is_headed);
     let Some((text, _)) = headed else { return Ok(()) };
     let reason = format!("it seems to have a header, unlike other files; set '{HEADER}'");
     Err(refused(&text.name, &reason))
@@ -150,10 +151,16 @@ struct Table {
 }
 
 impl Table {
-    /// Adds the rows of a file, of which there is at least one. Malformed rows are ignored.
-    fn add(&mut self, file: &str, rows: &[Row], is_headed: bool) -> Result<()> {
+    /// Adds the rows of a file. Malformed rows are ignored.
+    fn add(
+        &mut self,
+        file: &str,
+        mut rows: impl Iterator<Item = Row>,
+        is_headed: bool,
+    ) -> Result<()> {
+        let Some(first) = rows.next() else { return Ok(()) };
         let name = |field: &String| if is_headed { field.trim().to_owned() } else { String::new() };
-        let names = unique_names(&rows[0].fields.iter().map(name).collect::<Vec<_>>());
+        let names = unique_names(&first.fields.iter().map(name).collect::<Vec<_>>());
         let known = names.iter().filter(|name| self.places.contains_key(*name)).count();
         if !self.columns.is_empty() && (known < names.len() || known < self.columns.len()) {
             if known == 0 || !is_headed {
@@ -166,7 +173,7 @@ impl Table {
             self.has_gaps = true;
         }
         let places: Vec<_> = names.into_iter().map(|name| self.place(name)).collect();
-        let rows = rows[usize::from(is_headed)..].iter();
+        let rows = (!is_headed).then_some(first).into_iter().chain(rows);
         for row in rows.filter(|row| row.fields.len() == places.len()) {
             for (place, field) in places.iter().zip(&row.fields) {
                 self.columns[*place].add(field);

@@ -7,7 +7,7 @@ use crate::Result;
 use crate::format::{CsvStyle, CsvSyntax, Kind, Records, has_blank_after_delimiters};
 
 /// The number of rows from which the layout is detected.
-pub(super) const LAYOUT_ROWS: usize = 1000;
+const LAYOUT_ROWS: usize = 1000;
 
 /// A record of the sample.
 pub(super) struct Row {
@@ -35,13 +35,17 @@ fn kind_of(field: &str) -> Kind {
     }
 }
 
-/// Splits up to `limit` rows after `skipped` lines. Blank and incomplete rows are left out.
-pub(super) fn split(
+/// Returns the first [`rows`], from which the layout is detected.
+pub(super) fn first_rows(text: &Text, skipped: usize, dialect: (&CsvStyle, CsvSyntax)) -> Vec<Row> {
+    rows(text, skipped, dialect).take(LAYOUT_ROWS).collect()
+}
+
+/// Splits the rows after `skipped` lines. Blank and incomplete rows are left out.
+pub(super) fn rows(
     text: &Text,
     skipped: usize,
     (style, syntax): (&CsvStyle, CsvSyntax),
-    limit: usize,
-) -> Vec<Row> {
+) -> impl Iterator<Item = Row> {
     let content = text.content.splitn(skipped.saturating_add(1), '\n').nth(skipped);
     let content = content.unwrap_or_default();
     let first = content.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
@@ -49,9 +53,22 @@ pub(super) fn split(
         syntax.skips_blanks || has_blank_after_delimiters(first.as_bytes(), style, syntax);
     let mut records = Records::new(style);
     records.syntax = CsvSyntax { skips_blanks, ..syntax };
-    if records.push(content.as_bytes(), limit) == content.len() && text.is_whole {
-        records.finish();
-    }
+    let mut rest = content.as_bytes();
+    let next_rows = move || {
+        if rest.is_empty() {
+            return None;
+        }
+        records.clear();
+        rest = &rest[records.push(rest, LAYOUT_ROWS)..];
+        if rest.is_empty() && text.is_whole {
+            records.finish();
+        }
+        Some(complete_rows(&records, style))
+    };
+    std::iter::from_fn(next_rows).flatten()
+}
+
+fn complete_rows(records: &Records, style: &CsvStyle) -> Vec<Row> {
     let mut end = 0;
     let rows = records.widths.iter().zip(&records.lines).map(|(width, line)| {
         end += width;

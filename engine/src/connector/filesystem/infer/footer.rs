@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, FieldRef, Fields, TimeUnit};
-use futures::future::try_join_all;
 use object_store::ObjectMeta;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 
 use super::super::table_root::TableRoot;
-use super::sample::refused;
+use super::sample::{read_all, refused};
 use crate::Result;
 use crate::format::ParquetBytes;
 use crate::wording::type_sql;
@@ -18,7 +17,7 @@ pub(super) async fn columns(
     root: &TableRoot,
     files: &[ObjectMeta],
 ) -> Result<Vec<(String, String)>> {
-    let each = try_join_all(files.iter().map(|file| fields_of(root, file))).await?;
+    let each = read_all(files.iter().map(|file| fields_of(root, file)).collect()).await?;
     let mut all = Fields::empty();
     for (file, fields) in files.iter().zip(&each) {
         all = merge_fields(&all, fields).map_err(|(known, other)| {

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectMeta, ObjectStoreExt};
 
+use super::super::options::sample_bytes;
 use super::super::table_root::TableRoot;
 use crate::format::{Compression, Decompressor, Encoding, Format};
 use crate::{Error, Result};
@@ -12,10 +13,12 @@ use crate::{Error, Result};
 /// The options of a table.
 pub(super) type Values = BTreeMap<String, String>;
 
-/// The maximum number of files that are examined.
-const FILES_MAX: usize = 16;
-/// The size of the sample after decompression. The files share it.
-const SAMPLE_BYTES: usize = 4 << 20;
+/// One file is examined for each so many bytes of the sample.
+const BYTES_PER_FILE: usize = 256 << 10;
+/// The number of files that even the smallest sample has, if there are as many.
+const FILES_MIN: usize = 16;
+/// The number of files that are read at once.
+const READS_MAX: usize = 16;
 /// The size of the content from which the format is detected.
 const HEAD_BYTES: usize = 256 << 10;
 
@@ -43,6 +46,8 @@ pub(super) struct Sampler<'a> {
     root: &'a TableRoot,
     all: &'a [ObjectMeta],
     chosen: Vec<ObjectMeta>,
+    /// The size of the sample after decompression. The chosen files share it.
+    bytes: usize,
     /// Whether all files with content were chosen.
     has_all: bool,
     /// The given options, and those that have been detected.
@@ -56,9 +61,11 @@ impl<'a> Sampler<'a> {
         let Some(last) = filled.len().checked_sub(1) else {
             return Err(refused(root.url(), "it is empty; declare the columns in CREATE TABLE"));
         };
-        let places: BTreeSet<_> = (0..FILES_MAX).map(|it| it * last / (FILES_MAX - 1)).collect();
+        let bytes = sample_bytes(given).map_err(|error| Error::Invalid(error.message))?;
+        let count = FILES_MIN.max(bytes / BYTES_PER_FILE);
+        let places: BTreeSet<_> = (0..count).map(|it| it * last / (count - 1)).collect();
         let chosen = places.into_iter().map(|place| filled[place].clone()).collect();
-        Ok(Self { root, all, chosen, has_all: last < FILES_MAX, options: given.clone() })
+        Ok(Self { root, all, chosen, bytes, has_all: last < count, options: given.clone() })
     }
 
     pub(super) fn files(&self) -> &[ObjectMeta] {
@@ -103,8 +110,9 @@ impl<'a> Sampler<'a> {
 
     /// Reads the beginnings of the chosen files, and detects their compression and encoding.
     pub(super) async fn texts(&mut self) -> Result<Vec<Text>> {
-        let limit = SAMPLE_BYTES / self.chosen.len();
-        let heads = try_join_all(self.chosen.iter().map(|file| self.head(file, limit))).await?;
+        let limit = self.bytes / self.chosen.len();
+        let heads =
+            read_all(self.chosen.iter().map(|file| self.head(file, limit)).collect()).await?;
         if let Some(compression) = heads.iter().find_map(|head| head.unnamed_compression) {
             self.options.insert("compression".to_owned(), compression.to_owned());
         }
@@ -149,6 +157,11 @@ impl<'a> Sampler<'a> {
         }
         Ok(Head { name, content, is_whole, unnamed_compression })
     }
+}
+
+/// Runs a few reads at a time, and returns their results in order.
+pub(super) async fn read_all<T>(reads: Vec<impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+    stream::iter(reads).buffered(READS_MAX).try_collect().await
 }
 
 /// Returns the format that the extension of a file stands for.
