@@ -10,6 +10,7 @@ mod conformance;
 mod faults;
 mod files;
 mod health;
+mod inference;
 mod keys;
 mod late_rows;
 mod log_faults;

@@ -10,10 +10,16 @@ use regex::Regex;
 
 use super::parse_value;
 
+/// Ends a message about input that the sample did not foresee.
+pub(crate) const SAMPLE_HINT: &str = "the columns were inferred from a sample: infer them with a \
+    larger 'inference.sample-size' (up to '256 mb'), or declare them";
+
 /// The number of significant digits that identify a DOUBLE.
 const DOUBLE_DIGITS: usize = 17;
 /// A DOUBLE holds every integer with this many digits.
 const EXACT_DIGITS: usize = 15;
+
+const DATE_LENGTH: usize = "2000-01-01".len();
 
 /// A date, perhaps with a time and an offset.
 static DATE_TIME: LazyLock<Regex> = LazyLock::new(|| {
@@ -75,19 +81,61 @@ impl Kind {
 
     /// Returns the kind of a text that matches [`DATE_TIME`].
     fn of_date_time(text: &str) -> Self {
-        let (date, time) = text.split_at("2000-01-01".len());
-        let zone = time.find(['Z', '+', '-']);
-        let clock = time[..zone.unwrap_or(time.len())].trim_end();
-        let fraction = clock.split_once('.').map_or("", |(_, fraction)| fraction);
-        let has_nanos = fraction.trim_end_matches('0').len() > 6;
+        let (kind, clock) = Self::of_date_time_form(text);
+        let (date, time) = text.split_at(DATE_LENGTH);
+        let has_nanos = matches!(kind, Self::Timestamp { has_nanos: true, .. });
         let unit = if has_nanos { TimeUnit::Nanosecond } else { TimeUnit::Microsecond };
         let is_valid = |text| parse_value(&DataType::Timestamp(unit, None), Some(text)).is_some();
         let with_seconds = (clock.len() == "T00:00".len())
             .then(|| format!("{date}{clock}:00{}", &time[clock.len()..]));
-        match (is_valid(with_seconds.as_deref().unwrap_or(text)), time) {
-            (false, _) => Self::Text,
-            (true, "") => Self::Date,
-            (true, _) => Self::Timestamp { has_nanos, has_offset: zone.is_some() },
+        if is_valid(with_seconds.as_deref().unwrap_or(text)) { kind } else { Self::Text }
+    }
+
+    /// Returns the kind that a text which matches [`DATE_TIME`] has if it is valid, and the part
+    /// between its date and its offset.
+    fn of_date_time_form(text: &str) -> (Self, &str) {
+        let time = &text[DATE_LENGTH..];
+        let zone = time.bytes().position(|byte| matches!(byte, b'Z' | b'+' | b'-'));
+        let clock = time[..zone.unwrap_or(time.len())].trim_ascii_end();
+        let has_nanos = clock.bytes().skip("T00:00:00.000000".len()).any(|digit| digit != b'0');
+        let timestamp = Self::Timestamp { has_nanos, has_offset: zone.is_some() };
+        (if time.is_empty() { Self::Date } else { timestamp }, clock)
+    }
+
+    /// Returns the kind of an inferred column, if its type has a parser that accepts values of
+    /// other kinds.
+    pub(crate) fn of_column(data_type: &DataType) -> Option<Self> {
+        Some(match data_type {
+            DataType::Int64 => Self::Integer,
+            DataType::Float64 => Self::Double,
+            DataType::Date32 => Self::Date,
+            DataType::Time32(_) => Self::Time,
+            DataType::Timestamp(unit @ (TimeUnit::Microsecond | TimeUnit::Nanosecond), zone) => {
+                let has_nanos = *unit == TimeUnit::Nanosecond;
+                Self::Timestamp { has_nanos, has_offset: zone.is_some() }
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns whether a column of this kind keeps a value, provided that its parser accepts it.
+    /// `point` is the decimal separator.
+    pub(crate) fn keeps(self, text: &str, point: char) -> bool {
+        let text = text.trim();
+        match self {
+            Self::Integer | Self::LongInteger => {
+                let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+                let (whole, rest) =
+                    digits.split_at(digits.iter().take_while(|it| it.is_ascii_digit()).count());
+                let is_whole = rest.split_first().is_none_or(|(first, zeros)| {
+                    char::from(*first) == point && zeros.iter().all(|digit| *digit == b'0')
+                });
+                is_whole && !matches!(whole, [] | [b'0', _, ..])
+            }
+            Self::Date | Self::Timestamp { .. } => {
+                DATE_TIME.is_match(text) && self.merge(Self::of_date_time_form(text).0) == self
+            }
+            _ => self.merge(Self::of_field(text, point)) == self,
         }
     }
 
@@ -147,8 +195,8 @@ impl Kind {
         !matches!(self, Self::Null | Self::NotFinite | Self::Text)
     }
 
-    /// Returns the SQL type. Timestamps have at least microseconds, because a finer value outside
-    /// the sample would be rounded.
+    /// Returns the SQL type. Timestamps have at least microseconds, so that such values outside the
+    /// sample fit too.
     pub(crate) fn sql(self) -> &'static str {
         match self {
             Self::Null | Self::NotFinite | Self::Text => "STRING",

@@ -58,7 +58,7 @@ pub(crate) use json::options::{
 pub(crate) use json::reader::{Extent, JsonDecoder};
 pub(crate) use json::values::JsonValues;
 pub(crate) use json::{Detection, JsonFile, JsonHead};
-pub(crate) use kind::Kind;
+pub(crate) use kind::{Kind, SAMPLE_HINT};
 pub(crate) use limits::{
     ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
 };
@@ -167,6 +167,9 @@ pub(crate) struct ValueRules {
     pub(crate) repairs: bool,
     /// The decimal separator in CSV, if the table declares it.
     pub(crate) decimal_separator: Option<u8>,
+    /// Whether the columns come from a sample. A value is then invalid if its column's type would
+    /// change it, as BIGINT changes `007`.
+    pub(crate) is_inferred: bool,
 }
 
 impl Default for ValueRules {
@@ -179,6 +182,7 @@ impl Default for ValueRules {
             syntax: CsvSyntax::default(),
             repairs: false,
             decimal_separator: None,
+            is_inferred: false,
         }
     }
 }

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use super::{SAMPLE_HINT, shortened};
+
 /// What a reader has found out about one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
@@ -28,6 +30,13 @@ impl InputNotes {
         } else {
             self.0.entry(topic).or_insert(note);
         }
+    }
+
+    /// Warns of a column or a field that inference has not seen. `place` is where it occurs.
+    pub(crate) fn add_unsampled(&mut self, place: &str, name: &str) {
+        let name = shortened(name);
+        let text = format!("{place}: '{name}' is not in the table and is ignored; {SAMPLE_HINT}");
+        self.add("unsampled columns".to_owned(), Note::Warning(text));
     }
 
     /// Adds the notes of one table's reader to those of a query, and names the table in them.

@@ -7,7 +7,7 @@ use datafusion::logical_expr::Expr;
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
-use super::options::SAMPLE_SIZE;
+use super::options::{SAMPLE_SIZE, STRICT};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
@@ -57,6 +57,13 @@ const SPECS: &[OptionSpec] = &[
          for each 256 kb, and at least 16.",
     )
     .or("4 mb"),
+    OptionSpec::new(
+        STRICT,
+        Boolean,
+        "Whether a value that its column's type would change, such as `007` in a BIGINT, is \
+         malformed, and an unknown column gets a warning. Inference sets it.",
+    )
+    .or("false"),
     // Listed here because it feeds the operator ids of this connector.
     ON_ERROR,
     CHANGELOG_COLUMN_OPTION,

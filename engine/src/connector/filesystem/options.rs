@@ -79,6 +79,8 @@ const DECIMAL_SEPARATOR: &str = "csv.decimal-separator";
 
 /// The option that sets how much of the files inference reads.
 pub(super) const SAMPLE_SIZE: &str = "inference.sample-size";
+/// The option that says that the columns come from a sample.
+pub(super) const STRICT: &str = "inference.strict";
 /// The default size of the sample, and the maximum, because it is held in memory.
 const SAMPLE_BYTES: usize = 4 << 20;
 const SAMPLE_BYTES_MAX: usize = 256 << 20;
@@ -246,7 +248,11 @@ impl Options {
             commit: PartitionCommit::parse(options)?,
             csv_header: csv_header(options)?,
             csv: CsvStyle { header: writes_header(options)?, ..csv },
-            values: ValueRules { nulls_misfits: policy.nulls_invalid_fields(), ..values },
+            values: ValueRules {
+                nulls_misfits: policy.nulls_invalid_fields(),
+                is_inferred: boolean(options, STRICT)?.unwrap_or(false),
+                ..values
+            },
             json: written_values(&all.under("json."))?,
             json_files: JsonFileOptions::parse(&all.under("json."), follow)?,
             requires_fields: fails_on_missing_field(&all.under("json."))?,

@@ -11,11 +11,12 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use super::nested::{Elements, is_flat, is_scalar};
 use super::records::{KeptInput, Records};
-use super::values::{advice, parse_scalars};
+use super::values::{advice, parse_scalars, refuse_changed};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{check_type, type_name};
 use crate::format::{
-    CsvStyle, Decoded, ENCODING_HINT, Malformed, RowDecoder, RowOrigins, ValueRules, shortened,
+    CsvStyle, Decoded, ENCODING_HINT, Malformed, RowDecoder, RowOrigins, SAMPLE_HINT, ValueRules,
+    shortened,
 };
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -168,7 +169,6 @@ impl CsvDecoder {
         let field = self.schema.field(column);
         let mut misfit = |row: usize, reason: String, advice: Option<String>| {
             let (name, reason) = (field.name(), shortened(&reason));
-            let advice = advice.filter(|_| self.rules.repairs);
             let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
             misfits.push((row, format!("field {} '{name}': {reason}{advice}", place + 1)));
         };
@@ -189,7 +189,7 @@ impl CsvDecoder {
             };
             if value.is_none() {
                 let reason = format!("'{}' is not UTF-8", records.lossy(index));
-                misfit(row, reason, Some(ENCODING_HINT.to_owned()));
+                misfit(row, reason, self.rules.repairs.then(|| ENCODING_HINT.to_owned()));
             }
             let is_text = can_be_empty
                 && (records.fields[index].quoted
@@ -204,8 +204,11 @@ impl CsvDecoder {
         let type_name = type_name(data_type).unwrap_or_else(|| type_sql(data_type));
         let mut wrong = |row: usize, text: &str| {
             let reason = format!("expected {type_name}, found '{text}'");
-            misfit(row, reason, advice(data_type, text, self.rules));
+            misfit(row, reason, self.advice(data_type, text));
         };
+        if self.rules.is_inferred {
+            refuse_changed(data_type, &mut values, self.rules, &mut wrong);
+        }
         let parsed = match Elements::new(self.rules, &self.null_literal) {
             Some(elements) if data_type.is_nested() => {
                 elements.parse(data_type, &values, &mut wrong)
@@ -215,6 +218,13 @@ impl CsvDecoder {
         parsed.ok_or_else(|| {
             Error::Internal(format!("column '{}' has a type that csv cannot hold", field.name()))
         })
+    }
+
+    /// Returns what may help with an invalid field.
+    fn advice(&self, data_type: &DataType, text: &str) -> Option<String> {
+        let of_value = advice(data_type, text, self.rules).filter(|_| self.rules.repairs);
+        let of_table = self.rules.is_inferred.then(|| SAMPLE_HINT.to_owned());
+        of_value.into_iter().chain(of_table).reduce(|one, other| format!("{one}; {other}"))
     }
 
     /// Keeps the misfits whose rows have NULL in a column that is NOT NULL, and notes the others.

@@ -3,8 +3,8 @@
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 
-use crate::format::ValueRules;
 use crate::format::field::{parse_column, parse_repaired_column};
+use crate::format::{Kind, ValueRules};
 
 /// Parses a column. An invalid field becomes NULL and is passed to `misfit` with its row. Returns
 /// `None` for unsupported types.
@@ -19,6 +19,22 @@ pub(super) fn parse_scalars(
         Some(_) => parse_with_points(data_type, fields.iter().copied(), fields, misfit),
         None if rules.repairs => parse_repaired_column(data_type, fields.iter().copied(), misfit),
         None => parse_column(data_type, fields.iter().copied(), misfit),
+    }
+}
+
+/// Replaces the fields that an inferred type would change with NULL, and passes them to `misfit`.
+pub(super) fn refuse_changed(
+    data_type: &DataType,
+    fields: &mut [Option<&str>],
+    rules: ValueRules,
+    misfit: &mut impl FnMut(usize, &str),
+) {
+    let Some(kind) = Kind::of_column(data_type) else { return };
+    let point = rules.decimal_separator.map_or('.', char::from);
+    for (row, field) in fields.iter_mut().enumerate() {
+        if let Some(text) = field.take_if(|text| !kind.keeps(text, point)) {
+            misfit(row, text);
+        }
     }
 }
 

@@ -85,7 +85,7 @@ impl JsonDecoder {
         let rows = plain.rows.with_nulled_misfits(rules.nulls_misfits);
         Self {
             rows: rows.with_required(file.required()).with_epoch_unit(file.epoch_unit),
-            file: Some(FileRows::new(file, schema.fields(), rules.repairs)),
+            file: Some(FileRows::new(file, schema.fields(), rules)),
             documents,
             ..plain
         }

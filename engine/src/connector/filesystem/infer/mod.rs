@@ -1,7 +1,8 @@
 //! Infers the columns and options of a table from its files.
 //!
-//! Inference only proposes a definition. The ordinary source then reads the table with it, so a
-//! value outside the sample that does not fit its column makes a malformed row.
+//! Inference only proposes a definition. The ordinary source then reads the table with it. The
+//! definition has the option `inference.strict`, so a value outside the sample that would have given
+//! its column another type makes a malformed row, and an unknown column gets a warning.
 //!
 //! - `sample` chooses the files, and reads and decodes their beginnings.
 //! - `csv`, `json` and `footer` (Parquet) derive the columns, and `csv_layout` finds the header.
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::record::InferredTables;
 use self::sample::{Sampler, Values, refused};
-use super::options::is_read_once;
+use super::options::{STRICT, is_read_once};
 use super::partition;
 use super::table_root::TableRoot;
 use crate::format::{Format, Kind};
@@ -32,6 +33,9 @@ use crate::{Error, Result};
 
 /// The maximum number of inferred columns.
 const COLUMNS_MAX: usize = 10_000;
+
+/// The column that orders the rows in the files of an upsert table. The table does not have it.
+pub(super) const SEQUENCE: &str = "_sequence";
 
 /// What the files of a table say about its definition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +102,7 @@ async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Res
         }
     }
     let mut options = sampler.options;
+    options.insert(STRICT.to_owned(), true.to_string());
     options.retain(|key, _| !given.contains_key(key));
     Ok(InferredTable { columns, partitioned_by: partitioned_by(root, files), options })
 }

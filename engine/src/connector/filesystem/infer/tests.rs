@@ -14,14 +14,15 @@ async fn inferred(files: &[(&str, &[u8])]) -> Result<InferredTable> {
     infer(&Storage::new([("sdfs".to_owned(), store)]), &options).await
 }
 
-/// Returns the columns and then the options other than the format, or the error.
+/// Returns the columns and then the options other than those of every table, or the error.
 async fn described(files: &[(&str, &[u8])]) -> String {
     let table = match inferred(files).await {
         Ok(table) => table,
         Err(error) => return error.to_string(),
     };
     let columns = table.columns.iter().map(|(name, sql)| format!("{name} {sql}"));
-    let options = table.options.iter().filter(|(key, _)| *key != "format");
+    let options =
+        table.options.iter().filter(|(key, _)| !["format", STRICT].contains(&key.as_str()));
     let options = options.map(|(key, value)| format!("{}={value}", key.replace("csv.", "")));
     columns.chain(options).collect::<Vec<_>>().join(", ")
 }
@@ -73,7 +74,7 @@ async fn recorded_tables_are_versioned() {
     let mut tables = InferredTables::default();
     tables.insert(&Values::from([("path".to_owned(), "sdfs:///t".to_owned())]), &table);
     let stored = r#"{"format":1,"tables":[{"request":{"path":"sdfs:///t"},"table":
-        {"columns":[["a","BIGINT"]],"partitioned_by":[],"options":{"format":"json"}}}]}"#;
+        {"columns":[["a","BIGINT"]],"partitioned_by":[],"options":{"format":"json","inference.strict":"true"}}}]}"#;
     assert_eq!(InferredTables::from_json(stored).unwrap(), tables);
     assert_eq!(InferredTables::from_json(&tables.to_json()).unwrap(), tables);
     let newer = InferredTables::from_json(r#"{"format":2}"#).unwrap_err().to_string();

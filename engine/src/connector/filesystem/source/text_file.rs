@@ -11,7 +11,9 @@ use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
 use crate::connector::filesystem::commit::packs::FOLDER;
+use crate::connector::filesystem::infer::SEQUENCE;
 use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::partition;
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::format::{CarriageReturns, Encoding, Format, RecordEnds, SeparatorRows};
@@ -56,6 +58,14 @@ impl TextFile<'_> {
             TextOrigin::File(root, meta) => root.display(&meta.location),
             TextOrigin::Input(_, input) => input.to_string(),
         }
+    }
+
+    /// Returns the columns that the file may hold although they are not read from it: those of its
+    /// directories, and the order of upserts.
+    pub(super) fn foreseen_names(&self) -> Vec<String> {
+        let TextOrigin::File(_, meta) = &self.origin else { return Vec::new() };
+        let partitions = partition::values(meta.location.as_ref()).map(|(name, _)| name);
+        partitions.chain([SEQUENCE.to_owned()]).collect()
     }
 
     pub(super) async fn provenance(&self) -> Result<Provenance> {

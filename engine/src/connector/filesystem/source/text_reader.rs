@@ -17,6 +17,7 @@ use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
     JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
     RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length, hint,
+    unique_names,
 };
 use crate::{Error, Result};
 
@@ -29,6 +30,7 @@ pub(crate) struct CsvLayout {
     pub(crate) lets_columns_lack: bool,
     beginning: Beginning,
     rules: ValueRules,
+    notes: InputNotes,
     /// The line of a header that was not recognized, and what to do about it.
     missed_header: Option<(u64, String)>,
     blocks: TextBlocks,
@@ -41,6 +43,8 @@ pub(crate) struct TextLayout {
     rules: ValueRules,
     /// A line number, and the hint to add if that line or an earlier one is malformed.
     hint: Option<(u64, String)>,
+    /// The warnings about the beginning of the file.
+    notes: InputNotes,
 }
 
 enum TextFormat {
@@ -60,6 +64,10 @@ enum TextFormat {
 }
 
 impl TextLayout {
+    fn new(format: TextFormat, schema: SchemaRef, rules: ValueRules) -> Self {
+        Self { format, schema, rules, hint: None, notes: InputNotes::default() }
+    }
+
     fn decoder(&self, line: u64) -> Result<Box<dyn RowDecoder>> {
         Ok(match &self.format {
             TextFormat::Csv { style, names, added, width_min, has_one_column } => {
@@ -165,15 +173,31 @@ impl TextFile<'_> {
                 return Err(malformed(first.line, missed.advice.clone()));
             }
         }
+        let notes = self.header_notes(header.as_deref().unwrap_or_default(), columns);
         let decimal_separator = text.decimal_separator;
         Ok(CsvLayout {
             names: header.clone().unwrap_or(in_file),
             lets_columns_lack: header.is_some() && options.csv_header.is_none(),
             rules: ValueRules { syntax: *syntax, repairs, decimal_separator, ..options.values },
             missed_header: missed.map(|missed| (missed.line, missed.advice)),
+            notes,
             beginning,
             blocks,
         })
+    }
+
+    /// Warns of a name in a header that is not among the `columns`, if those were inferred.
+    fn header_notes(&self, header: &[String], columns: &[String]) -> InputNotes {
+        let mut notes = InputNotes::default();
+        if self.options.values.is_inferred {
+            let foreseen = self.foreseen_names();
+            let is_unknown = |name: &&String| !columns.contains(name) && !foreseen.contains(name);
+            // Inference has named the fields that are empty or repeated.
+            if let Some(name) = unique_names(header).iter().find(is_unknown) {
+                notes.add_unsampled(&self.name(), name);
+            }
+        }
+        notes
     }
 
     /// Opens a CSV file for the columns in `schema`.
@@ -183,7 +207,7 @@ impl TextFile<'_> {
         schema: &SchemaRef,
         position: &Position,
     ) -> Result<(TextLayout, TextContent)> {
-        let CsvLayout { names, beginning, rules, missed_header, blocks, .. } = layout;
+        let CsvLayout { names, beginning, rules, missed_header, notes, blocks, .. } = layout;
         let Beginning { first, header, skipped_lines, .. } = beginning;
         let (style, is_header) = (self.options.csv.clone(), header.is_some());
         let added = self.options.added_columns.clone();
@@ -212,6 +236,7 @@ impl TextFile<'_> {
             schema: Arc::clone(schema),
             rules,
             hint: (!is_header && first.excess.is_none()).then_some((line, hint)),
+            notes,
         };
         Ok((layout, self.content(blocks, start, position, dropped)?))
     }
@@ -240,7 +265,7 @@ impl TextFile<'_> {
         }
         let content = self.content(blocks, (start as u64, 0), position, None)?;
         let (format, rules) = (TextFormat::Messages(layout), self.options.values);
-        Ok((TextLayout { format, schema, rules, hint: None }, content))
+        Ok((TextLayout::new(format, schema, rules), content))
     }
 
     /// Opens a JSON file, which holds the columns `stored`, for those in `schema`.
@@ -269,6 +294,7 @@ impl TextFile<'_> {
             name: self.name(),
             declared: stored.fields().clone(),
             optional: options.added_columns.clone(),
+            foreseen: self.foreseen_names(),
             requires_fields: options.requires_fields,
             has_case_sensitive_keys: json.has_case_sensitive_keys,
             epoch_unit: json.epoch_unit,
@@ -277,10 +303,7 @@ impl TextFile<'_> {
         let (line, byte) = (content.lines() + 1, content.byte());
         let extent = Extent { line, byte, is_first, is_last: position.until.is_none() };
         let (schema, rules) = (Arc::clone(schema), ValueRules { repairs, ..options.values });
-        Ok((
-            TextLayout { format: TextFormat::Json(file, extent), schema, rules, hint: None },
-            content,
-        ))
+        Ok((TextLayout::new(TextFormat::Json(file, extent), schema, rules), content))
     }
 }
 
@@ -291,6 +314,8 @@ pub(crate) struct TextRows {
     decoder: Box<dyn RowDecoder>,
     /// The number of JSON documents that were read and are not counted in a position yet.
     documents: u64,
+    /// The warnings of the layout, until they are taken.
+    notes: InputNotes,
     ended: bool,
 }
 
@@ -304,7 +329,8 @@ impl TextRows {
         if file.keeps_bytes() {
             decoder.keep_bytes();
         }
-        Ok(Self { layout, content, decoder, documents: 0, ended: false })
+        let notes = layout.notes.clone();
+        Ok(Self { layout, content, decoder, documents: 0, notes, ended: false })
     }
 
     /// Updates `position` to follow the rows returned so far.
@@ -328,7 +354,8 @@ impl TextRows {
 
     /// Returns the warnings about the rows that were read since the last call.
     pub(crate) fn take_notes(&mut self) -> InputNotes {
-        let mut notes = self.decoder.take_notes();
+        let mut notes = std::mem::take(&mut self.notes);
+        self.decoder.take_notes().into_iter().for_each(|(topic, note)| notes.add(topic, note));
         if self.dropped_rows() > 0 {
             let text = "rows of only delimiters at the end of a file were dropped, and are counted \
                         as skipped";

@@ -5,6 +5,7 @@
 
 pub(super) mod framer;
 pub(super) mod head;
+mod inferred;
 mod keys;
 mod not_finite;
 mod remarks;
@@ -16,6 +17,7 @@ use arrow::datatypes::Fields;
 use serde::de::IgnoredAny;
 
 use self::head::JsonHead;
+use self::inferred::{Deviations, InferredColumns};
 use self::keys::{Findings, Respeller, may_have_other_case};
 use self::not_finite::quote_not_finite;
 use self::remarks::{Observed, Remarks, implausible_number};
@@ -24,6 +26,7 @@ use super::epoch::EpochUnit;
 use super::flat::KeyUse;
 use super::rows::{DecodedObjects, JsonRows};
 use crate::Result;
+use crate::format::ValueRules;
 use crate::format::field::repaired;
 use crate::format::notes::{InputNotes, Note};
 
@@ -39,7 +42,9 @@ pub(crate) struct JsonFile {
     pub(crate) declared: Fields,
     /// The columns that were added to the table later, and that the file may therefore lack.
     pub(crate) optional: Vec<String>,
-    /// Whether each object must have the other columns.
+    /// The keys that the file may have although they are not among its columns.
+    pub(crate) foreseen: Vec<String>,
+    /// Whether each object must have the columns that are not optional.
     pub(crate) requires_fields: bool,
     pub(crate) has_case_sensitive_keys: bool,
     pub(crate) epoch_unit: Option<EpochUnit>,
@@ -62,12 +67,15 @@ pub(super) struct FileRows {
     repairs: bool,
     /// `None` if keys must match exactly.
     respeller: Option<Respeller>,
+    /// `None` if the columns were declared, or if none is read.
+    inferred: Option<InferredColumns>,
     remarks: Remarks,
 }
 
 impl FileRows {
-    /// Prepares to read `columns`. Without `repairs` there are only warnings.
-    pub(super) fn new(file: &JsonFile, columns: &Fields, repairs: bool) -> Self {
+    /// Prepares to read `columns`. Without repairs there are only warnings.
+    pub(super) fn new(file: &JsonFile, columns: &Fields, rules: ValueRules) -> Self {
+        let repairs = rules.repairs;
         let wanted = if file.requires_fields { &file.declared } else { columns };
         let wanted = wanted.iter().map(|field| field.name().clone());
         let wanted = wanted.filter(|name| !file.head.twin_keys.contains(name));
@@ -78,6 +86,8 @@ impl FileRows {
             repairs,
             respeller: (repairs && !file.has_case_sensitive_keys)
                 .then(|| Respeller::new(file.declared.clone(), wanted.collect())),
+            inferred: (rules.is_inferred && !columns.is_empty())
+                .then(|| InferredColumns::new(&file.declared, columns, &file.foreseen)),
             remarks: Remarks::new(columns, &file.optional, file.epoch_unit),
         }
     }
@@ -101,13 +111,17 @@ impl FileRows {
         let place = |object: usize| format!("{name}:{}", lines[object]);
         if let Some((rows, keys)) = decoder.decode_valid(objects)
             && !self.has_other_case(&rows, keys.as_deref(), objects)
+            && !self.deviations(objects, &place).has_misfits()
         {
             let keys = keys.as_deref();
             self.remarks.observe(Observed { objects, rows: &rows, keys, place: &place });
             return Ok(DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() });
         }
         let (edited, findings) = self.repaired(objects);
-        let mut objects = edited.as_ref().map_or_else(|| objects.to_vec(), Edited::objects);
+        let objects = edited.as_ref().map_or_else(|| objects.to_vec(), Edited::objects);
+        let deviations = self.deviations(&objects, &place);
+        let invalidated = deviations.has_misfits().then(|| deviations.invalidate(&objects));
+        let mut objects = invalidated.as_ref().map_or(objects, Edited::objects);
         self.note_spellings(&findings, decoder.nulls_misfits(), &place);
         if !decoder.nulls_misfits() {
             // An empty text is malformed. Its reason is replaced below.
@@ -126,9 +140,23 @@ impl FileRows {
                 *reason = format!("{reason}: {complaint}");
             }
         }
+        for (object, reason) in decoded.malformed.iter_mut().chain(&mut decoded.nulled) {
+            if let Some(misfit) = deviations.reason(*object) {
+                reason.clone_from(misfit);
+            }
+        }
         let rows = &decoded.rows;
         self.remarks.observe(Observed { objects: &objects, rows, keys: None, place: &place });
         Ok(decoded)
+    }
+
+    /// Compares objects with the columns if they were inferred, and warns of an unknown key.
+    fn deviations(&mut self, objects: &[&[u8]], place: &dyn Fn(usize) -> String) -> Deviations {
+        let found = self.inferred.as_ref().map(|it| it.compare(objects)).unwrap_or_default();
+        if let Some((object, key)) = &found.unknown_key {
+            self.remarks.notes.add_unsampled(&place(*object), key);
+        }
+        found
     }
 
     /// Returns whether a key in another letter case would fill a NULL in `rows`.

@@ -1,0 +1,111 @@
+//! Input that the sample of inference did not foresee.
+
+use std::fs;
+use std::path::Path;
+
+use crate::{Ran, run};
+
+/// Makes the sample end before the last line of a [`long`] file.
+const SMALL: &str = "/*+ OPTIONS('inference.sample-size' = '1 kb') */";
+const HINT: &str = "a larger 'inference.sample-size'";
+
+pub(crate) async fn sql(directory: &Path, text: &str) -> Ran {
+    run(directory, &["sql", "--format", "csv", "-c", text]).await
+}
+
+/// Returns a file with the columns `n` and `v`. `n` is 1 only in the last row.
+fn long(format: &str, usual: &str, last: &str) -> String {
+    let row = |n, value| match format {
+        "csv" => format!("{n},{value}\n"),
+        _ => format!("{{\"n\":{n},\"v\":{value}}}\n"),
+    };
+    let header = if format == "csv" { "n,v\n" } else { "" };
+    format!("{header}{}{}", row(0, usual).repeat(400), row(1, last))
+}
+
+#[tokio::test]
+async fn a_later_value_is_never_changed_to_fit_its_column() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let mut script = String::new();
+    let cases = [
+        ("csv", "1", "007", "007"),
+        ("csv", "1", "+49", "+49"),
+        ("csv", "1", "1.5", "1.5"),
+        ("csv", "0.5", "9007199254740993", "9007199254740993"),
+        ("csv", "2024-01-31", "2024-01-31 12:30:00", "2024-01-31 12:30:00"),
+        ("csv", "12:30:00", "12:30:00.123456", "12:30:00.123456"),
+        ("csv", "2024-01-31 12:30:00", "2024-01-31 12:30:00+02:00", "12:30:00+02:00"),
+        ("csv", "2024-01-31 12:30:00", "2024-01-31 12:30:00.123456789", ".123456789"),
+        ("json", "1", "007", "007"),
+        ("json", "1", "\"007\"", "007"),
+        ("json", "\"2024-01-31\"", "20240131", "20240131"),
+        ("json", "{\"a\":[0.5]}", "{\"a\":[1, 1e999]}", "1e999"),
+    ];
+    for (index, (format, usual, last, _)) in cases.into_iter().enumerate() {
+        let name = format!("{index}.{format}");
+        fs::write(here.join(&name), long(format, usual, last)).unwrap();
+        let stderr = sql(here, &format!("SELECT v FROM '{name}' {SMALL}")).await.stderr;
+        let line = if format == "csv" { 402 } else { 401 };
+        assert!(stderr.contains(&format!("{name}:{line}: ")) && stderr.contains(HINT), "{stderr}");
+        script.extend(["SELECT v FROM '", &name, "' WHERE n = 1;"]);
+    }
+    let ran = sql(here, &script).await;
+    let values: Vec<_> = ran.stdout.lines().filter(|line| *line != "v").collect();
+    assert_eq!(values.len(), cases.len(), "{}", ran.stderr);
+    for (value, (.., expected)) in values.into_iter().zip(cases) {
+        assert!(value.contains(expected), "{value} is not {expected}");
+    }
+}
+
+#[tokio::test]
+async fn other_tables_and_policies_read_a_later_value_in_their_way() {
+    let directory = tempfile::tempdir().unwrap();
+    for format in ["csv", "json"] {
+        fs::write(directory.path().join(format), long(format, "1", "007")).unwrap();
+        let small = "'inference.sample-size' = '1 kb'";
+        for (columns, options, expected) in [
+            ("(n INT, v BIGINT)", "'connector' = 'filesystem'".to_owned(), "n,v\n1,7\n"),
+            ("", format!("{small}, 'inference.strict' = 'false'"), "n,v\n1,7\n"),
+            ("", format!("{small}, 'on-error' = 'null'"), "n,v\n1,\n"),
+            ("", format!("{small}, 'on-error' = 'skip'"), "n,v\n"),
+        ] {
+            let text = format!(
+                "CREATE TEMPORARY TABLE t {columns}
+                WITH ('path' = '{format}', 'format' = '{format}', {options});
+                SELECT * FROM t WHERE n = 1"
+            );
+            let ran = sql(directory.path(), &text).await;
+            assert_eq!(ran.stdout, expected, "{text}: {}", ran.stderr);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_later_key_gets_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    for last in [r#"{"a":2},"late":3"#, r#"{"a":2,"late":3}"#] {
+        fs::write(here.join("t.json"), long("json", r#"{"a":1}"#, last)).unwrap();
+        let ran = sql(here, &format!("SELECT t.v.a FROM 't.json' {SMALL} WHERE n = 1")).await;
+        assert!(ran.stdout.ends_with("\n2\n"), "{}", ran.stderr);
+        let warning = "t.json:401: 'late' is not in the table and is ignored";
+        assert!(ran.stderr.contains(warning) && ran.stderr.contains(HINT), "{}", ran.stderr);
+        assert_eq!(sql(here, "SELECT t.v.a FROM 't.json'").await.stderr, "");
+    }
+}
+
+#[tokio::test]
+async fn a_larger_sample_has_more_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    for n in 10..50 {
+        let content = if n == 11 { "n,late\n11,x\n".to_owned() } else { format!("n\n{n}\n") };
+        fs::write(here.join(format!("{n}.csv")), content).unwrap();
+    }
+    let ran = sql(here, "SELECT * FROM '*.csv' WHERE n = 11").await;
+    assert!(ran.stderr.contains("11.csv: 'late' is not in the table"), "{}", ran.stderr);
+    let query = "SELECT * FROM '*.csv' /*+ OPTIONS('inference.sample-size' = '16 mb') */";
+    let ran = sql(here, &format!("{query} WHERE n = 11")).await;
+    assert_eq!((&*ran.stdout, &*ran.stderr), ("n,late\n11,x\n", ""));
+}
