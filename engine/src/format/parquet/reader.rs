@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Fields, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use object_store::{ObjectMeta, ObjectStore};
@@ -23,6 +23,7 @@ use super::predicate::{Predicate, RecordingFilter, RowCursor};
 use super::pruning::candidates;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::error::PARQUET_STORE;
+use crate::format::notes::InputNotes;
 use crate::wording::tidy;
 use crate::{Error, Result};
 
@@ -47,6 +48,8 @@ pub(crate) struct ParquetFile {
     predicate: Option<(Predicate, Vec<usize>)>,
     /// The rows that may match the predicate, in order.
     candidates: Vec<Range<u64>>,
+    /// The warnings about the file, if its table's columns were inferred.
+    inferred: Option<InputNotes>,
 }
 
 /// A reader of a range of rows of a Parquet file.
@@ -58,6 +61,8 @@ pub(crate) struct ParquetRows {
     end: u64,
     /// The estimated memory use while reading.
     held_bytes: usize,
+    /// The warnings about the file, until they are taken.
+    notes: InputNotes,
 }
 
 type Rows = BoxStream<'static, ParquetResult<RecordBatch>>;
@@ -93,7 +98,7 @@ impl ParquetFile {
         };
         let leaves = leaves(schema)?;
         let (name, schema) = (name.to_owned(), Arc::clone(schema));
-        Ok(Self { name, schema, file, metadata, leaves, predicate, candidates })
+        Ok(Self { name, schema, file, metadata, leaves, predicate, candidates, inferred: None })
     }
 
     /// Opens a file to read all the columns that it stores.
@@ -112,6 +117,28 @@ impl ParquetFile {
     /// Returns the columns that are read.
     pub(crate) fn fields(&self) -> &Fields {
         self.schema.fields()
+    }
+
+    /// Returns the name for messages.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns all columns of the file, with their own types.
+    pub(crate) fn stored_fields(&self) -> &Fields {
+        self.metadata.schema().fields()
+    }
+
+    /// Returns the columns that are read, and those of the predicate.
+    pub(crate) fn read_fields(&self) -> impl Iterator<Item = &FieldRef> {
+        let of_predicate =
+            self.predicate.iter().flat_map(|(predicate, _)| predicate.schema.fields());
+        self.schema.fields().iter().chain(of_predicate)
+    }
+
+    /// Notes that the table's columns were inferred. The file's readers report `notes`.
+    pub(crate) fn set_inferred(&mut self, notes: InputNotes) {
+        self.inferred = Some(notes);
     }
 
     /// Enables prefetching of the row groups that hold `rows`. It does nothing if there is a
@@ -169,7 +196,8 @@ impl ParquetFile {
         let rows = self.decode(&candidates, chooser).map_err(|error| opened(&self.name, error))?;
         let held_bytes =
             held_bytes(self.metadata.metadata(), &self.all_leaves()) + self.file.ahead_bytes();
-        Ok(ParquetRows { rows, places, end, held_bytes, file: self })
+        let notes = self.inferred.clone().unwrap_or_default();
+        Ok(ParquetRows { rows, places, end, held_bytes, notes, file: self })
     }
 
     /// Returns the projected leaf columns and those of the predicate.
@@ -183,9 +211,7 @@ impl ParquetFile {
 
     /// Starts decoding the given rows, filtered by `chooser` if there is one.
     fn decode(&self, rows: &[Range<u64>], chooser: Option<RecordingFilter>) -> ParquetResult<Rows> {
-        let of_predicate =
-            self.predicate.iter().flat_map(|(predicate, _)| predicate.schema.fields());
-        let fields = self.schema.fields().iter().chain(of_predicate).cloned().collect();
+        let fields = self.read_fields().cloned().collect();
         let unit = int96_unit(&fields);
         let all_leaves = self.all_leaves();
         if unit != TimeUnit::Nanosecond || !has_int96(self.metadata.parquet_schema(), &all_leaves) {
@@ -234,6 +260,11 @@ impl ParquetRows {
     /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         if self.ended() { 0 } else { self.held_bytes }
+    }
+
+    /// Returns the warnings about the file, the first time that it is called.
+    pub(crate) fn take_notes(&mut self) -> InputNotes {
+        std::mem::take(&mut self.notes)
     }
 
     /// Returns whether all rows are known to have been returned.

@@ -1,4 +1,4 @@
-//! Infers the columns of Parquet files from their footers.
+//! Infers the columns of Parquet files from their footers, and compares other files with them.
 
 use std::sync::Arc;
 
@@ -7,15 +7,19 @@ use object_store::ObjectMeta;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 
 use super::super::table_root::TableRoot;
-use super::sample::{read_all, refused};
-use crate::Result;
-use crate::format::ParquetBytes;
+use super::SEQUENCE;
+use super::sample::{Values, read_all, refused};
+use crate::format::notes::InputNotes;
+use crate::format::{ParquetBytes, ParquetFile, SAMPLE_HINT};
 use crate::wording::type_sql;
+use crate::{Error, Result};
 
-/// Returns the names and types of the columns that any of the files has.
+/// Returns the names and types of the columns that any of the files has. Those that some file lacks
+/// are listed in `options`.
 pub(super) async fn columns(
     root: &TableRoot,
     files: &[ObjectMeta],
+    options: &mut Values,
 ) -> Result<Vec<(String, String)>> {
     let each = read_all(files.iter().map(|file| fields_of(root, file)).collect()).await?;
     let mut all = Fields::empty();
@@ -31,6 +35,12 @@ pub(super) async fn columns(
             refused(&root.display(&file.location), &reason)
         })?;
     }
+    let names = all.iter().map(|field| field.name().as_str());
+    let lacking: Vec<_> =
+        names.filter(|name| each.iter().any(|fields| fields.find(name).is_none())).collect();
+    if !lacking.is_empty() {
+        options.entry("added-columns".to_owned()).or_insert_with(|| lacking.join(";"));
+    }
     Ok(all.iter().map(|it| (it.name().clone(), type_sql(&declarable(it.data_type())))).collect())
 }
 
@@ -41,6 +51,70 @@ async fn fields_of(root: &TableRoot, file: &ObjectMeta) -> Result<Fields> {
         refused(&root.display(&file.location), &format!("it cannot be read as Parquet: {error}"))
     })?;
     Ok(metadata.schema().fields().clone())
+}
+
+/// Compares a file with the inferred `columns` of its table, and returns the warnings.
+///
+/// # Errors
+/// `Invalid` if a column that is read has a type that does not hold the file's values exactly.
+pub(crate) fn compare_footer(file: &ParquetFile, columns: &Fields) -> Result<InputNotes> {
+    let (name, stored) = (file.name(), file.stored_fields());
+    for read in file.read_fields() {
+        if let Some((_, own)) = stored.find(read.name())
+            && !holds(read.data_type(), own.data_type())
+        {
+            return Err(Error::Invalid(format!(
+                "'{name}': column '{}' is {}, but the table has {}; {SAMPLE_HINT}",
+                read.name(),
+                type_sql(&declarable(own.data_type())),
+                type_sql(read.data_type())
+            )));
+        }
+    }
+    let mut notes = InputNotes::default();
+    if let Some(unknown) = unknown_field(stored, columns) {
+        notes.add_unsampled(name, unknown);
+    }
+    Ok(notes)
+}
+
+/// Returns whether a type keeps the stored values of the fields that it has.
+fn holds(read: &DataType, stored: &DataType) -> bool {
+    if let (DataType::Struct(read), DataType::Struct(stored)) = (read, stored) {
+        return read.iter().all(|field| {
+            stored.find(field.name()).is_none_or(|it| holds(field.data_type(), it.1.data_type()))
+        });
+    }
+    if let (Some(read), Some(stored)) = (contained(read), contained(stored)) {
+        return holds(read, stored);
+    }
+    read.is_string() || merge(read, stored).is_some_and(|both| type_sql(&both) == type_sql(read))
+}
+
+/// Returns the first stored field, at any depth, that `known` lacks.
+fn unknown_field<'a>(stored: &'a Fields, known: &Fields) -> Option<&'a str> {
+    stored.iter().filter(|field| field.name() != SEQUENCE).find_map(|field| {
+        let Some((_, known)) = known.find(field.name()) else { return Some(field.name().as_str()) };
+        let mut types = (field.data_type(), known.data_type());
+        while let (Some(stored), Some(known)) = (contained(types.0), contained(types.1)) {
+            types = (stored, known);
+        }
+        let (DataType::Struct(stored), DataType::Struct(known)) = types else { return None };
+        unknown_field(stored, known)
+    })
+}
+
+/// Returns the type of the elements of an array, or of the values of a map.
+fn contained(data_type: &DataType) -> Option<&DataType> {
+    use DataType as T;
+    match data_type {
+        T::List(item) | T::LargeList(item) | T::FixedSizeList(item, _) => Some(item.data_type()),
+        T::Map(entries, _) => match entries.data_type() {
+            T::Struct(entry) => entry.last().map(|value| value.data_type()),
+            _ => None,
+        },
+        _ => None,
+    }
 }
 
 /// Returns the type of a column that holds all values of a type of Arrow. Its parts are nullable.

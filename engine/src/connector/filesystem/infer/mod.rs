@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use object_store::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
 use self::sample::{Sampler, Values, refused};
 use super::options::{STRICT, is_read_once};
@@ -79,7 +80,10 @@ pub async fn infer(storage: &Storage, options: &BTreeMap<String, String>) -> Res
 async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Result<InferredTable> {
     let mut sampler = Sampler::new(root, files, given)?;
     let mut columns = match sampler.format().await? {
-        Format::Parquet => footer::columns(root, sampler.files()).await?,
+        Format::Parquet => {
+            let files = sampler.files().to_vec();
+            footer::columns(root, &files, &mut sampler.options).await?
+        }
         Format::Json => json::columns(&sampler.texts().await?),
         Format::Csv => csv::columns(&sampler.texts().await?, &mut sampler.options)?,
     };
