@@ -109,3 +109,27 @@ async fn a_larger_sample_has_more_files() {
     let ran = sql(here, &format!("{query} WHERE n = 11")).await;
     assert_eq!((&*ran.stdout, &*ran.stderr), ("n,late\n11,x\n", ""));
 }
+
+#[tokio::test]
+async fn a_later_file_or_directory_is_not_cast_with_loss() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let copy = async |columns: &str, path: &str| {
+        let ran = sql(here, &format!("COPY (SELECT {columns}) TO 't/{path}.parquet'")).await;
+        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    };
+    copy("CAST(1 AS INT) AS v", "k=1/a").await;
+    sql(here, "CREATE TABLE t WITH ('path' = 't')").await;
+    copy("CAST(2 AS SMALLINT) AS v, 'x' AS late", "k=1/b").await;
+    let ran = sql(here, "SELECT * FROM t ORDER BY v").await;
+    assert_eq!(ran.stdout, "v,k\n1,1\n2,1\n");
+    assert!(ran.stderr.contains("b.parquet: 'late' is not in the table"), "{}", ran.stderr);
+    copy("CAST(2.5 AS DOUBLE) AS v", "k=1/c").await;
+    let stderr = sql(here, "SELECT v FROM t").await.stderr;
+    assert!(stderr.contains("column 'v' is DOUBLE, but the table has INT"), "{stderr}");
+    copy("CAST(3 AS INT) AS v", "k=007/a").await;
+    let stderr = sql(here, "SELECT k FROM t").await.stderr;
+    assert!(stderr.contains("k=007 does not fit the inferred type BIGINT"), "{stderr}");
+    let ran = sql(here, "SELECT * FROM './t' ORDER BY v").await;
+    assert_eq!(ran.stdout, "v,late,k\n1.0,,1\n2.0,x,1\n2.5,,1\n3.0,,007\n", "{}", ran.stderr);
+}

@@ -16,12 +16,13 @@ use super::pushdown::{InFile, Predicates};
 use super::text_content::TextContent;
 use super::text_file::{TextFile, TextOrigin};
 use super::text_reader::{CsvLayout, TextLayout, TextRows};
+use crate::connector::filesystem::infer::compare_footer;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
 use crate::format::notes::InputNotes;
-use crate::format::{Format, ParquetFile, ParquetRows, parse_value, shortened};
+use crate::format::{Format, Kind, ParquetFile, ParquetRows, parse_value, shortened};
 use crate::{Error, Result};
 
 /// The options, columns and predicates with which a file is read.
@@ -60,7 +61,7 @@ impl OpenFile {
         let relative =
             if root.is_pattern() { meta.location.as_ref() } else { root.relative(&meta.location) };
         let name = root.display(&meta.location);
-        let mut folders = folder_values(relative, wanted.table_schema, &name)?;
+        let mut folders = folder_values(relative, wanted, &name)?;
         folders.extend(file_metadata::values(Some(&meta)));
         if wanted.options.format != Format::Parquet {
             let file = TextFile { origin: TextOrigin::File(root, meta), options: wanted.options };
@@ -77,6 +78,9 @@ impl OpenFile {
         let (projection, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
         let store = Arc::clone(&root.store);
         let mut file = ParquetFile::open(store, meta, &name, &in_file, predicate).await?;
+        if wanted.options.values.is_inferred {
+            file.set_inferred(compare_footer(&file, wanted.table_schema.fields())?);
+        }
         if root.is_remote() {
             file.read_ahead(&(position.row..position.end()));
         }
@@ -216,7 +220,8 @@ impl SplitReader for FileReader {
     fn take_notes(&mut self) -> InputNotes {
         match &mut self.rows {
             FormatReader::Text(rows) => rows.take_notes(),
-            FormatReader::Messages(_) | FormatReader::Parquet(_) => InputNotes::default(),
+            FormatReader::Parquet(rows) => rows.take_notes(),
+            FormatReader::Messages(_) => InputNotes::default(),
         }
     }
 
@@ -345,12 +350,22 @@ fn with_order(
 /// Returns the partition values in a file's path, for the declared columns.
 fn folder_values(
     path: &str,
-    table_schema: &Schema,
+    wanted: &ReadRequest<'_>,
     name: &str,
 ) -> Result<Vec<(String, ScalarValue)>> {
     let mut values = Vec::new();
     for (column, text) in partition::values(path) {
-        let Ok(field) = table_schema.field_with_name(&column) else { continue };
+        let Ok(field) = wanted.table_schema.field_with_name(&column) else { continue };
+        if wanted.options.values.is_inferred
+            && let (Some(kind), Some(text)) = (Kind::of_column(field.data_type()), &text)
+            && !kind.keeps(text, '.')
+        {
+            return Err(Error::Invalid(format!(
+                "'{name}': partition value {column}={text} does not fit the inferred type {}: \
+                 infer the columns again, or declare them",
+                kind.sql()
+            )));
+        }
         let value = parse_value(field.data_type(), text.as_deref())
             .and_then(|array| ScalarValue::try_from_array(&array, 0).ok());
         let value = value.ok_or_else(|| {
