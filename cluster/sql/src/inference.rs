@@ -10,6 +10,9 @@ use rainstorm_planner::infer::{Inference, InferenceScope};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+/// Begins the paths in SDFS.
+const SDFS: &str = "sdfs://";
+
 /// The inference of one script. It examines the files of each table once. Clones share the results.
 #[derive(Debug, Clone)]
 pub struct FileInference {
@@ -51,6 +54,14 @@ impl Inference for Blocking {
     fn infer(&self, options: &BTreeMap<String, String>) -> Result<InferredTable> {
         if let Some(known) = self.inference.lock().get(options) {
             return Ok(known.clone());
+        }
+        if let Some(path) = options.get("path").filter(|path| path.starts_with(SDFS))
+            && self.inference.storage.resolve(SDFS).is_err()
+        {
+            return Err(Error::Invalid(format!(
+                "cannot infer the columns of '{path}' without its cluster: specify --master \
+                 HOST:PORT or --data DIR, or declare the columns in CREATE TABLE"
+            )));
         }
         let inferred = self.cancelled.run_until_cancelled(infer(&self.inference.storage, options));
         let cancelled = || Error::Invalid("planning was cancelled".to_owned());

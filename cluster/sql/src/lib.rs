@@ -35,3 +35,4 @@ mod testing;
 pub use self::grpc::{Current, alignment_service, client_service, session_service, worker_service};
 pub use self::inference::FileInference;
 pub use self::master::Master;
+pub use self::session::catalog::read_catalog;

@@ -42,6 +42,7 @@ const ALL: &[&str] = &[
     "sql",
     "run",
     "submit",
+    "check",
     "jobs",
     "cancel",
     "savepoint",

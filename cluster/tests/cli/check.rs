@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::clusters::local;
 use crate::{Ran, run};
 
 const TABLES: &str = "\
@@ -76,4 +77,33 @@ async fn a_literal_instant_without_an_offset_differs_only_outside_utc() {
         SET 'table.local-time-zone' = 'Europe/Berlin';
         SELECT TIMESTAMP_LTZ '2024-01-01 00:00:00';";
     assert_eq!(findings(&check(script, &["--format", "json"]).await), ["5 dialect"]);
+}
+
+#[tokio::test]
+async fn a_script_is_checked_with_the_catalog_and_the_files_of_its_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let stored = "CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x;
+        CREATE VIEW v AS SELECT 1 AS n; COPY (SELECT 1 AS m) TO 'sdfs:///m.csv'";
+    assert_eq!(run(here, &["sql", "-c", stored]).await.code, Some(0));
+    std::fs::write(here.join("a.sql"), "SELECT twice(n), m FROM v, 'sdfs:///m.csv'").unwrap();
+    std::fs::write(here.join("b.sql"), "SELECT nope FROM v").unwrap();
+    assert_eq!(run(here, &["check", "a.sql"]).await.stderr, "a.sql: ok\n");
+    let ran = run(here, &["check", "b.sql", "--format", "json"]).await;
+    assert_eq!(findings(&ran), ["1 unknown_column"]);
+
+    let elsewhere = tempfile::tempdir().unwrap();
+    let (_cluster, address, _) = local(elsewhere.path()).await;
+    assert_eq!(run(here, &["sql", "-c", stored, "--master", &address]).await.code, Some(0));
+    let ran = run(here, &["check", "a.sql", "--data", "none", "--master", &address]).await;
+    assert_eq!(ran.stderr, "a.sql: ok\n");
+}
+
+#[tokio::test]
+async fn without_a_cluster_the_errors_say_how_to_name_one() {
+    let stderr = check("SELECT * FROM 'sdfs:///m.csv';", &[]).await.stderr;
+    assert!(stderr.starts_with("note: checked without the catalog: "), "{stderr}");
+    assert!(stderr.contains("'sdfs:///m.csv' without its cluster: specify --master"), "{stderr}");
+    let ran = check("SELECT 1;", &["--master", "not an address"]).await;
+    assert_eq!(ran.stderr, "a.sql: ok\n");
 }

@@ -107,6 +107,14 @@ impl SharedCatalog {
     }
 }
 
+/// Reads the catalog from a cluster's files.
+///
+/// # Errors
+/// `Invalid` if it cannot be read.
+pub async fn read_catalog(files: Arc<dyn ObjectStore>, planner: Planner) -> Result<Catalog> {
+    Ok(SharedCatalog::new(files, planner).snapshot().await?.catalog.clone())
+}
+
 /// Describes a failed read. Replacing the catalog is advised only if a retry cannot help.
 fn unreadable(cause: Error) -> Error {
     let advice = match cause.kind() {

@@ -319,7 +319,8 @@ Examples:
   rainstorm check report.sql -D day=2001-01-01 --format json
 
 Warnings name unbounded state, and the places where the default and the Flink dialect differ. Only
-errors give exit status 1. No cluster is needed, and nothing is read or written but the script.";
+errors give exit status 1. A script that defines all it uses needs no cluster. For other scripts, the
+catalog and SDFS are read from --master or --data.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = CHECK_EXAMPLES)]
@@ -332,12 +333,8 @@ pub(crate) struct Check {
     pub(crate) format: Format,
     #[command(flatten)]
     pub(crate) script: ScriptOptions,
-    /// Accepted for symmetry with `run`; the check does not see the stored catalog
-    #[arg(long, value_name = "HOST:PORT", hide = true)]
-    master: Option<String>,
-    /// Accepted for symmetry with `run`
-    #[arg(long, value_name = "DIR", hide = true)]
-    data: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) target: Target,
 }
 
 const JOBS_EXAMPLES: &str = "\

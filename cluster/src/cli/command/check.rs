@@ -1,26 +1,31 @@
-//! `rainstorm check`: plans a script in this process, without a cluster or a data directory.
+//! `rainstorm check`: plans a script in this process. It needs a cluster or a data directory only
+//! if the script uses the catalog or SDFS.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
+use object_store::ObjectStore;
+use rainstorm_base::data_directory::FILES_DIRECTORY;
 use rainstorm_base::time::{ClockRef, SystemClock};
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
-use rainstorm_engine::storage::Storage;
-use rainstorm_planner::error::SqlError;
-use rainstorm_planner::finding::Finding;
+use rainstorm_engine::storage::{LocalStore, Storage};
+use rainstorm_planner::catalog::Catalog;
+use rainstorm_planner::error::{SqlError, SqlErrorCode};
+use rainstorm_planner::finding::{Finding, FindingKind};
 use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
 use rainstorm_planner::{Planner, STACK_BYTES};
 use rainstorm_proto::client::{self as proto, ExecuteRequest};
-use rainstorm_sql::FileInference;
+use rainstorm_sql::{FileInference, read_catalog};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::files::{self, Files};
 use super::run::request;
-use crate::cli::args::{Check, JobOptions};
+use crate::cli::args::{Check, FsTarget, JobOptions, Target};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, format_batch, write_results, write_text};
@@ -31,7 +36,8 @@ use crate::cli::stderr::write_stderr;
 pub(crate) async fn check(check: Check, context: &Context) -> Result<()> {
     let request = request(&check.file, &JobOptions::default(), &check.script)?;
     let (name, text) = (check.file.display().to_string(), request.text.clone());
-    let findings = context.interrupt.begin().or_interrupted(findings(request)).await?;
+    let work = Box::pin(findings_at(&check.target, request, context));
+    let findings = context.interrupt.begin().or_interrupted(work).await?;
     match check.format {
         Format::Table => show(&findings, &name, &text)?,
         format => write_results(&format_batch(&rows(&findings, &name)?, format)?)?,
@@ -48,25 +54,78 @@ pub(crate) async fn check(check: Check, context: &Context) -> Result<()> {
     if errors > 0 { Err(CliError::Reported) } else { Ok(()) }
 }
 
+/// Plans a script on its own, and if that fails, with the catalog and the files of a cluster. A
+/// self-contained script thus neither waits for a cluster nor locks a data directory.
+async fn findings_at(
+    target: &Target,
+    request: ExecuteRequest,
+    context: &Context,
+) -> Result<Vec<Finding>> {
+    let alone = findings(request.clone(), Catalog::default(), None).await?;
+    let has = |code| alone.iter().any(|finding| finding.kind == FindingKind::Error(code));
+    let is_syntax = |finding: &Finding| finding.kind == FindingKind::Error(SqlErrorCode::Parse);
+    if alone.iter().all(|finding| !finding.kind.is_error() || is_syntax(finding)) {
+        return Ok(alone);
+    }
+    match open_cluster(target, context).await {
+        Ok((catalog, files)) => findings(request, catalog, Some(files.store())).await,
+        Err(CliError::Failed { message, causes }) => {
+            if has(SqlErrorCode::UnknownTable) || has(SqlErrorCode::UnknownFunction) {
+                let reason = [vec![message], causes].concat().join(": ");
+                write_stderr(&format!("note: checked without the catalog: {reason}\n"));
+            }
+            Ok(alone)
+        }
+        Err(other) => Err(other),
+    }
+}
+
+/// Returns the catalog and the files of a cluster. It creates no data directory.
+async fn open_cluster(target: &Target, context: &Context) -> Result<(Catalog, Files)> {
+    let Target { master, data } = target.clone();
+    if master.is_none() && !data.join(FILES_DIRECTORY).is_dir() {
+        return Err(CliError::new(format!(
+            "{} is not a data directory; specify --data DIR or --master HOST:PORT",
+            data.display()
+        )));
+    }
+    let files = files::open(&FsTarget { master, data }, false, context).await?;
+    let catalog = read_catalog(files.store(), planner()).await;
+    Ok((catalog.map_err(|error| CliError::from_error(&error))?, files))
+}
+
+fn planner() -> Planner {
+    let clock: ClockRef = Arc::new(SystemClock);
+    Planner::new(&clock)
+}
+
 /// Plans on a thread with a stack for deep plans.
-async fn findings(request: ExecuteRequest) -> Result<Vec<Finding>> {
+async fn findings(
+    request: ExecuteRequest,
+    catalog: Catalog,
+    sdfs: Option<Arc<dyn ObjectStore>>,
+) -> Result<Vec<Finding>> {
     let (sender, result) = oneshot::channel();
-    let storage = Storage::local(Path::new("/")).map_err(|it| CliError::new(it.to_string()))?;
+    let local = LocalStore::open(Path::new("/")).map_err(|error| CliError::from_error(&error))?;
+    let local: Arc<dyn ObjectStore> = Arc::new(local);
+    let stores = [("file".to_owned(), local)].into_iter();
+    let storage = Storage::new(stores.chain(sdfs.map(|store| ("sdfs".to_owned(), store))));
     let inference = FileInference::new(storage, InferredTables::default());
     let runtime = Handle::current();
     let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
     // Sending fails only if the command was interrupted.
     let started = thread.spawn(move || {
         let _scope = inference.enter(runtime, CancellationToken::new());
-        drop(sender.send(plan(request)));
+        drop(sender.send(plan(request, &catalog)));
     });
     started.map_err(|error| CliError::io("cannot start a planning thread", error))?;
     result.await.map_err(|_| CliError::new("the planner failed; this is a bug"))
 }
 
-/// Plans in an empty session, because there is no cluster whose catalog could be read.
-fn plan(request: ExecuteRequest) -> Vec<Finding> {
+/// Plans as `run` does: the script's own definitions hide those of the catalog.
+fn plan(request: ExecuteRequest, catalog: &Catalog) -> Vec<Finding> {
     let mut session = Session::default();
+    session.catalog.inherit(catalog);
     let mut settings: Vec<_> = request.settings.into_iter().collect();
     settings.sort();
     let invalid = settings.iter().filter_map(|(key, value)| session.settings.set(key, value).err());
@@ -76,8 +135,7 @@ fn plan(request: ExecuteRequest) -> Vec<Finding> {
         base_directory: request.base_directory,
         variables: request.variables.into_iter().collect(),
     };
-    let clock: ClockRef = Arc::new(SystemClock);
-    findings.extend(Planner::new(&clock).check(&session, &script));
+    findings.extend(planner().check(&session, &script));
     findings
 }
 
