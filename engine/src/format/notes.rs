@@ -7,6 +7,11 @@ use std::collections::BTreeMap;
 
 use super::{SAMPLE_HINT, shortened};
 
+/// Separates the subject of a topic from the name of its file.
+const OF_FILE: char = '\n';
+/// The maximum number of files that get a warning about one subject.
+const FILES_MAX: usize = 20;
+
 /// What a reader has found out about one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
@@ -18,18 +23,36 @@ pub enum Note {
     Settled,
 }
 
-/// One note for each topic. Topics name columns and never values, which bounds their number.
+/// One note for each topic. Topics name columns or a few files, and never values, which bounds their
+/// number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InputNotes(BTreeMap<String, Note>);
 
 impl InputNotes {
     /// Adds a note. The first note of a topic stays, unless a later one settles it.
     pub fn add(&mut self, topic: String, note: Note) {
-        if note == Note::Settled {
+        if let Some((subject, _)) = topic.split_once(OF_FILE)
+            && !self.0.contains_key(&topic)
+            && self.files_with(subject) >= FILES_MAX
+        {
+            let text = format!("{subject} in more files than the {FILES_MAX} that are named");
+            self.add(subject.to_owned(), Note::Warning(text));
+        } else if note == Note::Settled {
             self.0.insert(topic, note);
         } else {
             self.0.entry(topic).or_insert(note);
         }
+    }
+
+    fn files_with(&self, subject: &str) -> usize {
+        let of_files = self.0.keys().filter_map(|topic| topic.split_once(OF_FILE));
+        of_files.filter(|(known, _)| *known == subject).count()
+    }
+
+    /// Adds a warning that each file gets. After some files, the clause `subject` stands for all
+    /// others.
+    pub(crate) fn add_of_file(&mut self, subject: &str, file: &str, text: &str) {
+        self.add(format!("{subject}{OF_FILE}{file}"), Note::Warning(format!("{file}: {text}")));
     }
 
     /// Warns of a column or a field that inference has not seen. `place` is where it occurs.

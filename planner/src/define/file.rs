@@ -62,6 +62,8 @@ impl Definer<'_> {
         let format = value_or("format", format);
         if format == "csv" {
             value_or("csv.header", "true");
+            // A later statement of the script reads the file with these options.
+            value_or("csv.keep-separator-rows", "true");
             value_or("csv.field-delimiter", if extension == "tsv" { "\t" } else { "," });
         }
         if format == "parquet" && compression == "none" {

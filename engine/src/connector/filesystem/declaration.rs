@@ -99,6 +99,13 @@ const SPECS: &[OptionSpec] = &[
          after every delimiter.",
     )
     .or("auto"),
+    OptionSpec::new(
+        "csv.keep-separator-rows",
+        Boolean,
+        "Whether rows of only delimiters at the end of a file are read. Otherwise they are dropped \
+         with a warning.",
+    )
+    .or("false"),
     string("csv.decimal-separator", "The decimal separator in CSV files that are read: `.` or `,`.")
         .or("."),
     OptionSpec::new(

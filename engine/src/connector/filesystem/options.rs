@@ -164,6 +164,8 @@ pub(super) struct TextOptions {
     pub(super) skips_blanks: Option<bool>,
     /// `csv.decimal-separator`.
     pub(super) decimal_separator: Option<u8>,
+    /// `csv.keep-separator-rows`.
+    pub(super) keeps_separator_rows: bool,
 }
 
 impl TextOptions {
@@ -189,6 +191,7 @@ impl TextOptions {
             encoding,
             skipped_lines: skipped_lines.map_err(|_| invalid(SKIP_ROWS, "a number of lines"))?,
             skips_blanks: boolean_or_auto(options, "csv.trim-blanks")?,
+            keeps_separator_rows: boolean(options, "csv.keep-separator-rows")?.unwrap_or(false),
             decimal_separator: match options.get(DECIMAL_SEPARATOR).map(String::as_bytes) {
                 None => None,
                 Some(&[separator @ (b'.' | b',')]) => Some(separator),

@@ -12,7 +12,7 @@ use super::text_content::TextContent;
 use super::text_file::{Provenance, TextFile};
 use crate::connector::filesystem::options::TextOptions;
 use crate::format::message::{CodecSpec, MessageFormat};
-use crate::format::notes::{InputNotes, Note};
+use crate::format::notes::InputNotes;
 use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
     JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
@@ -49,6 +49,8 @@ pub(crate) struct TextLayout {
 
 enum TextFormat {
     Csv {
+        /// The file's name for messages.
+        file: String,
         style: CsvStyle,
         names: Vec<String>,
         /// The columns that the file may lack.
@@ -70,7 +72,7 @@ impl TextLayout {
 
     fn decoder(&self, line: u64) -> Result<Box<dyn RowDecoder>> {
         Ok(match &self.format {
-            TextFormat::Csv { style, names, added, width_min, has_one_column } => {
+            TextFormat::Csv { style, names, added, width_min, has_one_column, .. } => {
                 let decoder =
                     CsvDecoder::with_added_columns(style, names, &self.schema, line, added)?
                         .with_rules(self.rules)
@@ -228,11 +230,19 @@ impl TextFile<'_> {
         let lacking = names.iter().rev().take_while(|name| !is_header && added.contains(name));
         let width_min = names.len() - lacking.count();
         let has_one_column = names.len() == 1 || (width_min == 1 && first.fields.len() <= 1);
-        let dropped = (rules.repairs && !has_one_column).then(|| SeparatorRows::new(&style));
+        let drops = rules.repairs && !has_one_column && !self.options.text.keeps_separator_rows;
+        let dropped = drops.then(|| SeparatorRows::new(&style));
         let start =
             if is_header { (first.end, first.next_line - 1) } else { (first.begin, skipped_lines) };
         let layout = TextLayout {
-            format: TextFormat::Csv { style, names, added, width_min, has_one_column },
+            format: TextFormat::Csv {
+                file: self.name(),
+                style,
+                names,
+                added,
+                width_min,
+                has_one_column,
+            },
             schema: Arc::clone(schema),
             rules,
             hint: (!is_header && first.excess.is_none()).then_some((line, hint)),
@@ -356,10 +366,14 @@ impl TextRows {
     pub(crate) fn take_notes(&mut self) -> InputNotes {
         let mut notes = std::mem::take(&mut self.notes);
         self.decoder.take_notes().into_iter().for_each(|(topic, note)| notes.add(topic, note));
-        if self.dropped_rows() > 0 {
-            let text = "rows of only delimiters at the end of a file were dropped, and are counted \
-                        as skipped";
-            notes.add("separator rows".to_owned(), Note::Warning(text.to_owned()));
+        let dropped = self.dropped_rows();
+        if let (1.., TextFormat::Csv { file, .. }) = (dropped, &self.layout.format) {
+            let text = format!(
+                "dropped {dropped} {} of only delimiters at the end of the file; to read such rows \
+                 as NULLs, set 'csv.keep-separator-rows' = 'true'",
+                if dropped == 1 { "row" } else { "rows" }
+            );
+            notes.add_of_file("rows of only delimiters were dropped", file, &text);
         }
         notes
     }
