@@ -11,6 +11,7 @@ mod faults;
 mod files;
 mod health;
 mod inference;
+mod irregular_csv;
 mod keys;
 mod late_rows;
 mod log_faults;

@@ -176,7 +176,6 @@ impl FileReader {
             FormatReader::Text(rows) => {
                 let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
                 rows.locate(&mut self.position);
-                self.skipped_rows += rows.dropped_rows();
                 decoded
             }
             FormatReader::Messages(rows) => {

@@ -358,7 +358,7 @@ impl TextRows {
     }
 
     /// Returns the number of separator-only rows at the end of the file, after the last rows.
-    pub(crate) fn dropped_rows(&self) -> u64 {
+    fn dropped_rows(&self) -> u64 {
         if self.ended { self.content.dropped_rows() } else { 0 }
     }
 

@@ -75,13 +75,14 @@ async fn separator_rows_are_dropped_and_counted_only_at_the_end() {
     assert_eq!(read(&source).await.unwrap(), ["NULL|NULL", "1|2"]);
     let split = source.splits(1).await.unwrap().remove(0);
     let mut pieces = source.pieces(&split, PieceSize { readers: 2, bytes: 1..=1 }).await.unwrap();
-    let mut skipped = 0;
+    let mut warnings = Vec::new();
     while pieces.has_more() {
         let (_, mut reader) = pieces.next().await.unwrap();
         while let Read::Rows(_) = reader.read().await.unwrap() {}
-        skipped += reader.skipped_rows();
+        assert_eq!(reader.skipped_rows(), 0);
+        warnings.extend(reader.take_notes().take_warnings(true));
     }
-    assert_eq!(skipped, 2);
+    assert!(matches!(&warnings[..], [only] if only.contains("dropped 2 rows")), "{warnings:?}");
 }
 
 #[tokio::test]
