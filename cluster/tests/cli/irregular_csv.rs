@@ -34,3 +34,32 @@ async fn the_last_row_of_a_copy_is_not_lost_silently() {
     let ran = sql(here, &format!("SELECT * FROM 'x.csv' /*+ OPTIONS({option}) */")).await;
     assert_eq!((&*ran.stdout, &*ran.stderr), (all, ""));
 }
+
+#[tokio::test]
+async fn a_title_is_not_silently_read_as_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let read = async |title: &str, b: &str, options: &str| {
+        fs::write(directory.path().join("t.csv"), format!("{title}\na,b\nx,1\n")).unwrap();
+        let text = format!(
+            "CREATE TEMPORARY TABLE t (a STRING, b {b}) WITH ('connector' = 'filesystem',
+                'path' = 't.csv', 'format' = 'csv', 'on-error' = 'skip' {options});
+            SELECT * FROM t"
+        );
+        sql(directory.path(), &text).await
+    };
+    let option = "'csv.skip-rows' = '1'";
+    for (title, b, code) in [
+        ("Report", "STRING", 1),
+        ("Report,", "STRING", 1),
+        ("Report,", "INT", 1),
+        // This may be a row of a file without a header.
+        ("Report,May", "STRING", 0),
+    ] {
+        let ran = read(title, b, "").await;
+        assert!(ran.code == Some(code) && ran.stderr.contains(option), "{title}: {}", ran.stderr);
+        assert_eq!(read(title, b, &format!(", {option}")).await.stdout, "a,b\nx,1\n");
+    }
+    let ran = read("Report", "INT", "").await;
+    assert_eq!(ran.stdout, "a,b\nx,1\n");
+    assert!(ran.stderr.contains("2 malformed rows were skipped"), "{}", ran.stderr);
+}

@@ -33,7 +33,7 @@ mod transform;
 
 use arrow::datatypes::Field;
 
-pub(crate) use self::csv::beginning::{Beginning, Expected};
+pub(crate) use self::csv::beginning::{Beginning, Expected, MissedHeader};
 pub(crate) use self::csv::header::{
     first_record, has_blank_after_delimiters, hint, is_header, names, unique_names,
 };

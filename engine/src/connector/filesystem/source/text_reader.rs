@@ -16,8 +16,8 @@ use crate::format::notes::InputNotes;
 use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
     JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
-    RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length, hint,
-    unique_names,
+    MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length,
+    hint, unique_names,
 };
 use crate::{Error, Result};
 
@@ -31,8 +31,7 @@ pub(crate) struct CsvLayout {
     beginning: Beginning,
     rules: ValueRules,
     notes: InputNotes,
-    /// The line of a header that was not recognized, and what to do about it.
-    missed_header: Option<(u64, String)>,
+    missed_header: Option<MissedHeader>,
     blocks: TextBlocks,
 }
 
@@ -169,6 +168,7 @@ impl TextFile<'_> {
                 is_reported && options.added_columns.is_empty()
             } else {
                 // A table that tolerates malformed rows may rely on that to skip its titles.
+                // `check_title` finds out whether that works.
                 missed.is_after_title
             };
             if !is_left_to_decoder {
@@ -181,7 +181,7 @@ impl TextFile<'_> {
             names: header.clone().unwrap_or(in_file),
             lets_columns_lack: header.is_some() && options.csv_header.is_none(),
             rules: ValueRules { syntax: *syntax, repairs, decimal_separator, ..options.values },
-            missed_header: missed.map(|missed| (missed.line, missed.advice)),
+            missed_header: missed,
             notes,
             beginning,
             blocks,
@@ -217,8 +217,10 @@ impl TextFile<'_> {
         let schema = if names.is_empty() { &Arc::new(Schema::empty()) } else { schema };
         let wanted: Vec<_> = schema.fields().iter().map(|field| field.name().clone()).collect();
         let columns = if is_header { &wanted } else { &names };
-        let (line, hint) = missed_header
-            .unwrap_or_else(|| (first.line, hint(&first.fields, columns, &style, !is_header)));
+        let (line, hint) = missed_header.as_ref().map_or_else(
+            || (first.line, hint(&first.fields, columns, &style, !is_header)),
+            |missed| (missed.line, missed.advice.clone()),
+        );
         CsvDecoder::with_added_columns(&style, &names, schema, 1, &added).map_err(|error| {
             match error {
                 Error::Invalid(reason) => {
@@ -234,7 +236,7 @@ impl TextFile<'_> {
         let dropped = drops.then(|| SeparatorRows::new(&style));
         let start =
             if is_header { (first.end, first.next_line - 1) } else { (first.begin, skipped_lines) };
-        let layout = TextLayout {
+        let mut layout = TextLayout {
             format: TextFormat::Csv {
                 file: self.name(),
                 style,
@@ -248,7 +250,36 @@ impl TextFile<'_> {
             hint: (!is_header && first.excess.is_none()).then_some((line, hint)),
             notes,
         };
+        if let Some(missed) = missed_header.filter(|it| it.is_after_title && position.byte == 0) {
+            self.check_title(&mut layout, &missed, blocks.head(), start)?;
+        }
         Ok((layout, self.content(blocks, start, position, dropped)?))
+    }
+
+    /// Fails or warns if a title or the header after it would become a row. The rows of `head`
+    /// begin after `byte` bytes and `lines` lines.
+    fn check_title(
+        &self,
+        layout: &mut TextLayout,
+        missed: &MissedHeader,
+        head: &[u8],
+        (byte, lines): (u64, u64),
+    ) -> Result<()> {
+        let mut decoder = layout.decoder(lines + 1)?;
+        decoder.push(&head[byte as usize..]);
+        decoder.finish();
+        let Decoded { rows, origins, .. } = decoder.take()?;
+        let mut read = (0..rows.num_rows()).filter_map(|row| Some(origins.of_row(row)?.0));
+        // A table that reads invalid fields as NULL has asked for such rows.
+        if missed.is_certain && !self.options.policy.fails() && !layout.rules.nulls_misfits {
+            if let Some(line) = read.find(|line| *line <= missed.line) {
+                let location = format!("{}:{line}", self.name());
+                return Err(Error::MalformedRow { location, reason: missed.advice.clone() });
+            }
+        } else if read.any(|line| line == missed.line) {
+            layout.notes.add_of_file("a header was read as a row", &self.name(), &missed.advice);
+        }
+        Ok(())
     }
 
     /// Opens a file of a message format.
