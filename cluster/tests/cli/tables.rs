@@ -66,3 +66,18 @@ async fn a_hint_gives_one_input_its_time_to_live() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_script_reports_the_loss_that_a_repair_accepts() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let sql = "CREATE TABLE t (n INT, p INT) PARTITIONED BY (p)
+            WITH ('connector' = 'filesystem', 'path' = 't', 'format' = 'json');
+        INSERT INTO t VALUES (1, 1), (2, 2)";
+    assert_eq!(run(here, &["sql", "-c", sql]).await.code, Some(0));
+    fs::remove_dir_all(here.join("t/p=1")).unwrap();
+    fs::write(here.join("a.sql"), "ALTER TABLE t REPAIR; SELECT n FROM t").unwrap();
+    let ran = run(here, &["run", "a.sql", "--format", "csv"]).await;
+    let report = "warning: REPAIR t: removed 1 missing file, adopted 0 files\n";
+    assert_eq!((&*ran.stdout, &*ran.stderr), ("n\n2\n", report));
+}

@@ -97,13 +97,15 @@ impl ScriptRun {
         let statements = &self.scripts.statements;
         let _permit = statements.queries.admit()?;
         let sink = connector::sink(table, &self.scripts.node.connectors)?;
+        // A repair may accept a loss, and clients show messages only at the prompt.
+        let report = if operation == Maintenance::Repair { Event::Warning } else { Event::Message };
         let work =
             async { Ok(on_own_thread(async move { sink.maintain(&operation).await }).await?) };
         let (name, rows_out) = (self.named.then_some(self.name.as_str()), &AtomicU64::new(0));
         let listing = Listing { name, state: JobState::Running, delay: LISTING_DELAY, rows_out };
         let work = statements.with_timeout(timeout, work);
         match statements.supervise(listing, events, work).await? {
-            Outcome::Done(message) => send(events, Event::Message(message)).await,
+            Outcome::Done(message) => send(events, report(message)).await,
             Outcome::Partitions(names) => {
                 let names: ArrayRef = Arc::new(StringViewArray::from_iter_values(names));
                 let rows = RecordBatch::try_from_iter([("partition name", names)])
