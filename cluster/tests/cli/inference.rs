@@ -2,6 +2,10 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, Time64MicrosecondArray};
+use parquet::arrow::ArrowWriter;
 
 use crate::{Ran, run};
 
@@ -132,4 +136,25 @@ async fn a_later_file_or_directory_is_not_cast_with_loss() {
     assert!(stderr.contains("k=007 does not fit the inferred type BIGINT"), "{stderr}");
     let ran = sql(here, "SELECT * FROM './t' ORDER BY v").await;
     assert_eq!(ran.stdout, "v,late,k\n1.0,,1\n2.0,x,1\n2.5,,1\n3.0,,007\n", "{}", ran.stderr);
+}
+
+#[tokio::test]
+async fn a_parquet_time_in_microseconds_is_a_time_unless_that_cuts_it_off() {
+    let directory = tempfile::tempdir().unwrap();
+    let read = async |micros: &[i64], query: &str| {
+        let times: ArrayRef = Arc::new(Time64MicrosecondArray::from(micros.to_vec()));
+        let rows = RecordBatch::try_from_iter([("v", times)]).unwrap();
+        let file = fs::File::create(directory.path().join("t.parquet")).unwrap();
+        let mut writer = ArrowWriter::try_new(file, rows.schema(), None).unwrap();
+        writer.write(&rows).unwrap();
+        writer.close().unwrap();
+        sql(directory.path(), query).await
+    };
+    let query = "DESCRIBE 't.parquet'; SELECT v FROM 't.parquet' WHERE v > TIME '00:00:01'";
+    let stdout = read(&[0, 1_500_000], query).await.stdout;
+    assert!(stdout.contains("v,TIME,") && stdout.ends_with("v\n00:00:01.500\n"), "{stdout}");
+    let query = "SELECT v FROM 't.parquet'";
+    assert_eq!(read(&[1_500_001], query).await.stdout, "v\n00:00:01.500001\n");
+    let stderr = read(&[0, 1_500_001, 2_000_000], query).await.stderr;
+    assert!(stderr.contains("has fractions of a millisecond"), "{stderr}");
 }

@@ -87,6 +87,22 @@ pub(crate) fn are_same_times(
     Ok(rounded.iter().zip(seconds.columns()).all(|(a, b)| a == b))
 }
 
+/// Returns whether a time of day in `unit` has a fraction of a millisecond, which TIME cuts off.
+pub(crate) fn is_fine_time(time: i64, unit: TimeUnit) -> bool {
+    time % (per_second(unit) / 1000).max(1) != 0
+}
+
+/// Returns the first wanted TIME column for which `rows` have a [finer](is_fine_time) value.
+pub(crate) fn cut_off_time<'a>(rows: &RecordBatch, wanted: &'a Fields) -> Option<&'a FieldRef> {
+    wanted.iter().filter(|field| matches!(field.data_type(), DataType::Time32(_))).find(|field| {
+        let Some(column) = rows.column_by_name(field.name()) else { return false };
+        let DataType::Time64(unit) = column.data_type() else { return false };
+        cast(column, &DataType::Int64).is_ok_and(|times| {
+            times.as_primitive::<Int64Type>().iter().flatten().any(|it| is_fine_time(it, *unit))
+        })
+    })
+}
+
 /// Returns the numbers of the leaves that hold the wanted fields.
 pub(crate) fn wanted_leaves(found: &Fields, wanted: &Fields) -> Result<Vec<usize>, String> {
     let mut leaves = Vec::new();

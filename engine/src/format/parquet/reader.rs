@@ -17,7 +17,9 @@ use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
 
-use super::columns::{adapt_fields, are_same_times, as_read, has_int96, int96_unit, wanted_leaves};
+use super::columns::{
+    adapt_fields, are_same_times, as_read, cut_off_time, has_int96, int96_unit, wanted_leaves,
+};
 use super::fetch::ParquetBytes;
 use super::predicate::{Predicate, RecordingFilter, RowCursor};
 use super::pruning::candidates;
@@ -283,8 +285,15 @@ impl ParquetRows {
             self.places.end();
             return Ok(None);
         };
-        let ParquetFile { name, schema, .. } = self.file.as_ref();
+        let ParquetFile { name, schema, inferred, .. } = self.file.as_ref();
         let rows = rows.map_err(|error| opened(name, error))?;
+        if let Some(field) = inferred.as_ref().and_then(|_| cut_off_time(&rows, schema.fields())) {
+            return Err(Error::Invalid(format!(
+                "'{name}': column '{}' was inferred as TIME, but has fractions of a millisecond: \
+                 declare it as STRING, or set 'inference.strict' = 'false' to cut them off",
+                field.name()
+            )));
+        }
         self.places.advance(rows.num_rows());
         let columns = adapt_fields(rows.columns(), rows.schema_ref().fields(), schema.fields());
         let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, FieldRef, Fields, TimeUnit};
 use object_store::ObjectMeta;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
+use parquet::file::metadata::RowGroupMetaData;
+use parquet::file::statistics::Statistics;
 
 use super::super::table_root::TableRoot;
 use super::SEQUENCE;
 use super::sample::{Values, read_all, refused};
 use crate::format::notes::InputNotes;
-use crate::format::{ParquetBytes, ParquetFile, SAMPLE_HINT};
+use crate::format::{ParquetBytes, ParquetFile, SAMPLE_HINT, is_fine_time};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
@@ -21,7 +23,10 @@ pub(super) async fn columns(
     files: &[ObjectMeta],
     options: &mut Values,
 ) -> Result<Vec<(String, String)>> {
-    let each = read_all(files.iter().map(|file| fields_of(root, file)).collect()).await?;
+    let footers = read_all(files.iter().map(|file| footer_of(root, file)).collect()).await?;
+    let (each, fine): (Vec<_>, Vec<_>) = footers.into_iter().unzip();
+    let fine = fine.concat();
+    let each: Vec<_> = each.iter().map(|fields| with_times(fields, &fine)).collect();
     let mut all = Fields::empty();
     for (file, fields) in files.iter().zip(&each) {
         all = merge_fields(&all, fields).map_err(|(known, other)| {
@@ -44,13 +49,43 @@ pub(super) async fn columns(
     Ok(all.iter().map(|it| (it.name().clone(), type_sql(&declarable(it.data_type())))).collect())
 }
 
-async fn fields_of(root: &TableRoot, file: &ObjectMeta) -> Result<Fields> {
+/// Returns the columns of a file, and the names of those with [`fine_times`].
+async fn footer_of(root: &TableRoot, file: &ObjectMeta) -> Result<(Fields, Vec<String>)> {
     let mut reader = ParquetBytes::new(Arc::clone(&root.store), file.clone());
     let metadata = ArrowReaderMetadata::load_async(&mut reader, ArrowReaderOptions::new()).await;
     let metadata = metadata.map_err(|error| {
         refused(&root.display(&file.location), &format!("it cannot be read as Parquet: {error}"))
     })?;
-    Ok(metadata.schema().fields().clone())
+    Ok((metadata.schema().fields().clone(), fine_times(&metadata)))
+}
+
+/// Returns the columns whose statistics show a time of day with a fraction of a millisecond.
+fn fine_times(footer: &ArrowReaderMetadata) -> Vec<String> {
+    let is_fine = |field: &&FieldRef| {
+        let DataType::Time64(unit) = field.data_type() else { return false };
+        let chunks = footer.metadata().row_groups().iter().flat_map(RowGroupMetaData::columns);
+        let mut chunks = chunks.filter(|it| it.column_path().parts() == [field.name().as_str()]);
+        chunks.any(|chunk| {
+            let Some(Statistics::Int64(range)) = chunk.statistics() else { return false };
+            range.min_opt().into_iter().chain(range.max_opt()).any(|it| is_fine_time(*it, *unit))
+        })
+    };
+    footer.schema().fields().iter().filter(is_fine).map(|field| field.name().clone()).collect()
+}
+
+/// Gives the columns with times of day the type TIME, or STRING if they are among `fine`.
+fn with_times(fields: &Fields, fine: &[String]) -> Fields {
+    let typed = |field: &FieldRef| {
+        let data_type = match field.data_type() {
+            DataType::Time32(_) | DataType::Time64(_) if fine.contains(field.name()) => {
+                DataType::Utf8View
+            }
+            DataType::Time64(_) => DataType::Time32(TimeUnit::Millisecond),
+            other => other.clone(),
+        };
+        Field::new(field.name(), data_type, true)
+    };
+    fields.iter().map(typed).collect()
 }
 
 /// Compares a file with the inferred `columns` of its table, and returns the warnings.
@@ -58,7 +93,8 @@ async fn fields_of(root: &TableRoot, file: &ObjectMeta) -> Result<Fields> {
 /// # Errors
 /// `Invalid` if a column that is read has a type that does not hold the file's values exactly.
 pub(crate) fn compare_footer(file: &ParquetFile, columns: &Fields) -> Result<InputNotes> {
-    let (name, stored) = (file.name(), file.stored_fields());
+    // The reader checks each time of day.
+    let (name, stored) = (file.name(), &with_times(file.stored_fields(), &[]));
     for read in file.read_fields() {
         if let Some((_, own)) = stored.find(read.name())
             && !holds(read.data_type(), own.data_type())
@@ -146,7 +182,7 @@ fn declarable(data_type: &DataType) -> DataType {
         T::List(item) | T::LargeList(item) | T::FixedSizeList(item, _) => T::List(part(item)),
         T::Struct(fields) => T::Struct(fields.iter().map(part).collect()),
         T::Map(entries, _) => T::Map(part(entries), false),
-        // This includes times with microseconds, which TIME would cut off.
+        // This includes nested times with microseconds, which TIME would cut off.
         _ => T::Utf8View,
     }
 }
