@@ -461,11 +461,16 @@ impl LikeFeature {
 impl CreateTable {
     /// Returns how LIKE treats a part of the other table.
     pub(crate) fn like_strategy(&self, feature: LikeFeature) -> LikeStrategy {
+        self.written_like_strategy(feature).unwrap_or(LikeStrategy::Including)
+    }
+
+    /// Returns the strategy that the statement names for a part, or for all parts.
+    pub(crate) fn written_like_strategy(&self, feature: LikeFeature) -> Option<LikeStrategy> {
         let given = |feature: LikeFeature| {
             let option = self.options.iter().find(|option| option.key == feature.key())?;
             LikeStrategy::EACH.into_iter().find(|strategy| strategy.word() == option.value)
         };
-        given(feature).or_else(|| given(LikeFeature::All)).unwrap_or(LikeStrategy::Including)
+        given(feature).or_else(|| given(LikeFeature::All))
     }
 
     /// Returns the options in WITH.

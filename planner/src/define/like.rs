@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rainstorm_engine::connector::DIALECT;
+use sqlparser::ast::Ident;
 
 use crate::catalog::{Column, ColumnKind, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
@@ -37,11 +38,40 @@ pub(super) fn template(
         return Err(error.with_suggestion(suggestion).into());
     };
     let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
+    check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);
     if table.dialect() != context.semantics().dialect {
         pin_expressions(&mut copy);
     }
     Ok(copy)
+}
+
+/// Refuses a part that both tables have if the statement says INCLUDING, as Flink does. Without
+/// that word the new part replaces the copied one, as in release 0.1.0.
+fn check_conflicts(table: &TableDefinition, create: &CreateTable) -> Result<(), SqlError> {
+    let is_copied = |key: &str| key == "connector" || table.options.contains_key(key);
+    let option = create.with_options().find(|option| is_copied(&option.key));
+    let named = |what: &str, name: Option<&Ident>, is_copied: bool| {
+        name.filter(|_| is_copied).map(|name| (what.to_owned(), name.span))
+    };
+    let time = create.watermark.as_ref().map(|(time, _)| time);
+    let (key, partition) = (create.primary_key.first(), create.partitioned_by.first());
+    let conflicts = [
+        (LikeFeature::Options, option.map(|it| (format!("the option '{}'", it.key), it.key_span))),
+        (LikeFeature::Watermarks, named("a watermark", time, table.watermark.is_some())),
+        (LikeFeature::Constraints, named("a primary key", key, !table.primary_key.is_empty())),
+        (LikeFeature::Partitions, named("partitions", partition, !table.partitioned_by.is_empty())),
+    ];
+    for (feature, conflict) in conflicts {
+        let is_included = create.written_like_strategy(feature) == Some(LikeStrategy::Including);
+        let Some((what, span)) = conflict.filter(|_| is_included) else { continue };
+        let can_overwrite = feature.allows(LikeStrategy::Overwriting);
+        let other = if can_overwrite { LikeStrategy::Overwriting } else { LikeStrategy::Excluding };
+        let message = format!("table '{}' already has {what}, which LIKE includes", table.name);
+        return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message)
+            .with_help(format!("use {} {}", other.word(), feature.word())));
+    }
+    Ok(())
 }
 
 /// Removes from a copy what LIKE excludes.
