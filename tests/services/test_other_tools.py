@@ -1,5 +1,6 @@
 """DuckDB and pyarrow read the directories of tables, also while a job writes and compacts them."""
 
+import itertools
 import json
 from pathlib import Path
 from typing import Any
@@ -84,9 +85,21 @@ def test_globs_do_not_match_staged_files(rainstorm: Rainstorm, kind: str) -> Non
     rainstorm.sql(f"{create} INSERT INTO t VALUES (-1)")
     script = f"{create} {numbers(source)} INSERT INTO t SELECT n FROM numbers;"
     rainstorm.submit("w", f"SET 'execution.checkpointing.interval' = '1 h'; {script}")
-    feed(source, range(10))
-    wait_until("a file is staged", lambda: any(path.glob("_staging/**/*.staged")))
-    assert duck(f"SELECT n FROM read_{kind}('{path}/**/*.{kind}*')") == [(-1,)]
+    fed = itertools.count()
+
+    def is_staged() -> bool:
+        # A file that is past its rollover interval is closed by the next row, not by a timer.
+        n = next(fed)
+        feed(source, range(n, n + 1))
+        return any(path.glob("_staging/**/*.staged"))
+
+    def read(pattern: str) -> list[Row] | None:
+        return duck(f"SELECT n FROM read_{kind}('{path}/{pattern}')")
+
+    wait_until("a file is staged", is_staged)
+    # DuckDB's `**` does reach the staged files, so only their names keep them out.
+    assert read("**/*.staged")
+    assert read(f"**/*.{kind}*") == [(-1,)]
 
 
 def test_tools_see_each_row_once_while_a_job_writes_and_compacts(rainstorm: Rainstorm) -> None:
