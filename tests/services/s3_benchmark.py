@@ -10,32 +10,57 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from program import Rainstorm
+from program import Rainstorm, Row
 from seaweedfs import ACCESS_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
 
 DELAY_SECONDS = 0.03
 ROWS = 30_000_000
 RUNS = 5
 
-TABLE = """
+TABLES = """
 CREATE TABLE bids (auction BIGINT, price BIGINT, channel STRING) WITH (
   'connector' = 'filesystem', 'path' = 's3://{bucket}/bids', 'format' = 'parquet');
+CREATE TABLE direct WITH ('s3.endpoint' = '{endpoint}') LIKE bids;
 CREATE TABLE generated (auction BIGINT, price BIGINT, channel STRING) WITH (
   'connector' = 'datagen', 'number-of-rows' = '{rows}', 'rows-per-second' = '1000000000',
-  'fields.channel.length' = '8');
-INSERT INTO bids SELECT * FROM generated;
+  'fields.auction.min' = '0', 'fields.auction.max' = '4000000000',
+  'fields.price.min' = '0', 'fields.price.max' = '4000000000', 'fields.channel.length' = '8');
+INSERT INTO direct SELECT * FROM generated;
 """
-SCAN = "SELECT COUNT(*) AS n, MAX(auction), MAX(price), MAX(channel) FROM bids"
+# Statistics cannot answer sums.
+SCAN = """SELECT COUNT(*) AS n, SUM(auction) AS auctions, SUM(price) AS prices,
+  SUM(CHAR_LENGTH(channel)) AS characters FROM {table}"""
 
 
-def scan(program: Rainstorm, proxy: Proxy, rows: int, delay: float) -> tuple[float, int]:
-    """Returns the seconds and the requests that a scan takes."""
-    proxy.fault = lambda _: time.sleep(delay)
-    proxy.requests.clear()
+def scan(program: Rainstorm, table: str, expected: list[Row]) -> float:
+    """Returns the seconds that a scan takes."""
     start = time.monotonic()
-    if program.sql(SCAN)[0]["n"] != rows:
-        raise RuntimeError("the scan has the wrong number of rows")
-    return time.monotonic() - start, len(proxy.requests)
+    found = program.sql(SCAN.format(table=table))
+    if found != expected:
+        raise RuntimeError(f"the scan found {found}, but {expected} was written")
+    return time.monotonic() - start
+
+
+def compare(program: Rainstorm, proxy: Proxy) -> None:
+    expected = program.sql(SCAN.format(table="generated"))
+
+    def through_proxy(delay: float) -> float:
+        proxy.fault = lambda _: time.sleep(delay)
+        proxy.requests.clear()
+        return scan(program, "bids", expected)
+
+    def run() -> tuple[float, float, float]:
+        return scan(program, "direct", expected), through_proxy(0), through_proxy(DELAY_SECONDS)
+
+    # The first run fills the caches.
+    runs = [run() for _ in range(RUNS + 1)][1:]
+    direct, plain, delayed = (statistics.median(times) for times in zip(*runs, strict=True))
+    shares = sorted(plain / delayed for _, plain, delayed in runs)
+    print(f"{expected[0]['n']} rows, {len(proxy.requests)} requests per scan, {RUNS} runs")
+    print(f"without the proxy: {direct:.2f} s; without delay: {plain:.2f} s", end="; ")
+    print(f"with {DELAY_SECONDS * 1000:.0f} ms: {delayed:.2f} s")
+    print(f"share of the rate without delay: {statistics.median(shares):.2f}", end=", ")
+    print(f"from {shares[0]:.2f} to {shares[-1]:.2f} (target: 0.5)")
 
 
 def main(binary: Path, rows: int) -> None:
@@ -51,12 +76,8 @@ def main(binary: Path, rows: int) -> None:
         keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
         program.environment = isolated(program.environment, proxy.endpoint) | keys
         program.start_cluster()
-        program.sql(TABLE.format(bucket=server.bucket(), rows=rows))
-        runs = [[scan(program, proxy, rows, it) for it in (0, DELAY_SECONDS)] for _ in range(RUNS)]
-    plain, delayed = (statistics.median(run[index][0] for run in runs) for index in (0, 1))
-    print(f"{rows} rows, {runs[-1][1][1]} requests per scan, medians of {RUNS} runs")
-    print(f"without delay: {plain:.2f} s; with {DELAY_SECONDS * 1000:.0f} ms: {delayed:.2f} s")
-    print(f"share of the rate: {plain / delayed:.2f}")
+        program.sql(TABLES.format(bucket=server.bucket(), endpoint=server.endpoint, rows=rows))
+        compare(program, proxy)
 
 
 if __name__ == "__main__":
