@@ -130,6 +130,8 @@ macro_rules! items {
 }
 
 items! {
+    inferred_and_added_columns_of_0_2_0_are_kept: "0.2.0-files/definitions",
+    jobs_of_0_2_0_resume_inside_irregular_files: "0.2.0-files/inside_irregular_files",
     compacted_tables_and_kept_definitions_of_0_2_0_resume: "0.2.0-tables/maintained",
     change_formats_and_late_rows_of_0_2_0_resume: "0.2.0-connectors/formats",
     dialects_and_time_zones_of_0_2_0_are_kept: "0.2.0-dialects/dialects",

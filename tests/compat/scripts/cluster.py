@@ -116,15 +116,15 @@ class Cluster:
     def sql(self, text: str) -> None:
         self.run("sql", "-c", text)
 
-    def write(self, path: str, text: str) -> None:
+    def write(self, path: str, text: str, encoding: str = "utf-8") -> None:
         """Writes a file in the working directory."""
         file = self.directory / path
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text)
+        file.write_text(text, encoding)
 
-    def put(self, path: str, text: str) -> None:
+    def put(self, path: str, text: str, encoding: str = "utf-8") -> None:
         """Writes a file in SDFS."""
-        self.write("upload", text)
+        self.write("upload", text, encoding)
         self.run("fs", "put", "upload", path)
 
     def names_in(self, folder: str) -> list[str]:

@@ -194,12 +194,15 @@ def paced(name: str) -> str:
 
 # A file that takes seconds to read, so that a checkpoint has a position inside it.
 LONG_CSV = "n,k\n" + "".join(f"{n},k{n % 3}\n" for n in range(997)) * 200
+# The keys have other lengths in UTF-16 than in UTF-8, so an offset in the wrong one is noticed.
+LONG_UTF16 = LONG_CSV.replace(",k1", ",ä€").replace(",k2", ",🌧")
+LONG_ARRAY = "[" + ",".join([f'{{"n":{n},"k":"k{n % 3}"}}' for n in range(997)] * 200) + "]"
 
 
-def long_file(kind: str) -> str:
+def long_file(kind: str, file_format: str = "") -> str:
     return (
         f"CREATE TABLE long_{kind} (n INT, k STRING) WITH ('connector' = 'filesystem', "
-        f"'path' = 'sdfs:///in/long_{kind}', 'format' = '{kind}')"
+        f"'path' = 'sdfs:///in/long_{kind}', 'format' = '{file_format or kind}')"
     )
 
 
@@ -214,6 +217,8 @@ DEFINITIONS = STREAMS | {
     "paced_too": paced("paced_too"),
     "long_csv": long_file("csv"),
     "long_parquet": long_file("parquet"),
+    "long_array": long_file("array", "json"),
+    "long_utf16": long_file("utf16", "csv"),
     "followed": FOLLOWED,
     "nexmark": NEXMARK,
 }

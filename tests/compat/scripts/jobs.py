@@ -507,6 +507,7 @@ def long_file(name: str, table: str) -> Job:
 
 
 LONG_FILES = [long_file("inside_csv", "long_csv"), long_file("parquet_pushdown", "long_parquet")]
+IRREGULAR_FILES = [long_file("inside_array", "long_array"), long_file("inside_utf16", "long_utf16")]
 
 PACED_PAIR = "SELECT a.n, b.n FROM"
 PACED_PAIR_COLUMNS = "a BIGINT, b BIGINT"

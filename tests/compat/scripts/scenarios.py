@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+import definitions
 import formats
 import inputs
 import jobs
@@ -317,13 +318,16 @@ class Bounded(Scenario):
 class InsideFiles(Scenario):
     """Jobs that were cancelled in the middle of a CSV file and of a Parquet file."""
 
-    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+    def put_files(self, cluster: Cluster) -> None:
         cluster.put("/in/long_csv/long.csv", inputs.LONG_CSV)
         for kind in ("csv", "parquet"):
             cluster.sql(inputs.long_file(kind))
         cluster.sql(
             "SET 'parallelism.default' = '1'; INSERT INTO long_parquet SELECT * FROM long_csv"
         )
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        self.put_files(cluster)
         for job in self.jobs:
             self.submit(cluster, [job])
             if will_stop:
@@ -343,6 +347,14 @@ class InsideFiles(Scenario):
 
     def restores(self) -> list[Command]:
         return [submit(job, "--restore") for job in self.jobs]
+
+
+class InsideIrregularFiles(InsideFiles):
+    """Jobs that were cancelled in the middle of a JSON array and of a CSV file in UTF-16."""
+
+    def put_files(self, cluster: Cluster) -> None:
+        cluster.put("/in/long_array/long.json", inputs.LONG_ARRAY)
+        cluster.put("/in/long_utf16/long.csv", inputs.LONG_UTF16, "utf-16")
 
 
 def table(name: str, columns: str, options: str, partitions: str = "") -> str:
@@ -455,6 +467,31 @@ class Catalog(Scenario):
         }
 
 
+class Definitions(Scenario):
+    """Tables of the catalog whose columns were inferred, or were added after rows were written."""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        for path, text in definitions.FILES.items():
+            cluster.put(path, text)
+        cluster.sql(definitions.CATALOG)
+        cluster.write("input/later.csv", definitions.LATER_CSV)
+        cluster.write("input/later.json", definitions.LATER_JSON)
+
+    def stored_checks(self) -> dict[str, Command]:
+        columns = {f"columns of {name}": query(f"DESCRIBE {name}") for name in definitions.TABLES}
+        return columns | self.final_checks()
+
+    def commands(self) -> list[Command]:
+        return [
+            ["fs", "put", "input/later.csv", "/tables/inferred_csv/later.csv"],
+            ["fs", "put", "input/later.json", "/tables/inferred_json/later.json"],
+            ["sql", "-c", definitions.LATER_ROWS],
+        ]
+
+    def final_checks(self) -> dict[str, Command]:
+        return {name: query(f"SELECT * FROM {name}") for name in definitions.TABLES}
+
+
 def scenarios(is_adb8e90: bool) -> list[Scenario]:
     """Returns the items that a release can produce."""
     every_release = [Catalog("catalog"), InsideFiles("inside_files", jobs.LONG_FILES)]
@@ -473,6 +510,8 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("tables", jobs.TABLES),
         Formats("formats"),
         Maintained("maintained"),
+        Definitions("definitions"),
+        InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Restores("restores"),
         Corrections("corrections"),
         Dialects("dialects", semantics.PINNED),
