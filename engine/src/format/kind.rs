@@ -121,17 +121,34 @@ impl Kind {
     /// Returns whether a column of this kind keeps a value, provided that its parser accepts it.
     /// `point` is the decimal separator.
     pub(crate) fn keeps(self, text: &str, point: char) -> bool {
-        let text = text.trim();
-        match self {
-            Self::Integer | Self::LongInteger => {
-                let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
-                let (whole, rest) =
-                    digits.split_at(digits.iter().take_while(|it| it.is_ascii_digit()).count());
-                let is_whole = rest.split_first().is_none_or(|(first, zeros)| {
-                    char::from(*first) == point && zeros.iter().all(|digit| *digit == b'0')
-                });
-                is_whole && !matches!(whole, [] | [b'0', _, ..])
+        self.has_usual_form(text.as_bytes(), point) || self.keeps_any_form(text.trim(), point)
+    }
+
+    /// The fast path of [`keeps`](Self::keeps). It leaves the digits of a date to the parser.
+    fn has_usual_form(self, text: &[u8], point: char) -> bool {
+        match (self, text) {
+            (Self::Integer, _) => fraction_of(text, point).is_some_and(<[u8]>::is_empty),
+            (Self::Double, _) => text.len() <= EXACT_DIGITS && fraction_of(text, point).is_some(),
+            (Self::Date, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, b'0'..=b'9']) => true,
+            (
+                Self::Timestamp { has_offset, .. },
+                [_, _, _, _, b'-', _, _, b'-', _, _, _, time @ ..],
+            ) => {
+                let clock = if has_offset { time.strip_suffix(b"Z") } else { Some(time) };
+                let Some([_, _, b':', _, _, b':', b'0'..=b'5', _, rest @ ..]) = clock else {
+                    return false;
+                };
+                rest.len() <= ".000000".len()
+                    && rest.iter().all(|it| matches!(it, b'.' | b'0'..=b'9'))
             }
+            _ => false,
+        }
+    }
+
+    fn keeps_any_form(self, text: &str, point: char) -> bool {
+        match self {
+            Self::Integer | Self::LongInteger => fraction_of(text.as_bytes(), point)
+                .is_some_and(|fraction| fraction.iter().all(|digit| *digit == b'0')),
             Self::Date | Self::Timestamp { .. } => {
                 DATE_TIME.is_match(text) && self.merge(Self::of_date_time_form(text).0) == self
             }
@@ -209,6 +226,19 @@ impl Kind {
             Self::Timestamp { has_nanos: true, has_offset: false } => "TIMESTAMP(9)",
             Self::Timestamp { has_nanos: false, has_offset: true } => "TIMESTAMP_LTZ(6)",
             Self::Timestamp { has_nanos: true, has_offset: true } => "TIMESTAMP_LTZ(9)",
+        }
+    }
+}
+
+/// Returns the digits after the point, if a number has no plus, leading zeros or exponent.
+fn fraction_of(number: &[u8], point: char) -> Option<&[u8]> {
+    let digits = number.strip_prefix(b"-").unwrap_or(number);
+    match digits.split_at(digits.iter().take_while(|it| it.is_ascii_digit()).count()) {
+        ([] | [b'0', _, ..], _) => None,
+        (_, []) => Some(&[]),
+        (_, [first, fraction @ ..]) => {
+            let has_digits = !fraction.is_empty() && fraction.iter().all(u8::is_ascii_digit);
+            (char::from(*first) == point && has_digits).then_some(fraction)
         }
     }
 }
