@@ -5,7 +5,7 @@
 //! again. The log therefore decides about the files that the table's jobs have written. All other
 //! files are listed, as in any directory.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
@@ -76,14 +76,14 @@ impl Selection {
     /// Removes from a listing the files about which the log decides. The log must be newer.
     pub(super) fn remove_logged(&self, log: &CommitLog, listed: &mut Vec<ObjectMeta>) {
         let jobs: HashSet<&str> = log.end().jobs().collect();
-        let adopted = log.entries().into_iter().filter(|entry| entry.is_adopted);
-        let adopted: HashSet<&str> = adopted.map(|entry| entry.name).collect();
+        let entries = log.entries().into_iter();
+        let adopted: HashMap<&str, bool> = entries.map(|it| (it.name, it.is_adopted)).collect();
         listed.retain(|file| {
             let name = self.table.relative(&file.location);
             // Any other folder belongs to another table.
             let is_partition = name.split('/').rev().skip(1).all(|folder| folder.contains('='));
             let is_own = is_rewritten(name) || job_of(name).is_some_and(|job| jobs.contains(job));
-            !is_partition || !is_own || adopted.contains(name)
+            adopted.get(name).copied().unwrap_or(!is_partition || !is_own)
         });
     }
 }

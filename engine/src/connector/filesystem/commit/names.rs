@@ -5,6 +5,8 @@ use super::provenance::base_name;
 /// How many numbers end the name of a writer's file: the generation, attempt, stage and subtask,
 /// and the file's own.
 const NUMBERS_OF_PART: usize = 5;
+/// The length of an operator's id, which may stand in place of the stage.
+const OPERATOR_DIGITS: usize = 16;
 /// The length of the random id in the name of a rewritten file.
 const ID_DIGITS: usize = 32;
 
@@ -21,7 +23,8 @@ pub(crate) fn job_of(name: &str) -> Option<&str> {
     // The job's name may have dots, and the format's name may have dashes.
     rest.match_indices('.').find_map(|(end, _)| {
         let mut parts = rest[..end].rsplitn(NUMBERS_OF_PART + 1, '-');
-        parts.by_ref().take(NUMBERS_OF_PART).all(is_number).then(|| parts.next())?
+        let is_numbered = |part: &str| is_number(part) || is_hex(part, OPERATOR_DIGITS);
+        parts.by_ref().take(NUMBERS_OF_PART).all(is_numbered).then(|| parts.next())?
     })
 }
 
@@ -37,7 +40,11 @@ pub(crate) fn is_compacted(name: &str) -> bool {
 
 fn has_id_after(prefix: &str, name: &str) -> bool {
     let id = base_name(name).strip_prefix(prefix).and_then(|rest| rest.split_once(['-', '.']));
-    id.is_some_and(|(id, _)| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit()))
+    id.is_some_and(|(id, _)| is_hex(id, ID_DIGITS))
+}
+
+fn is_hex(text: &str, digits: usize) -> bool {
+    text.len() == digits && text.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

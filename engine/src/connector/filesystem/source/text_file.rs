@@ -10,6 +10,7 @@ use super::blocks::Blocks;
 use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
+use crate::connector::filesystem::commit::names::is_written_by_job;
 use crate::connector::filesystem::commit::packs::FOLDER;
 use crate::connector::filesystem::infer::SEQUENCE;
 use crate::connector::filesystem::options::Options;
@@ -22,8 +23,6 @@ use crate::{Error, Result};
 
 /// Begins the names of the files that the sink writes.
 const PART: &str = "part-";
-/// Begin the names of the files that compaction writes. 32 hexadecimal digits follow.
-const REWRITTEN: [&str; 3] = ["compacted-", "base-", "deleted-"];
 
 /// The byte order marks of UTF-32.
 const UTF_32_MARKS: [&[u8]; 2] = [b"\xff\xfe\0\0", b"\0\0\xfe\xff"];
@@ -72,7 +71,7 @@ impl TextFile<'_> {
         let TextOrigin::File(root, meta) = &self.origin else { return Ok(Provenance::Foreign) };
         let name = meta.location.filename().unwrap_or_default();
         // The name also identifies a file that is read through a pattern, without its commit log.
-        if is_named_by_sink(name) {
+        if is_written_by_job(name) {
             return Ok(Provenance::Sink);
         }
         if root.is_pattern() || root.path == meta.location {
@@ -191,17 +190,4 @@ impl TextFile<'_> {
         }
         Ok(TextContent::new(VecDeque::new(), Some(Box::new(blocks)), byte, lines))
     }
-}
-
-/// Returns whether a name is `part-JOB-GENERATION-ATTEMPT-OPERATOR-SUBTASK-NUMBER.EXTENSION`, or
-/// one that compaction gives.
-fn is_named_by_sink(name: &str) -> bool {
-    let stem = name.split('.').next().unwrap_or_default();
-    if let Some(id) = REWRITTEN.iter().find_map(|prefix| stem.strip_prefix(*prefix)) {
-        return id.bytes().take_while(u8::is_ascii_hexdigit).count() == 32;
-    }
-    let parts: Vec<_> = stem.strip_prefix(PART).unwrap_or_default().rsplit('-').collect();
-    let [number, subtask, operator, attempt, generation, _, ..] = parts[..] else { return false };
-    [number, subtask, attempt, generation].iter().all(|part| part.parse::<u64>().is_ok())
-        && (operator.len() == 16 || operator.parse::<u64>().is_ok())
 }
