@@ -144,13 +144,7 @@ impl LogEnd {
     /// Returns the commit with the state of the log.
     fn stamped(&self, mut commit: Commit) -> Commit {
         if let Some((own, last)) = commit.log.writer.as_mut().zip(self.state.writer.as_ref()) {
-            // A definition without a key may write the lines of an upsert table.
-            if own.key.is_empty() {
-                own.key.clone_from(&last.key);
-            }
-            let has_same_key = last.key.is_empty() || own.key == last.key;
-            let is_same = has_same_key && own.has_header == last.has_header;
-            own.since = if is_same { last.since } else { self.next };
+            own.follow(last, self.next);
         }
         commit.log.merge(&self.state);
         commit

@@ -1,5 +1,7 @@
 //! A commit record and its JSON encoding.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -112,11 +114,32 @@ pub(crate) struct WriterSettings {
     /// The sorted names of the primary key's columns, once the table has been written as upserts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) key: Vec<String>,
+    /// The hash of the name and type of each column, in an upsert table of text files.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) columns: BTreeSet<u32>,
     /// Whether CSV files begin with a header, if that is the same for all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) has_header: Option<bool>,
     /// The commit from which on all sinks have had these settings.
     pub(crate) since: u64,
+}
+
+impl WriterSettings {
+    /// Makes these the settings of commit `number`, which follows a commit with those in `last`.
+    pub(crate) fn follow(&mut self, last: &Self, number: u64) {
+        // A definition without a key may write the lines of an upsert table.
+        if self.key.is_empty() {
+            self.key.clone_from(&last.key);
+        }
+        // A job that began before a column was added still writes the same table.
+        if self.columns.is_subset(&last.columns) && self.key == last.key {
+            self.columns.clone_from(&last.columns);
+        }
+        let is_same = self.key == last.key
+            && self.has_header == last.has_header
+            && self.columns.is_superset(&last.columns);
+        self.since = if is_same { last.since } else { number };
+    }
 }
 
 /// The state of the whole log, which each commit repeats, so that any part of the log has it.
@@ -148,7 +171,7 @@ impl LogState {
         self.is_maintained |= other.is_maintained;
         self.removed_until = self.removed_until.max(other.removed_until);
         self.dropped_until = self.dropped_until.max(other.dropped_until);
-        let order = |state: &Self| state.writer.as_ref().map(|it| (it.since, !it.key.is_empty()));
+        let order = |state: &Self| state.writer.as_ref().map(|it| (it.since, it.columns.len()));
         if order(other) > order(self) {
             self.writer.clone_from(&other.writer);
         }

@@ -23,7 +23,7 @@ use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
 use super::commit::overwrite::{Base, Overwrite};
 use super::commit::record::WriterSettings;
-use super::compaction::keyed::key_names;
+use super::compaction::keyed::{column_hashes, key_names};
 use super::maintenance::Maintainer;
 use super::options::Options;
 use super::partition::commit::Trigger;
@@ -167,7 +167,12 @@ fn writer_settings(spec: &SinkSpec, options: &Options) -> WriterSettings {
     // If readers detect headers, a file gets one whenever its first row looks like one.
     let has_header = if options.csv.header { Some(true) } else { options.csv_header };
     let has_header = has_header.filter(|_| options.format == Format::Csv);
-    WriterSettings { key: key_names(spec), has_header, since: 0 }
+    WriterSettings {
+        key: key_names(spec),
+        columns: column_hashes(spec, options),
+        has_header,
+        since: 0,
+    }
 }
 
 #[async_trait]

@@ -24,4 +24,4 @@ mod table;
 mod tests;
 
 pub(crate) use self::publish::FoldRequest;
-pub(crate) use self::table::{KeyedTable, key_names};
+pub(crate) use self::table::{KeyedTable, column_hashes, key_names};

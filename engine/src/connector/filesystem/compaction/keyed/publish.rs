@@ -119,15 +119,14 @@ impl KeyedTable {
         Ok(planned)
     }
 
-    /// Returns the commit from which on the table has been written with the declared key. A fold by
-    /// another key would destroy rows.
+    /// Returns the commit from which on the table has been written with the declared key and types.
+    /// A fold by others would destroy rows.
     fn keyed_since(&self, snapshot: &Snapshot, is_now: bool) -> Result<Option<u64>> {
-        let writer = snapshot.log().end().state().writer.as_ref();
-        let Some(writer) = writer.filter(|it| !it.key.is_empty()) else { return Ok(Some(0)) };
+        let Some(writer) = &snapshot.log().end().state().writer else { return Ok(Some(0)) };
         if writer.key == self.key_names {
-            return Ok(Some(writer.since));
+            return Ok(writer.columns.is_subset(&self.column_hashes).then_some(writer.since));
         }
-        if !is_now || snapshot.entries().is_empty() {
+        if !is_now || writer.key.is_empty() || snapshot.entries().is_empty() {
             return Ok(None);
         }
         Err(Error::Invalid(format!(

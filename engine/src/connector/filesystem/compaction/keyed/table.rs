@@ -1,6 +1,6 @@
 //! The definition of an upsert table, as a fold needs it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
@@ -11,9 +11,11 @@ use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition::partitioner::partition_folder;
 use crate::connector::filesystem::partition::values;
 use crate::connector::options::has_order_columns;
-use crate::format::parse_value;
+use crate::format::{Format, parse_value};
 use crate::function::holds_floats;
 use crate::graph::{SinkSpec, SinkTarget};
+use crate::hash::hash_bytes;
+use crate::wording::type_sql;
 
 /// An upsert table whose changes can be folded.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub(crate) struct KeyedTable {
     pub(super) key: Vec<usize>,
     /// See [`key_names`].
     pub(super) key_names: Vec<String>,
+    /// See [`column_hashes`].
+    pub(super) column_hashes: BTreeSet<u32>,
     partition_by: Vec<FieldRef>,
     pub(super) context: ConnectorContext,
 }
@@ -64,6 +68,7 @@ impl KeyedTable {
                 && !key.ends_with(".ignore-parse-errors")
         });
         Some(Self {
+            column_hashes: column_hashes(spec, &parsed),
             options: parsed,
             reading,
             lines: Arc::clone(&spec.schema),
@@ -98,4 +103,13 @@ pub(crate) fn key_names(spec: &SinkSpec) -> Vec<String> {
     let mut names: Vec<_> = fields.map(|field| field.name().clone()).collect();
     names.sort_unstable();
     names
+}
+
+/// Returns a hash of the name and type of each column, if a fold would parse text by these types.
+pub(crate) fn column_hashes(spec: &SinkSpec, options: &Options) -> BTreeSet<u32> {
+    if options.format == Format::Parquet || key_names(spec).is_empty() {
+        return BTreeSet::new();
+    }
+    let column = |field: &FieldRef| format!("{} {}", field.name(), type_sql(field.data_type()));
+    spec.schema.fields().iter().map(|field| hash_bytes(column(field).as_bytes()) as u32).collect()
 }

@@ -207,6 +207,23 @@ async fn files_are_folded_only_by_the_key_that_they_were_written_with() {
 }
 
 #[tokio::test]
+async fn files_that_were_written_without_a_key_are_not_folded() {
+    let plain = Table { primary_key: Vec::new(), ..upserts("parquet") };
+    commit(&plain, 1, &["+I|1|a", "+I|1|b"]).await;
+    assert_eq!(fold(&Table { primary_key: vec![1], ..plain }, NOW).await, (0, 0));
+}
+
+#[tokio::test]
+async fn text_is_folded_with_more_columns_but_not_with_other_types() {
+    let strings = Table { schema: schema("op STRING, k STRING, v STRING"), ..upserts("csv") };
+    commit(&strings, 1, &["+I|01|a", "+I|1|b"]).await;
+    let integers = Table { schema: schema(COLUMNS), ..strings };
+    assert_eq!(fold(&integers, NOW).await, (0, 0));
+    let wider = Table { schema: schema("op STRING, k STRING, v STRING, w INT"), ..integers };
+    assert_eq!(fold(&wider, NOW).await, (1, 1));
+}
+
+#[tokio::test]
 async fn the_whole_key_may_be_in_the_folder() {
     let table = Table { partition_by: vec![1], ..upserts("parquet") };
     commit(&table, 1, &["+I|1|a", "+I|2|b", "+U|1|c"]).await;
