@@ -172,6 +172,10 @@ async fn layout_of(
     request: &Request<'_>,
 ) -> Result<Option<Layout>> {
     let Some(file) = Opened::new(snapshot.root(), entry.name).await? else { return Ok(None) };
+    if file.bytes() != entry.bytes {
+        // It was edited by hand.
+        return Ok(Some(Layout::Other));
+    }
     let writer = snapshot.log().end().state().writer.as_ref();
     // The commits of release 0.1.0 have neither times nor settings.
     let writer = writer.filter(|it| it.since <= entry.first_commit() && entry.times.is_some());

@@ -70,6 +70,11 @@ impl Opened {
         Ok(found.map(|(root, meta)| Self { root, meta }))
     }
 
+    /// Returns its size in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.meta.size
+    }
+
     fn name(&self) -> String {
         self.root.display(&self.meta.location)
     }

@@ -266,10 +266,24 @@ async fn a_damaged_file_stops_only_the_compaction_of_its_partition() {
     table.append("one", &["1|1", "2|2"]).await;
     table.append("two", &["3|1", "4|2"]).await;
     let name = data_files(&table).remove(0);
-    std::fs::write(table.directory.path().join("t").join(&name), "not Parquet at all").unwrap();
+    let path = table.directory.path().join("t").join(&name);
+    std::fs::write(&path, vec![0; std::fs::read(&path).unwrap().len()]).unwrap();
     let error = compact_in(&table, &table.context(), Policy::Now).await.unwrap_err().to_string();
     assert!(error.contains(&name), "{error}");
     let snapshot = snapshot(&table).await;
     let folders: Vec<_> = snapshot.entries().iter().map(Entry::folder).collect();
     assert_eq!(folders, ["p=1", "p=2", "p=1"]);
+}
+
+#[tokio::test]
+async fn the_neighbors_of_an_edited_file_are_merged() {
+    let table = Table::csv();
+    commit(&table, 1..6).await;
+    let name = snapshot(&table).await.entries()[2].name.to_owned();
+    std::fs::write(table.directory.path().join("t").join(name), "a\n7\n").unwrap();
+    assert_eq!(compact(&table).await, Compacted { files_before: 4, files_after: 2 });
+    assert_eq!(
+        rows_in_order(&table).await,
+        [numbers(1..3), vec!["7".into()], numbers(4..6)].concat()
+    );
 }
