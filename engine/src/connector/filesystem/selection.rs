@@ -102,3 +102,15 @@ pub(super) async fn covering_log(path: &TableRoot) -> Result<Option<(TableRoot, 
     }
     Ok(Selection::find(path, &[]).await?.map(|(selection, log)| (selection.table, log)))
 }
+
+/// Returns the table that has a partition at `path`, if that table is compacted by default and the
+/// directory has no log of its own.
+pub(super) async fn table_above(path: &TableRoot) -> Result<Option<TableRoot>> {
+    if path.enclosing().is_empty() {
+        return Ok(None);
+    }
+    let is_above = |(table, log): &(TableRoot, CommitLog)| {
+        table.path != path.path && log.end().state().id.is_some()
+    };
+    Ok(covering_log(path).await?.filter(is_above).map(|(table, _)| table))
+}

@@ -8,6 +8,7 @@ use crate::connector::filesystem::commit::ownership::deletable;
 use crate::connector::filesystem::commit::record::Reason;
 use crate::connector::filesystem::commit::snapshot::Snapshot;
 use crate::connector::filesystem::compaction::Policy;
+use crate::connector::filesystem::selection::table_above;
 use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::connector::maintenance::{Maintenance, Outcome, PartitionSpec};
 use crate::{Error, Result};
@@ -61,6 +62,9 @@ impl Maintainer {
         }
         if root.head(&root.path).await?.is_some() {
             return Err(self.refusal("is a single file"));
+        }
+        if let Some(table) = table_above(&root).await? {
+            return Err(self.refusal(&format!("is a partition of the table at '{}'", table.url())));
         }
         Ok(root)
     }

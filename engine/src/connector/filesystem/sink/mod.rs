@@ -27,6 +27,7 @@ use super::compaction::keyed::{column_hashes, key_names};
 use super::maintenance::Maintainer;
 use super::options::Options;
 use super::partition::commit::Trigger;
+use super::selection::table_above;
 use super::table_root::TableRoot;
 use crate::connector::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::connector::options::has_order_columns;
@@ -136,8 +137,17 @@ impl FilesystemSink {
         Ok(root)
     }
 
-    /// Refuses to create a table among the cluster's own files, and to overwrite all of SDFS.
+    /// Refuses to create a table among the cluster's own files or in a partition of another table,
+    /// and to overwrite all of SDFS.
     async fn check_location(&self, root: &TableRoot) -> Result<()> {
+        if let Some(table) = table_above(root).await? {
+            return Err(Error::Invalid(format!(
+                "cannot write to '{}': it is a partition of the table at '{}'; insert into that \
+                 table, with a PARTITION clause",
+                root.url(),
+                table.url()
+            )));
+        }
         if root.is_system_directory()
             && ((root.path.is_root() && self.overwrite.is_some())
                 || CommitLog::list(root, Since::LastOverwrite).await?.is_empty())

@@ -84,7 +84,7 @@ impl FilesystemSource {
         };
         if monitor::has_missed_removal(monitor::take_shards(&mut splits), &log) {
             let reason = "rows that the job has not read were removed by retention, DROP PARTITION, \
-                          TRUNCATE or REPAIR; start the job again without its checkpoint";
+                          TRUNCATE or REPAIR; start the job again with --fresh";
             return Err(refuse(reason.to_owned()));
         }
         let table: HashSet<&str> = log.visible().into_iter().collect();

@@ -219,7 +219,7 @@ impl<'a> Unread<'a> {
 pub(crate) fn missed_deletions(root: &TableRoot) -> Error {
     Error::Invalid(format!(
         "cannot follow the table at '{}': deletions that the job has not read were merged into \
-         its base files; start the job again without its checkpoint",
+         its base files; start the job again with --fresh",
         root.url()
     ))
 }
