@@ -35,7 +35,7 @@ use arrow::datatypes::Field;
 
 pub(crate) use self::csv::beginning::{Beginning, Expected, MissedHeader};
 pub(crate) use self::csv::header::{
-    first_record, has_blank_after_delimiters, hint, is_header, names, unique_names,
+    first_record, has_blank_after_delimiters, hint, is_header, names, names_in_words, unique_names,
 };
 pub(crate) use self::csv::options::csv_options;
 pub(crate) use self::csv::reader::CsvDecoder;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::csv_layout::{Row, first_rows, has_header, rows, score, title_lines};
 use super::sample::{Text, Values, refused};
-use crate::format::{CsvStyle, CsvSyntax, Kind, csv_options, unique_names};
+use crate::format::{CsvStyle, CsvSyntax, Kind, csv_options, names, names_in_words, unique_names};
 use crate::{Error, Result, option};
 
 const DELIMITER: &str = "csv.field-delimiter";
@@ -160,7 +160,13 @@ impl Table {
     ) -> Result<()> {
         let Some(first) = rows.next() else { return Ok(()) };
         let name = |field: &String| if is_headed { field.trim().to_owned() } else { String::new() };
-        let names = unique_names(&first.fields.iter().map(name).collect::<Vec<_>>());
+        let mut fields: Vec<_> = first.fields.iter().map(name).collect();
+        // Another spelling stands for a known column, as it does for the reader.
+        let columns: Vec<_> = self.columns.iter().map(|column| column.name.clone()).collect();
+        if fields != columns {
+            fields = names_in_words(names(&fields, &columns), &columns);
+        }
+        let names = unique_names(&fields);
         let known = names.iter().filter(|name| self.places.contains_key(*name)).count();
         if !self.columns.is_empty() && (known < names.len() || known < self.columns.len()) {
             if known == 0 || !is_headed {

@@ -16,6 +16,9 @@ const SCAN_DEPTH_MAX: usize = 128;
 /// A nested object with more keys becomes a MAP.
 const ROW_FIELDS_MAX: usize = 200;
 
+/// Among more keys, other spellings are not looked for, which would take quadratic time.
+const SPELLED_FIELDS_MAX: usize = 1000;
+
 /// The structure of some JSON values.
 enum Shape {
     Scalar(Kind),
@@ -36,7 +39,24 @@ impl Fields {
     }
 
     fn merge(&mut self, other: Self) {
-        other.in_order().for_each(|(key, shape)| self.add(key, shape));
+        let spellings: Vec<_> = other.0.keys().map(|key| self.spelling(key, &other)).collect();
+        let mut fields: Vec<_> = other.0.into_iter().zip(spellings).collect();
+        fields.sort_unstable_by_key(|((_, (rank, _)), _)| *rank);
+        for ((key, (_, shape)), known) in fields {
+            self.add(known.unwrap_or(key), shape);
+        }
+    }
+
+    /// Returns the known key that a new key of `object` stands for, because it differs only in
+    /// letter case. Keys of one object stay apart.
+    fn spelling(&self, key: &str, object: &Self) -> Option<String> {
+        if self.0.contains_key(key) || self.0.len() > SPELLED_FIELDS_MAX {
+            return None;
+        }
+        let letters = |key: &str| key.to_lowercase();
+        let is_twin = |other: &&String| other.len() == key.len() && letters(other) == letters(key);
+        let known = self.0.keys().find(is_twin)?;
+        (object.0.keys().filter(is_twin).count() == 1).then(|| known.clone())
     }
 
     fn in_order(self) -> impl Iterator<Item = (String, Shape)> {

@@ -80,3 +80,12 @@ async fn recorded_tables_are_versioned() {
     let newer = InferredTables::from_json(r#"{"format":2}"#).unwrap_err().to_string();
     assert!(newer.contains("inferred tables"), "{newer}");
 }
+
+#[tokio::test]
+async fn other_spellings_of_a_name_are_one_column() {
+    let json = b"{\"id\":1,\"a\":1,\"A\":2}\n{\"ID\":2.5}\n";
+    assert_eq!(described(&[("a.json", json)]).await, "id DOUBLE, a BIGINT, A BIGINT");
+    let (one, other) = (b"order_id,v\n1,x\n", b"Order ID,V\n2,y\n");
+    let columns = described(&[("a.csv", one), ("b.csv", other)]).await;
+    assert_eq!(columns, "order_id BIGINT, v STRING, header=true");
+}
