@@ -12,7 +12,7 @@ const HEADER: &str = "csv.header";
 const SKIP_ROWS: &str = "csv.skip-rows";
 const DECIMAL_SEPARATOR: &str = "csv.decimal-separator";
 
-/// The delimiters that are detected, as the option spells them. The last wins a tie.
+/// The delimiters that are detected, as the option spells them. The last wins if none splits rows.
 const DELIMITERS: [&str; 4] = ["|", "\\t", ";", ","];
 
 /// Returns the names and types of the columns, and adds the detected options to `options`.
@@ -20,7 +20,7 @@ pub(super) fn columns(texts: &[Text], options: &mut Values) -> Result<Vec<(Strin
     // The reader rejects an invalid value.
     let given_skip = options.get(SKIP_ROWS).map(|lines| lines.trim().parse().unwrap_or(0));
     if !options.contains_key(DELIMITER) {
-        let delimiter = delimiter(texts, given_skip.unwrap_or(0), options);
+        let delimiter = delimiter(texts, given_skip.unwrap_or(0), options)?;
         options.extend((delimiter != ",").then(|| (DELIMITER.to_owned(), delimiter.to_owned())));
     }
     let (style, syntax) = dialect(options)?;
@@ -61,8 +61,10 @@ fn dialect(options: &Values) -> Result<(CsvStyle, CsvSyntax)> {
 }
 
 /// Returns the delimiter that splits the first file with content best.
-fn delimiter(texts: &[Text], skipped: usize, options: &Values) -> &'static str {
-    let Some(text) = texts.iter().find(|text| !text.content.trim().is_empty()) else { return "," };
+fn delimiter(texts: &[Text], skipped: usize, options: &Values) -> Result<&'static str> {
+    let Some(text) = texts.iter().find(|text| !text.content.trim().is_empty()) else {
+        return Ok(",");
+    };
     let rate = |delimiter: &&str| {
         let mut options = options.clone();
         options.insert(DELIMITER.to_owned(), (*delimiter).to_owned());
@@ -74,10 +76,19 @@ fn delimiter(texts: &[Text], skipped: usize, options: &Values) -> &'static str {
     let rated = DELIMITERS.map(|it| (it, rate(&it).unwrap_or_default()));
     // A decimal comma in a file of one column is no delimiter.
     let is_usable = |(delimiter, _): &(&str, _)| !has_comma || *delimiter != ",";
-    let has_other = rated.iter().filter(|it| is_usable(it)).any(|(_, score)| score.0 > 0);
+    let has_other = rated.iter().filter(|it| is_usable(it)).any(|(_, score)| score.even_rows > 0);
     let is_quoted = text.content.contains('"');
-    let usable = rated.into_iter().filter(|it| is_usable(it) || (is_quoted && !has_other));
-    usable.max_by_key(|(_, score)| *score).map_or(",", |(delimiter, _)| delimiter)
+    let mut usable = rated.to_vec();
+    usable.retain(|it| is_usable(it) || (is_quoted && !has_other));
+    usable.sort_by_key(|(_, score)| *score);
+    match usable[..] {
+        [.., (one, score), (other, best)] if score == best && best.even_rows > 0 => {
+            let reason =
+                format!("both '{other}' and '{one}' split its rows evenly; set '{DELIMITER}'");
+            Err(refused(&text.name, &reason))
+        }
+        _ => Ok(usable.last().map_or(",", |(delimiter, _)| *delimiter)),
+    }
 }
 
 /// Returns the number of lines before the header, which all files must share.

@@ -1,6 +1,6 @@
 //! Splits a CSV sample into rows, and finds its title rows and its header.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::sample::{Text, refused};
 use crate::Result;
@@ -89,11 +89,27 @@ pub(super) fn width(rows: &[Row]) -> usize {
     counts.into_iter().max_by_key(|(_, count)| *count).map_or(0, |(width, _)| width)
 }
 
-/// Rates a delimiter by the rows that it splits evenly, and then by the values that appear.
-pub(super) fn score(rows: &[Row]) -> (usize, usize, usize) {
+/// How well a delimiter splits a sample. The fields count in this order.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Score {
+    /// The rows that it splits into the usual number of fields.
+    pub(super) even_rows: usize,
+    typed_fields: usize,
+    /// The numbers with a decimal comma, which a comma as the delimiter would cut in two.
+    decimal_commas: usize,
+    width: usize,
+}
+
+pub(super) fn score(rows: &[Row]) -> Score {
     let width = width(rows);
     let even = || rows.iter().filter(|row| width > 1 && row.fields.len() == width);
-    (even().count(), even().map(Row::typed).sum(), width)
+    let has_decimal_comma = |field: &&String| field.contains(',') && kind_of(field).is_typed();
+    Score {
+        even_rows: even().count(),
+        typed_fields: even().map(Row::typed).sum(),
+        decimal_commas: even().flat_map(|row| &row.fields).filter(has_decimal_comma).count(),
+        width,
+    }
 }
 
 /// Returns whether the first row does not fit the type of some column of the other rows.
@@ -127,8 +143,21 @@ pub(super) fn title_lines(name: &str, rows: &[Row]) -> Result<usize> {
     let (Some(first), Some(last)) = (titles.first(), titles.last()) else { return Ok(0) };
     if let Some(header) = table.first().filter(|header| header.typed() == 0) {
         let is_set_off = last.filled() == 0 || header.line > last.line + 1;
-        if is_set_off || stands_out(table) {
+        // A row with several placeholders such as NA is no header.
+        let names: BTreeSet<_> = header.fields.iter().filter(|it| !it.trim().is_empty()).collect();
+        if is_set_off || (stands_out(table) && names.len() == header.filled()) {
             return Ok(header.line as usize - 1);
+        }
+        let is_padded = first.fields.len() > 1 && first.filled() == 1 && first.typed() == 0;
+        if is_padded && !first.fields[0].trim().is_empty() && header.filled() == width {
+            let reason = format!(
+                "line {} has only its first field; if the lines before line {} are a title, set \
+                 'csv.skip-rows' = '{}', and otherwise '0'",
+                first.line,
+                header.line,
+                header.line - 1
+            );
+            return Err(refused(name, &reason));
         }
     }
     if first.fields.len() > 1 {

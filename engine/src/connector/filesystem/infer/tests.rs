@@ -39,6 +39,10 @@ async fn the_layout_of_csv_is_detected() {
             b"a;b\n1,5;1.234\n",
             "a DOUBLE, b STRING, decimal-separator=,, field-delimiter=;, header=true",
         ),
+        (
+            b"A;1,5\nB;2,5\n",
+            "column0 STRING, column1 DOUBLE, decimal-separator=,, field-delimiter=;, header=false",
+        ),
         (b"Sales\nof May\n\na,b\n1,2\n", "a BIGINT, b BIGINT, header=true, skip-rows=3"),
         (b"Sales,\n,\na,b\nx,y\n", "a STRING, b STRING, header=true, skip-rows=2"),
         (b"caf\xe9\n1\n", "café BIGINT, header=true, encoding=windows-1252"),
@@ -54,6 +58,12 @@ async fn ambiguous_files_are_refused_with_the_option_that_decides() {
     assert!(message.contains("'csv.skip-rows' = '1'"), "{message}");
     let message = described(&[("a.csv", b"a,b\n1,2\n"), ("b.csv", b"3,4\n")]).await;
     assert!(message.contains("set 'csv.header'"), "{message}");
+    for content in ["Sales,,\ncity,name,zone\nOslo,a,b\n", "ann,,,\nbob,NA,NA,NA\ncy,1,2,3\n"] {
+        let message = described(&[("a.csv", content.as_bytes())]).await;
+        assert!(message.contains("'csv.skip-rows' = '1', and otherwise '0'"), "{message}");
+    }
+    let message = described(&[("a.csv", b"a;b,c\nd;e,f\n")]).await;
+    assert!(message.contains("set 'csv.field-delimiter'"), "{message}");
 }
 
 #[tokio::test]
