@@ -158,3 +158,43 @@ async fn a_parquet_time_in_microseconds_is_a_time_unless_that_cuts_it_off() {
     let stderr = read(&[0, 1_500_001, 2_000_000], query).await.stderr;
     assert!(stderr.contains("has fractions of a millisecond"), "{stderr}");
 }
+
+#[tokio::test]
+async fn a_later_file_without_the_header_or_in_utf_8_is_an_error() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::create_dir(here.join("t")).unwrap();
+    fs::write(here.join("t/a.csv"), b"id,v\n1,\xe9\n").unwrap();
+    assert_eq!(sql(here, "CREATE TABLE t WITH ('path' = 't')").await.code, Some(0));
+    for (content, expected) in [("2,b\n3,c\n", "names none of"), ("id,v\n2,é\n", "is in UTF-8")] {
+        fs::write(here.join("t/b.csv"), content).unwrap();
+        let ran = sql(here, "SELECT COUNT(*) FROM t").await;
+        assert!(ran.code == Some(1) && ran.stderr.contains(expected), "{}", ran.stderr);
+    }
+}
+
+#[tokio::test]
+async fn a_doubtful_first_line_gets_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::write(here.join("title.csv"), "name,,\nbob,NA,x\ncy,1,y\n").unwrap();
+    let ran = sql(here, "SELECT * FROM 'title.csv'").await;
+    assert!(ran.stderr.contains("set 'csv.skip-rows' = '0'"), "{}", ran.stderr);
+    fs::write(here.join("header.csv"), "name,zip\nAl,x1\n").unwrap();
+    let script = "CREATE TABLE t (name STRING, zipcode STRING)
+        WITH ('connector' = 'filesystem', 'path' = 'header.csv', 'format' = 'csv'); SELECT * FROM t";
+    let ran = sql(here, script).await;
+    assert!(ran.stderr.contains("line 1 was read as a row"), "{}", ran.stderr);
+}
+
+#[tokio::test]
+async fn other_spellings_of_a_name_count_for_one_column() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::write(here.join("k.json"), "{\"id\":1}\n{\"ID\":2}\n").unwrap();
+    fs::write(here.join("a.csv"), "Order ID,v\n1,x\n").unwrap();
+    fs::write(here.join("b.csv"), "order_id,V\n2,y\n").unwrap();
+    let script = "SELECT SUM(id) AS s FROM 'k.json'; SELECT SUM(`Order ID`) AS s FROM '*.csv'";
+    let ran = sql(here, script).await;
+    assert_eq!(ran.stdout, "s\n3\ns\n3\n", "{}", ran.stderr);
+}

@@ -47,6 +47,17 @@ impl Encoding {
         if has_mark || (self.is_utf_16() && found.is_utf_16()) { found } else { self }
     }
 
+    /// Returns whether this is Windows-1252, and a file begins with UTF-8 beyond ASCII.
+    pub(crate) fn garbles_utf_8(self, head: &[u8]) -> bool {
+        // The head may end within a character.
+        let length = match str::from_utf8(head) {
+            Err(error) if error.error_len().is_some() => return false,
+            Err(error) => error.valid_up_to(),
+            Ok(text) => text.len(),
+        };
+        self.0 == WINDOWS_1252 && !head[..length].is_ascii()
+    }
+
     pub(crate) fn name(self) -> &'static str {
         self.0.name()
     }

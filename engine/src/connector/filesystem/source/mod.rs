@@ -2,6 +2,7 @@
 
 mod blocks;
 mod context;
+mod csv_notes;
 pub(crate) mod file_metadata;
 mod folded;
 mod listing;

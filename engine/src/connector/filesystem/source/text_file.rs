@@ -164,7 +164,17 @@ impl TextFile<'_> {
             let reason = "the encoding UTF-32 is not supported: save the file as UTF-8".to_owned();
             return Err(Error::MalformedRow { location: self.name(), reason });
         }
-        Ok(self.options.text.encoding.map_or_else(|| Encoding::detect(head), |it| it.of_file(head)))
+        let declared = self.options.text.encoding;
+        let encoding = declared.map_or_else(|| Encoding::detect(head), |it| it.of_file(head));
+        if self.options.values.is_inferred && encoding.garbles_utf_8(head) {
+            let reason = format!(
+                "the file is in UTF-8, but the table's 'encoding' is {}; save all files as UTF-8 \
+                 and remove the option, or read this one separately",
+                encoding.name()
+            );
+            return Err(Error::MalformedRow { location: self.name(), reason });
+        }
+        Ok(encoding)
     }
 
     /// Returns the content from `position` on. An unread file starts after the first `byte` bytes

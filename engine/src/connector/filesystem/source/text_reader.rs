@@ -17,7 +17,7 @@ use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
     JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
     MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length,
-    hint, unique_names,
+    hint,
 };
 use crate::{Error, Result};
 
@@ -175,7 +175,10 @@ impl TextFile<'_> {
                 return Err(malformed(first.line, missed.advice.clone()));
             }
         }
-        let notes = self.header_notes(header.as_deref().unwrap_or_default(), columns);
+        let mut notes = self.header_notes(header.as_deref().unwrap_or_default(), columns)?;
+        if repairs && position.byte == 0 && missed.is_none() {
+            self.note_first_lines(&beginning, blocks.head(), &in_file, &mut notes);
+        }
         let decimal_separator = text.decimal_separator;
         Ok(CsvLayout {
             names: header.clone().unwrap_or(in_file),
@@ -186,20 +189,6 @@ impl TextFile<'_> {
             beginning,
             blocks,
         })
-    }
-
-    /// Warns of a name in a header that is not among the `columns`, if those were inferred.
-    fn header_notes(&self, header: &[String], columns: &[String]) -> InputNotes {
-        let mut notes = InputNotes::default();
-        if self.options.values.is_inferred {
-            let foreseen = self.foreseen_names();
-            let is_unknown = |name: &&String| !columns.contains(name) && !foreseen.contains(name);
-            // Inference has named the fields that are empty or repeated.
-            if let Some(name) = unique_names(header).iter().find(is_unknown) {
-                notes.add_unsampled(&self.name(), name);
-            }
-        }
-        notes
     }
 
     /// Opens a CSV file for the columns in `schema`.
