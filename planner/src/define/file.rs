@@ -52,7 +52,8 @@ impl Definer<'_> {
         };
         let extension = stem.rsplit_once('.').map_or("", |(_, extension)| extension);
         let format = match extension {
-            "parquet" | "avro" => extension,
+            "parquet" | "parq" | "pq" => "parquet",
+            "avro" => "avro",
             "json" | "jsonl" | "ndjson" => "json",
             _ => "csv",
         };

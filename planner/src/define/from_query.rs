@@ -125,10 +125,15 @@ fn choose_place(
     run_id: Option<&str>,
 ) -> Result<Option<String>, SqlError> {
     let has = |key: &str| create.options.iter().any(|option| option.key == key);
-    if has("connector") || has("path") {
+    let Ident { value: name, span, .. } = &create.name;
+    if has("connector") {
         return Ok(None);
     }
-    let Ident { value: name, span, .. } = &create.name;
+    if has("path") {
+        let (key, value) = ("connector".to_owned(), "filesystem".to_owned());
+        create.options.push(TableOption { key, value, key_span: *span, value_span: *span });
+        return Ok(None);
+    }
     if run_id == Some("") {
         let message = format!("table '{name}' needs a path in a script that is restored");
         return Err(SqlError::at(SqlErrorCode::InvalidOption, *span, message).with_help(
