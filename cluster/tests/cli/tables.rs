@@ -13,6 +13,7 @@ async fn many_partitions_get_one_row_group_each_within_a_small_budget() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     let sql = "SET 'state.memory-budget' = '24 mb'; SET 'parallelism.default' = '1';
+        SET 'execution.checkpointing.interval' = '1 h';
         CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '100000000',
             'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '200000');
         CREATE TABLE t (n BIGINT, s STRING, p BIGINT) PARTITIONED BY (p)
