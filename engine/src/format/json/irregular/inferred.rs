@@ -198,7 +198,7 @@ impl<'a> Scanner<'a> {
                 b'}' | b']' => depth = depth.checked_sub(1)?,
                 _ => {
                     self.at +=
-                        rest.iter().position(|it| matches!(it, 0..=b' ' | b',' | b'}' | b']'))?
+                        rest.iter().position(|it| matches!(it, 0..=b' ' | b',' | b'}' | b']'))?;
                 }
             }
             if depth == 0 {
