@@ -279,7 +279,7 @@ async fn files_of_other_tables_are_never_deleted() {
     table.append("old", &["a|1|1"]).await;
     table.options[0].1 = "file:///t/p=a".to_owned();
     let error = overwrite(&table, "o", &[], &[]).await.unwrap_err().to_string();
-    assert!(error.contains("belongs to the table at '/t'"), "{error}");
+    assert!(error.contains("is a partition of the table at '/t'"), "{error}");
 }
 
 #[tokio::test]
