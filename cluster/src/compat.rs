@@ -64,7 +64,8 @@ pub mod membership {
 /// One process of a cluster.
 pub mod node {
     pub use rainstorm_logs::{LineFormat, LogFiles};
-    pub use rainstorm_node::{Config, LogConfig, Node, StartError};
+    pub use rainstorm_net::local::LocalAccess;
+    pub use rainstorm_node::{ClientAccess, Config, LogConfig, Node, StartError};
 }
 
 /// The worker, which runs tasks.

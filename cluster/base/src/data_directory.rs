@@ -6,6 +6,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -140,6 +141,23 @@ fn renew_reserve(directory: &Path) {
     let _ = if has_room { fs::rename(new, reserve) } else { fs::remove_file(new) };
 }
 
+/// Removes the permissions of other accounts from a directory, unless it is a shared one like /tmp.
+fn make_private(directory: &Path) {
+    const STICKY: u32 = 0o1000;
+    const GROUP_AND_OTHERS: u32 = 0o077;
+    let restrict = || match fs::metadata(directory)?.permissions().mode() {
+        mode if mode & GROUP_AND_OTHERS == 0 => Ok(()),
+        mode if mode & STICKY != 0 => Err(io::Error::other("it is a shared directory")),
+        mode => {
+            fs::set_permissions(directory, fs::Permissions::from_mode(mode & !GROUP_AND_OTHERS))
+        }
+    };
+    if let Err(error) = restrict() {
+        let path = directory.display();
+        tracing::warn!(%path, %error, "cannot make the data directory private to its owner");
+    }
+}
+
 /// An open data directory. It stays locked until it is dropped or the process exits.
 #[derive(Debug)]
 pub struct DataDirectory {
@@ -150,7 +168,8 @@ pub struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// Opens a directory, creating it if necessary, and increments the boot counter.
+    /// Opens a directory, creating it if necessary, makes it private to its owner, and increments
+    /// the boot counter.
     ///
     /// # Errors
     /// `InUse` if another process owns it, `Damaged`, `Io`.
@@ -161,6 +180,7 @@ impl DataDirectory {
                 .map_err(failed("create data directory", path))?;
         }
         let mut lock = Self::lock(path)?;
+        make_private(path);
         renew_reserve(path);
         write_owner(&mut lock, None).map_err(failed("write lock file in", path))?;
         let mut identity = match read_identity(&path.join(IDENTITY_FILE))? {
@@ -182,6 +202,7 @@ impl DataDirectory {
             return Self::open(path);
         }
         let mut lock = Self::lock(path)?;
+        make_private(path);
         // This only improves the error message of other processes.
         let _ = write_owner(&mut lock, None);
         let identity = read_identity(&path.join(IDENTITY_FILE))?;
@@ -393,6 +414,17 @@ mod tests {
         let second = DataDirectory::open(directory.path()).unwrap().identity();
         assert_eq!((first.boot, second.boot), (1, 2));
         assert_eq!(second, Identity { boot: 2, ..first });
+    }
+
+    #[test]
+    fn a_directory_becomes_private_unless_it_is_shared() {
+        for (before, after) in [(0o755, 0o700), (0o2770, 0o2700), (0o1777, 0o1777)] {
+            let directory = tempfile::tempdir().unwrap();
+            fs::set_permissions(directory.path(), fs::Permissions::from_mode(before)).unwrap();
+            DataDirectory::open(directory.path()).unwrap();
+            let mode = fs::metadata(directory.path()).unwrap().permissions().mode();
+            assert_eq!(mode & 0o7777, after);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! loopback address and send plaintext.
 
 use std::fmt::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -109,6 +110,12 @@ impl ClusterKey {
     #[must_use]
     pub fn file(&self) -> &Path {
         &self.0.file
+    }
+
+    /// Returns whether accounts other than its owner may read the file.
+    #[must_use]
+    pub fn is_exposed(&self) -> bool {
+        std::fs::metadata(self.file()).is_ok_and(|file| file.permissions().mode() & 0o044 != 0)
     }
 
     fn identity(&self) -> Identity {

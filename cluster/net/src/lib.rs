@@ -3,6 +3,7 @@
 //! - [`key`]: the cluster key; [`deadline`], [`limits`]: bounds on calls and messages
 //! - [`dial`]: outgoing connections; [`route`]: connections that follow the leader
 //! - [`listen`], [`accept`]: incoming connections; [`refusals`]: the log of rejected peers
+//! - [`local`]: which accounts of this machine need no credentials
 
 pub mod accept;
 pub mod deadline;
@@ -10,5 +11,6 @@ pub mod dial;
 pub mod key;
 pub mod limits;
 pub mod listen;
+pub mod local;
 pub mod refusals;
 pub mod route;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rainstorm_base::time::{ClockRef, SystemClock};
 use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
+use rainstorm_net::local::LocalAccess;
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -27,7 +28,7 @@ pub struct Config {
     /// The node's share of the chunks relative to other nodes. The default is 1; with 0 it owns
     /// none.
     pub weight: u8,
-    /// The cluster key. Without one, the node should be reachable only from this machine.
+    /// The cluster key. Without one, the node admits only local accounts: see [`ClientAccess`].
     pub key: Option<ClusterKey>,
     /// Whether the node is a master. The masters store the file metadata and elect a leader.
     pub master: bool,
@@ -70,6 +71,22 @@ impl Config {
             logs: LogConfig::default(),
             clock: Arc::new(SystemClock),
         }
+    }
+}
+
+/// How clients reach a node without the cluster key.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct ClientAccess {
+    /// The local accounts that need no credentials.
+    pub local: LocalAccess,
+}
+
+impl ClientAccess {
+    /// Returns the access for these local accounts.
+    #[must_use]
+    pub fn new(local: LocalAccess) -> Self {
+        Self { local, ..Self::default() }
     }
 }
 

@@ -52,6 +52,17 @@ impl Cluster {
     /// # Errors
     /// If the data directory is in use or damaged, or something cannot be started.
     pub async fn start(config: Config) -> Result<Self, StartError> {
+        Self::start_with(config, node::ClientAccess::default()).await
+    }
+
+    /// Starts a cluster as [`start`](Self::start) does, with other access for clients.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn start_with(
+        config: Config,
+        access: node::ClientAccess,
+    ) -> Result<Self, StartError> {
         let Config { data, slots, standard_input, key, clock } = config;
         let caller = Caller::for_client(key.clone());
         let cores = || std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -62,7 +73,7 @@ impl Cluster {
             clock,
             ..node::Config::new(data, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
         };
-        Ok(Self { node: Node::start(config).await?, caller })
+        Ok(Self { node: Node::start_with(config, access).await?, caller })
     }
 
     /// Returns the address for clients, as `HOST:PORT`.

@@ -18,7 +18,7 @@ mod monitor;
 mod process;
 mod registration;
 
-pub use self::config::{Config, LogConfig};
+pub use self::config::{ClientAccess, Config, LogConfig};
 pub use self::error::StartError;
 pub use self::monitor::{MetricFamily, MetricKind, MetricScope, metric_families};
 pub use self::process::{Node, found_cluster};

@@ -59,6 +59,8 @@ const ALL: &[&str] = &[
     "worker",
     "local",
 ];
+/// The only setting that is a boolean.
+const TRUST_LOCAL: &str = "trust-local";
 const NODES: &[&str] = &["master", "worker"];
 const SETTINGS: &[Setting] = &[
     Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
@@ -87,6 +89,7 @@ const SETTINGS: &[Setting] = &[
         variable: "RAINSTORM_STATEMENT_TIMEOUT",
         commands: &["sql", "run"],
     },
+    Setting { name: TRUST_LOCAL, variable: "RAINSTORM_TRUST_LOCAL", commands: ALL },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },
     Setting { name: "weight", variable: "RAINSTORM_WEIGHT", commands: NODES },
     Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: NODES },
@@ -159,6 +162,7 @@ impl ConfigFile {
         };
         let value = match value {
             Value::String(text) => text.clone(),
+            Value::Boolean(is_on) if key == TRUST_LOCAL => is_on.to_string(),
             Value::Integer(number) => number.to_string(),
             Value::Array(texts) if texts.iter().all(Value::is_str) => {
                 texts.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",")

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use rainstorm_net::key::ClusterKey;
+use rainstorm_node::ClientAccess;
 
 use super::interrupt::Interrupt;
 
@@ -15,4 +16,6 @@ pub(crate) struct Context {
     pub(crate) runtime: tokio::runtime::Handle,
     /// The cluster key, if one was given.
     pub(crate) key: Option<ClusterKey>,
+    /// The access to the nodes that this process starts.
+    pub(crate) access: ClientAccess,
 }

@@ -44,6 +44,8 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use rainstorm_net::key::ClusterKey;
+use rainstorm_net::local::LocalAccess;
+use rainstorm_node::ClientAccess;
 
 use self::args::{Arguments, Command};
 use self::context::Context;
@@ -83,7 +85,10 @@ pub fn main_in(
         Interrupt::listen().and_then(|interrupt| {
             let runtime = runtime.handle().clone();
             let (child_prefix, key) = (child_prefix.to_vec(), read_key(&arguments)?);
-            run(arguments, &Context { interrupt, child_prefix, runtime, key })
+            let local =
+                if arguments.trust_local { LocalAccess::Everyone } else { LocalAccess::Owner };
+            let access = ClientAccess::new(local);
+            run(arguments, &Context { interrupt, child_prefix, runtime, key, access })
         })
     };
     // A thread blocked on standard input would prevent a normal shutdown.
@@ -96,7 +101,20 @@ pub fn main_in(
 
 fn read_key(arguments: &Arguments) -> Result<Option<ClusterKey>> {
     let key = arguments.cluster_key_file.as_deref().map(ClusterKey::read);
-    key.transpose().map_err(|error| CliError::from_error(&error))
+    let key = key.transpose().map_err(|error| CliError::from_error(&error))?;
+    // The parent of a child process has already warned.
+    let is_child = match &arguments.command {
+        Some(Command::Master(master)) => master.end_with_stdin,
+        Some(Command::Worker(worker)) => worker.end_with_stdin,
+        _ => false,
+    };
+    if let Some(key) = key.as_ref().filter(|key| !is_child && key.is_exposed()) {
+        let file = key.file().display();
+        stderr::write_stderr(&format!(
+            "warning: other accounts can read the cluster key {file}; run chmod 600 on it\n"
+        ));
+    }
+    Ok(key)
 }
 
 fn run(arguments: Arguments, context: &Context) -> Result<()> {

@@ -54,7 +54,12 @@ pub async fn find_cluster(
                     Some(master) => return Ok(Contact { cluster_id, master }),
                     None => "it does not know of a live master".to_owned(),
                 },
-                Err(status) if status.code() == Code::FailedPrecondition => {
+                Err(status)
+                    if matches!(
+                        status.code(),
+                        Code::FailedPrecondition | Code::PermissionDenied
+                    ) =>
+                {
                     return Err((address.clone(), status.message().to_owned()));
                 }
                 Err(status) => match dial::key_mismatch(&status) {

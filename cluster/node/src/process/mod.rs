@@ -3,6 +3,7 @@
 //! Embedded clusters, `rainstorm local` and clusters of several machines all consist of the same
 //! nodes, with different roles. A master without seeds founds a cluster and becomes its leader.
 
+mod admission;
 mod connectors;
 mod copy_detection;
 mod formats;
@@ -38,7 +39,7 @@ use self::server::{Listeners, serve};
 pub use self::storage::found_cluster;
 use self::storage::{leave_raft_group, open_files, open_raft_log, remove_former_ids, store};
 use self::worker_role::WorkerRole;
-use crate::config::Config;
+use crate::config::{ClientAccess, Config};
 use crate::context::{self, Context};
 use crate::error::StartError;
 use crate::monitor::Monitor;
@@ -73,13 +74,21 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: Config) -> Result<Self, StartError> {
+        Self::start_with(config, ClientAccess::default()).await
+    }
+
+    /// Starts a node as [`start`](Self::start) does, with other access for clients.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
         register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
         let stored = config.master.then(|| open_raft_log(&mut data, &config)).transpose()?;
         // A master resumes the cluster of its data directory without waiting for other nodes.
         let belongs = config.master && data.identity().cluster_id.is_some();
-        let (listeners, socket) = Listeners::bind(&config).await?;
+        let (listeners, socket) = Listeners::bind(&config, access).await?;
         let address = listeners.address(&config)?;
         let name = config.name.clone().unwrap_or_else(|| context::default_name(&address));
         let mut log = Logging::start(&data, (&name, &address), &config.logs)?;

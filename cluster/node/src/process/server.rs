@@ -7,6 +7,7 @@ use rainstorm_net::accept;
 use rainstorm_net::dial::FRAME_BYTES_MAX;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::local::LocalAccess;
 use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
@@ -20,8 +21,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 
+use super::admission::admitted;
 use super::logging::Logging;
-use crate::config::Config;
+use crate::config::{ClientAccess, Config};
 use crate::monitor::{Monitor, http};
 
 /// How many ports are tried if the configured port is 0.
@@ -30,17 +32,21 @@ const PORT_TRIES: u32 = 100;
 pub(super) struct Listeners {
     services: TcpListener,
     metrics: Option<TcpListener>,
+    local: LocalAccess,
 }
 
 impl Listeners {
     /// Binds the listeners and the gossip socket.
-    pub(super) async fn bind(config: &Config) -> Result<(Self, UdpSocket), Error> {
+    pub(super) async fn bind(
+        config: &Config,
+        access: ClientAccess,
+    ) -> Result<(Self, UdpSocket), Error> {
         let (services, socket) = bind(config.listen).await?;
         let metrics = match config.metrics_listen {
             Some(at) => Some(TcpListener::bind(at).await.map_err(|error| failed(at, error))?),
             None => None,
         };
-        Ok((Self { services, metrics }, socket))
+        Ok((Self { services, metrics, local: access.local }, socket))
     }
 
     /// Answers health checks while the node searches for its cluster.
@@ -87,7 +93,7 @@ async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
 pub(super) fn serve(
     parts: Monitor,
     log: &Logging,
-    Listeners { services: listener, metrics }: Listeners,
+    Listeners { services: listener, metrics, local }: Listeners,
     stop: CancellationToken,
 ) -> Result<JoinHandle<()>, Error> {
     let (context, gossip) = (&parts.node, &parts.gossip);
@@ -128,13 +134,15 @@ pub(super) fn serve(
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));
     let stopped = stop.cancelled_owned();
     Ok(tokio::spawn(async move {
+        let open_routes = http::routes(parts.clone());
         let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));
         let _metrics = metrics.map(AbortOnDropHandle::new);
         let served = if let Some(key) = key {
             let connections = accept::sealed(listener, key, refusals);
             server.serve_with_incoming_shutdown(connections, stopped).await
         } else {
-            let connections = accept::open(listener, refusals);
+            let connections = accept::open(listener, refusals.clone());
+            let connections = admitted(connections, local, open_routes, refusals);
             server.serve_with_incoming_shutdown(connections, stopped).await
         };
         if let Err(error) = served {

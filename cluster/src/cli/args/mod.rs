@@ -50,6 +50,9 @@ pub(crate) struct Arguments {
     /// File with the cluster's secret key
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key_file: Option<PathBuf>,
+    /// Let every account of this machine use the nodes that this command starts, and their files
+    #[arg(long, global = true)]
+    pub(crate) trust_local: bool,
     #[command(flatten)]
     pub(crate) sql: Sql,
     /// Default flag values from the configuration file.

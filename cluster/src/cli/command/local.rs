@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::memory::default_process_limit;
+use rainstorm_net::local::LocalAccess;
 use rainstorm_node::Config;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Stdout};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -56,7 +57,7 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     }
     let key = context.key.clone();
     let config = Config { key, ..Config::new(local.data.clone(), local.listen) };
-    let node = start_master(config).await?;
+    let node = start_master(config, context.access).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];
     let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
@@ -196,6 +197,9 @@ fn spawn(
     command.args(arguments).arg("--end-with-stdin");
     if let Some(key) = &context.key {
         command.arg("--cluster-key-file").arg(key.file());
+    }
+    if context.access.local == LocalAccess::Everyone {
+        command.arg("--trust-local");
     }
     // Ctrl-C signals the whole process group. Only the parent should get it, so that it can stop
     // the children in order.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
 use rainstorm_net::key::ClusterKey;
-use rainstorm_node::{Config, Node, StartError};
+use rainstorm_node::{ClientAccess, Config, Node, StartError};
 use tokio::sync::oneshot;
 
 use crate::cli::args::{Master, Worker};
@@ -48,7 +48,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..Config::new(data, listen)
     };
-    let node = start_master(config).await?;
+    let node = start_master(config, context.access).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
@@ -69,9 +69,9 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
 ///
 /// # Errors
 /// If the node fails to start.
-pub(crate) async fn start_master(config: Config) -> Result<Node> {
+pub(crate) async fn start_master(config: Config, access: ClientAccess) -> Result<Node> {
     let config = Config { takes_up: true, ..config };
-    Node::start(config).await.map_err(|error| CliError::from_error(&error))
+    Node::start_with(config, access).await.map_err(|error| CliError::from_error(&error))
 }
 
 /// Runs a worker until it is stopped.
@@ -107,7 +107,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
     let slots = arguments.slots.map_or_else(num_cores, |slots| slots as usize);
     loop {
         let data = arguments.data.clone().or_else(|| numbered.next()).unwrap_or_default();
-        let started = Node::start(Config {
+        let config = Config {
             name: arguments.name.clone(),
             advertise: arguments.advertise.clone(),
             zone: arguments.zone.clone(),
@@ -119,8 +119,8 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             metrics_listen: arguments.metrics_listen,
             logs: arguments.logs.config(),
             ..Config::new(data, arguments.listen)
-        });
-        match started.await {
+        };
+        match Node::start_with(config, context.access).await {
             Err(StartError::Identity(IdentityError::InUse { .. })) if arguments.data.is_none() => {}
             started => return started,
         }
