@@ -57,6 +57,7 @@ mod options;
 mod parse;
 pub mod passwords;
 mod planner;
+pub mod prepared;
 mod query;
 mod rejects;
 mod resolve;

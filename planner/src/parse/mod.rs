@@ -43,9 +43,9 @@ use crate::statement::{Drop, ObjectKind, ParsedStatement, SecretCommand, Show, S
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
 pub(crate) use source::Source;
-pub(crate) use split::is_complete;
+pub(crate) use split::{is_complete, split};
 pub(crate) use table_argument::PARTITION;
-pub(crate) use template::Template;
+pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tree::{call, custom_type, named_type};
 pub(crate) use types::{FlinkTypePlanner, type_from_text};
 
@@ -57,7 +57,7 @@ pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors
     let source = Source::new(text);
     let mut errors = Vec::new();
     let mut statements = Vec::new();
-    for tokens in split::split(text)? {
+    for tokens in split(text)? {
         match parse_tokens(&source, tokens) {
             Ok(statement) => statements.push(statement),
             Err(error) => errors.push(error),
@@ -73,7 +73,7 @@ pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors
 /// If the text cannot be tokenized.
 pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let source = Source::new(text);
-    let statements = split::split(text)?.into_iter().map(|tokens| ParseAttempt {
+    let statements = split(text)?.into_iter().map(|tokens| ParseAttempt {
         sql: source.slice(span_of(&tokens)),
         parsed: parse_tokens(&source, tokens.clone()),
         tokens,
@@ -126,7 +126,7 @@ pub(crate) fn placed(error: SqlError, script: &str, statement: Span) -> SqlError
 /// Finds the string literal that a message quotes, if the statement has exactly one such literal.
 /// sqlparser records no position for a name such as that in `DESCRIBE 'file.csv'`.
 fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
-    let tokens = split::split(script).ok()?.into_iter().flatten().filter(|token| {
+    let tokens = split(script).ok()?.into_iter().flatten().filter(|token| {
         let is_inside = statement.start <= token.span.start && token.span.end <= statement.end;
         let is_quoted = matches!(&token.token, Token::SingleQuotedString(text)
             if message.contains(&format!("'{text}'")));

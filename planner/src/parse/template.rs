@@ -155,7 +155,8 @@ fn check_length(statement: usize, script: usize, place: Location) -> Result<(), 
     Err(SqlError::at_location(SqlErrorCode::Unsupported, place, message).with_help(help))
 }
 
-fn next_place(place: Location, c: char) -> Location {
+/// Returns the position that follows a character.
+pub(crate) fn next_place(place: Location, c: char) -> Location {
     if c == '\n' {
         Location::new(place.line + 1, 1)
     } else {
@@ -164,11 +165,10 @@ fn next_place(place: Location, c: char) -> Location {
 }
 
 /// Returns the name if the text begins with `${NAME}`.
-fn variable(text: &str) -> Option<&str> {
-    let (name, _) = text.strip_prefix("${")?.split_once('}')?;
-    let valid = !name.is_empty()
-        && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.' | '-'));
-    valid.then_some(name)
+pub(crate) fn variable(text: &str) -> Option<&str> {
+    let rest = text.strip_prefix("${")?;
+    let end = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '.' | '-'))?;
+    (end > 0 && rest[end..].starts_with('}')).then(|| &rest[..end])
 }
 
 fn unknown(name: &str, place: Location, variables: &BTreeMap<String, String>) -> SqlError {

@@ -1,6 +1,7 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
 mod check;
+mod parameters;
 mod tables;
 
 use std::sync::Arc;

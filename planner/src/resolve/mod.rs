@@ -51,6 +51,20 @@ pub(crate) fn resolve_query(context: QueryContext<'_>, query: &Query) -> Result<
     resolver.finish(node)
 }
 
+/// Resolves a query that may contain parameters. It does not look for unsupported syntax, so the
+/// result must not be run.
+///
+/// # Errors
+/// All unknown and ambiguous names.
+pub(crate) fn resolve_with_parameters(
+    context: QueryContext<'_>,
+    query: &Query,
+) -> Result<Query, SqlErrors> {
+    let (mut resolver, mut node) = (Resolver::new(context), query.clone());
+    resolver.query(&mut node, None);
+    resolver.finish(node)
+}
+
 /// Resolves the names of an INSERT: its table, its columns and its query.
 ///
 /// # Errors

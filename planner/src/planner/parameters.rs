@@ -1,0 +1,116 @@
+//! Infers the types of parameters from the expressions and columns that they meet.
+
+use std::collections::BTreeMap;
+
+use arrow::datatypes::DataType;
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::logical_expr::Expr as BoundExpr;
+use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
+
+use super::{Planner, ScriptPlanner};
+use crate::bind::bind_query;
+use crate::parse;
+use crate::resolve::resolve_with_parameters;
+use crate::script::Script;
+use crate::session::{QueryContext, Session};
+use crate::statement::{Insert, Statement};
+
+type Types = BTreeMap<usize, DataType>;
+
+impl Planner {
+    /// Returns the types of the parameters of a query or an INSERT, by their numbers. A parameter
+    /// is left out if nothing determines its type, or if the statement is invalid: planning it with
+    /// values reports that.
+    #[must_use]
+    pub fn parameter_types(&self, session: Session, script: &Script) -> BTreeMap<usize, DataType> {
+        let run = ScriptPlanner::new(self, session, &script.base_directory);
+        let mut types = Types::new();
+        for parsed in parse::parse_script(&script.text).unwrap_or_default() {
+            of_statement(run.context(), &parsed.statement, &mut types);
+        }
+        types
+    }
+}
+
+fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Types) {
+    match statement {
+        Statement::Query(query) => of_query(context, query, types),
+        Statement::Insert(inserts) => {
+            for insert in inserts {
+                of_target(context, insert, types);
+                of_query(context, &insert.source, types);
+            }
+        }
+        Statement::Explain(inner) | Statement::Analyze(inner) => {
+            of_statement(context, inner, types)
+        }
+        _ => {}
+    }
+}
+
+fn of_query(context: QueryContext<'_>, query: &Query, types: &mut Types) {
+    let Ok(query) = resolve_with_parameters(context, query) else { return };
+    let Ok(plan) = bind_query(context, &query) else { return };
+    let mut note = |expr: &BoundExpr| {
+        let (parameter, data_type) = match expr {
+            BoundExpr::Cast(cast) => (cast.expr.as_ref(), Some(cast.field.data_type())),
+            BoundExpr::Placeholder(it) => (expr, it.field.as_ref().map(|it| it.data_type())),
+            _ => return Ok(TreeNodeRecursion::Continue),
+        };
+        if let (BoundExpr::Placeholder(parameter), Some(data_type)) = (parameter, data_type) {
+            add(types, &parameter.id, data_type);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    };
+    // The visitor never fails.
+    drop(plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut note))));
+}
+
+/// Gives a parameter that is inserted as it is the type of its column.
+fn of_target(context: QueryContext<'_>, insert: &Insert, types: &mut Types) {
+    let Some(table) = context.session.table(&insert.table.value) else { return };
+    let schema = table.for_insert().physical_schema();
+    let find = |name: &str| {
+        let similar = || schema.fields().iter().find(|it| it.name().eq_ignore_ascii_case(name));
+        schema.fields().iter().find(|it| it.name() == name).or_else(similar)
+    };
+    let columns: Vec<_> = if insert.columns.is_empty() {
+        let fixed: Vec<_> = insert.partition.iter().map(|(name, _)| find(&name.value)).collect();
+        schema.fields().iter().map(Some).filter(|it| !fixed.contains(it)).collect()
+    } else {
+        insert.columns.iter().map(|name| find(&name.value)).collect()
+    };
+    for row in rows_of(&insert.source) {
+        for (expr, column) in row.into_iter().zip(&columns) {
+            if let (Expr::Value(value), Some(column)) = (expr, column)
+                && let Value::Placeholder(name) = &value.value
+            {
+                add(types, name, column.data_type());
+            }
+        }
+    }
+}
+
+/// Returns the rows of VALUES, or the select list up to its first wildcard.
+fn rows_of(query: &Query) -> Vec<Vec<&Expr>> {
+    match query.body.as_ref() {
+        SetExpr::Values(values) => values.rows.iter().map(|row| row.iter().collect()).collect(),
+        SetExpr::Select(select) => {
+            let exprs = select.projection.iter().map_while(|item| match item {
+                SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
+                    Some(expr)
+                }
+                _ => None,
+            });
+            vec![exprs.collect()]
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn add(types: &mut Types, name: &str, data_type: &DataType) {
+    let number = name.strip_prefix('$').and_then(|number| number.parse().ok());
+    if let Some(number) = number.filter(|_| !data_type.is_null()) {
+        types.entry(number).or_insert_with(|| data_type.clone());
+    }
+}

@@ -1,0 +1,251 @@
+//! The text of one statement, before and after its parameters are bound.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Location, Token};
+
+use super::Value;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::parse;
+
+/// The highest number of a parameter.
+const PARAMETERS_MAX: usize = 65_535;
+
+/// One statement, or a part of one such as the query of a cursor.
+#[derive(Debug, Clone)]
+pub struct StatementText {
+    text: String,
+    /// The number of characters before it in the text that was split.
+    start: usize,
+    /// Each token with its bytes in `text`.
+    tokens: Vec<(Token, Range<usize>)>,
+}
+
+/// A statement in which literals have replaced the parameters.
+#[derive(Debug, Clone)]
+pub struct BoundText {
+    /// The SQL.
+    pub text: String,
+    start: usize,
+    /// The characters of each literal in `text`, and the length of its parameter.
+    literals: Vec<(Range<usize>, usize)>,
+}
+
+impl StatementText {
+    /// Splits a text into its statements.
+    ///
+    /// # Errors
+    /// If a string, a quoted name or a comment is not closed.
+    pub fn split(text: &str) -> Result<Vec<Self>, SqlErrors> {
+        let mut cursor = Cursor { text, location: Location::new(1, 1), bytes: 0, characters: 0 };
+        let statements = parse::split(text)?.into_iter().filter_map(|tokens| {
+            let first = cursor.advance(tokens.first()?.span.start);
+            let start = cursor.characters;
+            let mut offset = |location| cursor.advance(location) - first;
+            let tokens: Vec<_> = tokens
+                .into_iter()
+                .map(|it| (it.token, offset(it.span.start)..offset(it.span.end)))
+                .collect();
+            Some(Self { text: text[first..cursor.bytes].to_owned(), start, tokens })
+        });
+        Ok(statements.collect())
+    }
+
+    /// Returns the text as it was written.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the tokens, without whitespace and comments.
+    pub fn tokens(&self) -> impl Iterator<Item = &Token> {
+        self.tokens.iter().map(|(token, _)| token)
+    }
+
+    /// Returns the keyword at a position among the tokens, or `NoKeyword`.
+    #[must_use]
+    pub fn keyword(&self, index: usize) -> Keyword {
+        match self.tokens.get(index) {
+            Some((Token::Word(word), _)) => word.keyword,
+            _ => Keyword::NoKeyword,
+        }
+    }
+
+    /// Returns whether it is a query, which changes nothing.
+    #[must_use]
+    pub fn is_query(&self) -> bool {
+        matches!(self.keyword(0), Keyword::SELECT | Keyword::WITH | Keyword::VALUES)
+            || self.tokens().next() == Some(&Token::LParen)
+    }
+
+    /// Returns the part that consists of these tokens, unless there are none.
+    #[must_use]
+    pub fn part(&self, tokens: Range<usize>) -> Option<Self> {
+        let tokens = self.tokens.get(tokens)?;
+        let (first, last) = (tokens.first()?.1.start, tokens.last()?.1.end);
+        let moved = |(token, bytes): &(Token, Range<usize>)| {
+            (token.clone(), bytes.start - first..bytes.end - first)
+        };
+        Some(Self {
+            text: self.text[first..last].to_owned(),
+            start: self.start + self.text[..first].chars().count(),
+            tokens: tokens.iter().map(moved).collect(),
+        })
+    }
+
+    /// Returns the highest number of a parameter, or 0.
+    #[must_use]
+    pub fn parameter_count(&self) -> usize {
+        self.tokens().filter_map(parameter_number).max().unwrap_or(0)
+    }
+
+    /// Returns the numbers of the parameters that count rows, as in `LIMIT $1`.
+    pub fn row_counts(&self) -> impl Iterator<Item = usize> {
+        let counts = self.tokens().enumerate().filter(|(index, _)| self.counts_rows(*index));
+        counts.filter_map(|(_, token)| parameter_number(token))
+    }
+
+    fn counts_rows(&self, index: usize) -> bool {
+        let before = index.checked_sub(1).map(|before| self.keyword(before));
+        matches!(before, Some(Keyword::LIMIT | Keyword::OFFSET | Keyword::FIRST | Keyword::NEXT))
+    }
+
+    /// Replaces each parameter with its value.
+    ///
+    /// # Errors
+    /// If a parameter has no value, or its value is invalid.
+    pub fn bind(&self, values: &[Value]) -> Result<BoundText, SqlErrors> {
+        let mut bound = BoundText { text: String::new(), start: self.start, literals: Vec::new() };
+        let (mut copied, mut characters) = (0, 0);
+        for (index, (token, bytes)) in self.tokens.iter().enumerate() {
+            let Some(number) = parameter_number(token) else { continue };
+            let error = |code, message| SqlError::at_location(code, Location::empty(), message);
+            let value = values.get(number - 1).ok_or_else(|| {
+                error(SqlErrorCode::UnknownVariable, format!("parameter ${number} has no value"))
+            })?;
+            let literal = if self.counts_rows(index) { value.row_count() } else { value.literal() };
+            let literal = literal.map_err(|reason| {
+                error(SqlErrorCode::Type, format!("invalid value of parameter ${number}: {reason}"))
+            })?;
+            // The spaces keep the literal from joining the tokens beside it.
+            let (before, literal) = (&self.text[copied..bytes.start], format!(" {literal} "));
+            let start = characters + before.chars().count();
+            characters = start + literal.chars().count();
+            bound.literals.push((start..characters, bytes.len()));
+            bound.text.extend([before, &literal]);
+            copied = bytes.end;
+        }
+        bound.text.push_str(&self.text[copied..]);
+        Ok(bound)
+    }
+}
+
+impl BoundText {
+    /// Returns the variables with which each `${NAME}` in the text stands for itself. Data may
+    /// contain such text.
+    #[must_use]
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        let starts = self.text.match_indices("${").map(|(start, _)| &self.text[start..]);
+        let names = starts.filter_map(parse::variable);
+        names.map(|name| (name.to_owned(), format!("${{{name}}}"))).collect()
+    }
+
+    /// Maps a line and a column to the number of a character in the text that was split, from 1.
+    #[must_use]
+    pub fn position(&self, line: usize, column: usize) -> Option<usize> {
+        let character = character_at(&self.text, line, column)? - 1;
+        let (mut added, mut removed) = (0, 0);
+        for (literal, parameter) in self.literals.iter().take_while(|it| it.0.start <= character) {
+            if literal.contains(&character) {
+                added += character - literal.start;
+            } else {
+                (added, removed) = (added + literal.len(), removed + parameter);
+            }
+        }
+        Some(self.start + character + removed - added + 1)
+    }
+}
+
+/// Returns the number of the character at a line and a column. All three count from 1.
+#[must_use]
+pub fn character_at(text: &str, line: usize, column: usize) -> Option<usize> {
+    let before = text.split_inclusive('\n').take(line.checked_sub(1)?);
+    Some(before.map(|line| line.chars().count()).sum::<usize>() + column.max(1))
+}
+
+fn parameter_number(token: &Token) -> Option<usize> {
+    let Token::Placeholder(name) = token else { return None };
+    name.strip_prefix('$')?.parse().ok().filter(|number| (1..=PARAMETERS_MAX).contains(number))
+}
+
+/// Converts ascending locations to byte offsets in one pass.
+struct Cursor<'a> {
+    text: &'a str,
+    location: Location,
+    bytes: usize,
+    characters: usize,
+}
+
+impl Cursor<'_> {
+    fn advance(&mut self, to: Location) -> usize {
+        while self.location < to
+            && let Some(next) = self.text[self.bytes..].chars().next()
+        {
+            self.location = parse::next_place(self.location, next);
+            self.bytes += next.len_utf8();
+            self.characters += 1;
+        }
+        self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::ValueType;
+    use super::*;
+
+    fn one(text: &str) -> StatementText {
+        StatementText::split(text).unwrap().pop().unwrap()
+    }
+
+    fn int(text: &str) -> Value {
+        Value::Scalar(ValueType::Int, Some(text.to_owned()))
+    }
+
+    #[test]
+    fn statements_keep_their_text() {
+        let text =
+            "-- é;\nSELECT 'ü;' /* ; */ AS \"a;\" ;; BEGIN STATEMENT SET; INSERT x; END; $$;$$";
+        let statements = StatementText::split(text).unwrap();
+        let texts: Vec<_> = statements.iter().map(StatementText::text).collect();
+        let set = "BEGIN STATEMENT SET; INSERT x; END";
+        assert_eq!(texts, ["SELECT 'ü;' /* ; */ AS \"a;\"", set, "$$;$$"]);
+    }
+
+    #[test]
+    fn only_tokens_are_parameters() {
+        let statement = one("SELECT '$3', a$3, -$2 /* $3 */ LIMIT $1");
+        assert_eq!(statement.parameter_count(), 2);
+        let bound = statement.bind(&[int("7"), int("-1")]).unwrap();
+        assert_eq!(bound.text, "SELECT '$3', a$3, - CAST(-1 AS INT)  /* $3 */ LIMIT  7 ");
+        let error = statement.bind(&[int("7")]).unwrap_err().to_string();
+        assert_eq!(error, "parameter $2 has no value");
+    }
+
+    #[test]
+    fn positions_refer_to_the_text_that_was_split() {
+        let text = "SELECT 'é';\nDECLARE c FOR SELECT $1, x,\n $1, y";
+        let query = one(text).part(3..11).unwrap();
+        let bound = query.bind(&[int("12345")]).unwrap();
+        let rest = |line, column| -> String {
+            text.chars().skip(bound.position(line, column).unwrap() - 1).take(2).collect()
+        };
+        let column_of = |line: usize, of| bound.text.lines().nth(line).unwrap().find(of).unwrap();
+        assert_eq!(rest(1, 1), "SE");
+        assert_eq!(rest(1, column_of(0, 'x') + 1), "x,");
+        assert_eq!(rest(2, column_of(1, '5') + 1), "$1");
+        assert_eq!(rest(2, column_of(1, 'y') + 1), "y");
+    }
+}

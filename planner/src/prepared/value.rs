@@ -1,0 +1,197 @@
+//! The values of parameters, and their literals.
+//!
+//! A value reaches the SQL either quoted, or after it has been parsed as a number or a boolean. So
+//! no value can change the structure of its statement.
+
+/// The type of a parameter, or of the elements of an array.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValueType {
+    /// No type is known. The value is a string literal, which its context may convert.
+    Unknown,
+    /// BOOLEAN.
+    Boolean,
+    /// SMALLINT.
+    SmallInt,
+    /// INT.
+    Int,
+    /// BIGINT.
+    BigInt,
+    /// FLOAT.
+    Float,
+    /// DOUBLE.
+    Double,
+    /// DECIMAL, with as many digits as the value has.
+    Decimal,
+    /// STRING.
+    String,
+    /// BYTES, in hexadecimal digits.
+    Bytes,
+    /// DATE.
+    Date,
+    /// TIME.
+    Time,
+    /// TIMESTAMP.
+    Timestamp,
+    /// TIMESTAMP_LTZ.
+    Instant,
+    /// An interval, such as `1 day 2 hours`.
+    Interval,
+}
+
+/// The value of a parameter, as text. `None` is NULL.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Value {
+    /// A single value.
+    Scalar(ValueType, Option<String>),
+    /// An array of one dimension.
+    Array(ValueType, Option<Vec<Option<String>>>),
+}
+
+/// The largest exponent of a decimal. It limits the length of the literal.
+const EXPONENT_MAX: u32 = 100;
+
+impl Value {
+    /// Returns the SQL of the value, or the reason why it is invalid.
+    pub(super) fn literal(&self) -> Result<String, String> {
+        match self {
+            Self::Scalar(kind, text) => kind.literal(text.as_deref()),
+            Self::Array(kind, None) => Ok(format!("CAST(NULL AS ARRAY<{}>)", kind.name())),
+            Self::Array(kind, Some(elements)) if elements.is_empty() => {
+                Ok(format!("CAST(ARRAY[] AS ARRAY<{}>)", kind.name()))
+            }
+            Self::Array(kind, Some(elements)) => {
+                let elements = elements.iter().map(|it| kind.literal(it.as_deref()));
+                Ok(format!("ARRAY[{}]", elements.collect::<Result<Vec<_>, _>>()?.join(", ")))
+            }
+        }
+    }
+
+    /// Returns the SQL of the value after LIMIT or OFFSET, where a stream takes no expression.
+    pub(super) fn row_count(&self) -> Result<String, String> {
+        let Self::Scalar(_, Some(text)) = self else { return self.literal() };
+        let count = text.trim().parse::<u64>();
+        count.map(|count| count.to_string()).map_err(|_| "expected a number of rows".to_owned())
+    }
+}
+
+impl ValueType {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Boolean => "BOOLEAN",
+            Self::SmallInt => "SMALLINT",
+            Self::Int => "INT",
+            Self::BigInt => "BIGINT",
+            Self::Float => "FLOAT",
+            Self::Double => "DOUBLE",
+            Self::Decimal => "DECIMAL",
+            Self::Unknown | Self::String => "STRING",
+            Self::Bytes => "BYTES",
+            Self::Date => "DATE",
+            Self::Time => "TIME",
+            Self::Timestamp => "TIMESTAMP",
+            Self::Instant => "TIMESTAMP_LTZ",
+            Self::Interval => "INTERVAL",
+        }
+    }
+
+    fn literal(self, text: Option<&str>) -> Result<String, String> {
+        let name = self.name();
+        let Some(text) = text else {
+            return Ok(match self {
+                Self::Unknown => "NULL".to_owned(),
+                // CAST does not take this type.
+                Self::Interval => "CASE WHEN FALSE THEN INTERVAL '0 days' END".to_owned(),
+                _ => format!("CAST(NULL AS {name})"),
+            });
+        };
+        let literal = match self {
+            Self::Unknown | Self::String => Some(quoted(text)),
+            Self::Boolean => boolean(text.trim()).map(|value| value.to_string()),
+            Self::SmallInt | Self::Int | Self::BigInt => {
+                text.trim().parse::<i64>().ok().map(|value| format!("CAST({value} AS {name})"))
+            }
+            Self::Float | Self::Double => {
+                let is_number = text.trim().parse::<f64>().is_ok();
+                is_number.then(|| format!("CAST({} AS {name})", quoted(text.trim())))
+            }
+            Self::Decimal => decimal(text.trim()),
+            Self::Bytes => {
+                let is_hex = text.bytes().all(|digit| digit.is_ascii_hexdigit());
+                (is_hex && text.len().is_multiple_of(2)).then(|| format!("X'{text}'"))
+            }
+            Self::Date | Self::Time | Self::Timestamp | Self::Instant | Self::Interval => {
+                Some(format!("{name} {}", quoted(text)))
+            }
+        };
+        literal.ok_or_else(|| format!("expected a {name}"))
+    }
+}
+
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "t" | "true" | "y" | "yes" | "on" | "1" => Some(true),
+        "f" | "false" | "n" | "no" | "off" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// Returns a cast to the narrowest DECIMAL that holds a number. Without the cast, `5` would be an
+/// INT and `5e0` a DOUBLE.
+fn decimal(text: &str) -> Option<String> {
+    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let exponent = exponent.parse::<i32>().ok().filter(|it| it.unsigned_abs() <= EXPONENT_MAX)?;
+    let sign = if number.starts_with('-') { "-" } else { "" };
+    let number = number.strip_prefix(['-', '+']).unwrap_or(number);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = [whole, fraction].concat();
+    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+        return None;
+    }
+    let scale = fraction.len() as i64 - i64::from(exponent);
+    let (zeros, scale) = ((-scale).max(0) as usize, scale.max(0) as usize);
+    let digits = digits + &"0".repeat(zeros);
+    let digits = digits.trim_start_matches('0');
+    let precision = digits.len().max(scale).max(1);
+    let digits = "0".repeat((scale + 1).saturating_sub(digits.len())) + digits;
+    let (whole, fraction) = digits.split_at(digits.len() - scale);
+    let point = if scale == 0 { "" } else { "." };
+    Some(format!("CAST('{sign}{whole}{point}{fraction}' AS DECIMAL({precision}, {scale}))"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decimal_keeps_all_its_digits() {
+        for (text, number, digits) in [
+            ("5", "5", "1, 0"),
+            ("-001.50", "-1.50", "3, 2"),
+            ("0", "0", "1, 0"),
+            (".005", "0.005", "3, 3"),
+            ("1.5E+3", "1500", "4, 0"),
+            ("15e-4", "0.0015", "4, 4"),
+        ] {
+            assert_eq!(decimal(text).unwrap(), format!("CAST('{number}' AS DECIMAL({digits}))"));
+        }
+        for text in ["", "NaN", "1e", "--1", "1.2.3", "1e999999"] {
+            assert_eq!(decimal(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn sql_in_a_value_is_quoted_or_refused() {
+        use ValueType::*;
+        let text = Some("1') OR ('1");
+        for kind in [Boolean, SmallInt, Int, BigInt, Float, Double, Decimal, Bytes] {
+            assert_eq!(kind.literal(text).unwrap_err(), format!("expected a {}", kind.name()));
+        }
+        for kind in [Unknown, String, Date, Time, Timestamp, Instant, Interval] {
+            assert!(kind.literal(text).unwrap().ends_with("'1'') OR (''1'"));
+        }
+    }
+}
