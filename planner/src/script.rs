@@ -59,6 +59,11 @@ pub enum Step {
         /// The new number of subtasks per stage.
         parallelism: usize,
     },
+    /// STOP JOB, which cancels a job and waits until it has stopped.
+    StopJob {
+        /// The job, as in SHOW JOBS.
+        name: String,
+    },
     /// A statement about secrets, which the master stores.
     Secret(SecretCommand),
     /// EXPLAIN ANALYZE JOB, for which the master shows the job's metrics.

@@ -44,6 +44,8 @@ pub enum Statement {
         /// The new number of subtasks per stage.
         parallelism: usize,
     },
+    /// STOP JOB, with the job's name or id.
+    StopJob(String),
     /// DESCRIBE.
     Describe(Ident),
     /// EXPLAIN of a query or INSERTs.

@@ -190,4 +190,15 @@ impl StatementParser<'_> {
         let message = format!("parallelism must be between 1 and {PARALLELISM_MAX}, not {digits}");
         Err(SqlError::at(SqlErrorCode::InvalidStatement, token.span, message))
     }
+
+    /// Parses what follows the word STOP.
+    pub(super) fn parse_stop_job(&mut self) -> Result<Statement, SqlError> {
+        self.expect("JOB")?;
+        let name = self.parse_job_name()?;
+        if self.next_is("WITH") {
+            let help = "the job keeps its last checkpoint; `rainstorm savepoint` takes a savepoint";
+            return Err(self.refusal("STOP JOB … WITH", help));
+        }
+        Ok(Statement::StopJob(name))
+    }
 }

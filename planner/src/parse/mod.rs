@@ -145,7 +145,7 @@ const UNSUPPORTED: &[&str] = &[
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &[&str] = &[
     "ALTER", "BEGIN", "COPY", "CREATE", "DESCRIBE", "DROP", "EXECUTE", "EXPLAIN", "INSERT",
-    "RESET", "SELECT", "SET", "SHOW", "TRUNCATE", "VALUES", "WITH",
+    "RESET", "SELECT", "SET", "SHOW", "STOP", "TRUNCATE", "VALUES", "WITH",
 ];
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
@@ -201,6 +201,7 @@ impl StatementParser<'_> {
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
+            "STOP" => self.parse_stop_job(),
             "TRUNCATE" => self.parse_truncate(),
             "COPY" => self.parse_copy(),
             "SET" => self.parse_set(),

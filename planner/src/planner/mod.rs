@@ -194,19 +194,14 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
             Statement::Set { .. } | Statement::Reset(_) => self.set(&parsed.statement),
-            Statement::Show(what @ (Show::Jobs | Show::Members)) => {
-                self.flush()?;
-                self.check_reached(parsed.span)?;
-                let jobs = *what == Show::Jobs;
-                self.push(if jobs { Step::ShowJobs } else { Step::ShowMembers });
-                Ok(())
-            }
+            Statement::Show(Show::Jobs) => self.after_inserts(Step::ShowJobs, parsed.span),
+            Statement::Show(Show::Members) => self.after_inserts(Step::ShowMembers, parsed.span),
             Statement::AlterJob { name, parallelism } => {
-                self.flush()?;
-                self.check_reached(parsed.span)?;
                 let (name, parallelism) = (name.clone(), *parallelism);
-                self.push(Step::AlterJob { name, parallelism });
-                Ok(())
+                self.after_inserts(Step::AlterJob { name, parallelism }, parsed.span)
+            }
+            Statement::StopJob(name) => {
+                self.after_inserts(Step::StopJob { name: name.clone() }, parsed.span)
             }
             Statement::Secret(command) => {
                 self.flush()?;
@@ -238,6 +233,14 @@ impl<'a> ScriptPlanner<'a> {
                 Ok(())
             }
         }
+    }
+
+    /// Adds a step that waits for all earlier INSERTs.
+    fn after_inserts(&mut self, step: Step, span: Span) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.check_reached(span)?;
+        self.push(step);
+        Ok(())
     }
 
     fn push(&mut self, step: Step) {

@@ -8,7 +8,7 @@ use futures::Stream;
 use object_store::path::Path;
 use prost::Message as _;
 use rainstorm_engine::storage::s3;
-use rainstorm_jobs::{CheckpointStore, JobState, Message, WorkerId};
+use rainstorm_jobs::{CheckpointStore, WorkerId};
 use rainstorm_membership::{Member, Role};
 use rainstorm_proto::client::client_server::Client as ClientService;
 use rainstorm_proto::client::{
@@ -23,6 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{Current, leader};
+use crate::script::stop::NotStopped;
 
 /// The capacity of the queue of events for a client.
 const QUEUED_EVENTS: usize = 16;
@@ -104,28 +105,13 @@ impl ClientService for ClientApi {
         request: Request<CancelJobRequest>,
     ) -> Result<Response<CancelJobReply>, Status> {
         let CancelJobRequest { job_id } = request.into_inner();
-        let cancelled = leader(&self.0)?.scripts.cancel_suspended(&job_id).await;
-        if cancelled.map_err(|error| Status::unavailable(error.to_string()))? {
-            return Ok(Response::new(CancelJobReply {}));
+        let scripts = Arc::clone(&leader(&self.0)?.scripts);
+        match scripts.stop_job(&job_id).await {
+            Ok(()) => Ok(Response::new(CancelJobReply {})),
+            Err(NotStopped::Unknown(message)) => Err(Status::not_found(message)),
+            Err(NotStopped::Ended(message)) => Err(Status::failed_precondition(message)),
+            Err(NotStopped::Failed(error)) => Err(Status::unavailable(error.to_string())),
         }
-        let job = leader(&self.0)?.coordinator.jobs.find_by_name(&job_id);
-        let job = job.ok_or_else(|| no_job(&job_id))?;
-        if job.state().is_end() {
-            let verb = if job.state() == JobState::Cancelled { "was" } else { "has" };
-            let text = format!("job {job_id} {verb} {} already", job.state().name());
-            return Err(Status::failed_precondition(text));
-        }
-        let mut running = leader(&self.0)?.coordinator.jobs.running_inserts(&job_id);
-        if running.is_empty() {
-            running.push(job);
-        }
-        for job in &running {
-            job.send(Message::Cancel);
-        }
-        for job in &running {
-            job.ended().await;
-        }
-        Ok(Response::new(CancelJobReply {}))
     }
 
     async fn savepoint(

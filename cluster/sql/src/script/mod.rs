@@ -2,7 +2,7 @@
 //!
 //! - [`plan`], [`admission`]: everything that can refuse a script before it starts
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
-//! - [`follow`]: reports on a running job to the client
+//! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
 //! - [`tables`], [`copy`]: the steps that the master runs on files
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
@@ -16,6 +16,7 @@ mod location;
 mod plan;
 pub(crate) mod resume;
 mod start;
+pub(crate) mod stop;
 mod tables;
 
 use std::collections::BTreeMap;
@@ -33,11 +34,10 @@ use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_jobs::record::{Definitions, DesiredState, Submission};
-use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, Message, RestorePoint};
+use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
-use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
 use rainstorm_planner::statement::SecretCommand;
@@ -47,6 +47,7 @@ use tokio::sync::mpsc;
 
 use self::background::with_background;
 use self::location::Location;
+use self::stop::CancelledWithScript;
 use crate::batch::{BatchQueries, BatchStep};
 use crate::events::{Events, Stop, rows_started, send, show};
 use crate::job_names;
@@ -335,6 +336,8 @@ impl ScriptRun {
                 | Step::AlterJob { .. }
                 | Step::Copy(_)
                 | Step::Created(_) => false,
+                // The earlier leader has stopped it, and its name may be in use again.
+                Step::StopJob { .. } => self.is_resumed,
                 Step::Maintain(_, it) => matches!(it, Maintenance::ShowPartitions(_)),
                 // The earlier leader has applied it, and the secret may have changed since.
                 Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
@@ -374,6 +377,10 @@ impl ScriptRun {
             Step::AlterJob { name, parallelism } => {
                 let message = self.scripts.rescaler.rescale(&name, parallelism).await?;
                 send(events, Event::Message(message)).await
+            }
+            Step::StopJob { name } => {
+                self.scripts.stop_job(&name).await.map_err(Error::from)?;
+                send(events, Event::Message(format!("job {name} stopped"))).await
             }
             Step::Secret(command) => {
                 secrets::execute(&self.scripts.node.connectors.storage, command, events).await
@@ -481,13 +488,4 @@ struct StartedJob {
     job: CancelledWithScript,
     /// The rows for the client.
     results: mpsc::Receiver<Bytes>,
-}
-
-/// Cancels the job when its script stops for any reason. Has no effect once the job has ended.
-struct CancelledWithScript(Arc<Job>);
-
-impl Drop for CancelledWithScript {
-    fn drop(&mut self) {
-        self.0.send(Message::Cancel);
-    }
 }
