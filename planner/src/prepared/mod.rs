@@ -15,5 +15,5 @@
 mod text;
 mod value;
 
-pub use self::text::{BoundText, StatementText, character_at};
+pub use self::text::{BoundText, StatementText, character_at, literal_variables};
 pub use self::value::{Value, ValueType};

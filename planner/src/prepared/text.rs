@@ -143,15 +143,6 @@ impl StatementText {
 }
 
 impl BoundText {
-    /// Returns the variables with which each `${NAME}` in the text stands for itself. Data may
-    /// contain such text.
-    #[must_use]
-    pub fn variables(&self) -> BTreeMap<String, String> {
-        let starts = self.text.match_indices("${").map(|(start, _)| &self.text[start..]);
-        let names = starts.filter_map(parse::variable);
-        names.map(|name| (name.to_owned(), format!("${{{name}}}"))).collect()
-    }
-
     /// Maps a line and a column to the number of a character in the text that was split, from 1.
     #[must_use]
     pub fn position(&self, line: usize, column: usize) -> Option<usize> {
@@ -166,6 +157,14 @@ impl BoundText {
         }
         Some(self.start + character + removed - added + 1)
     }
+}
+
+/// Returns the variables with which each `${NAME}` in a text stands for itself. Data may contain
+/// such text.
+#[must_use]
+pub fn literal_variables(text: &str) -> BTreeMap<String, String> {
+    let names = text.match_indices("${").filter_map(|(start, _)| parse::variable(&text[start..]));
+    names.map(|name| (name.to_owned(), format!("${{{name}}}"))).collect()
 }
 
 /// Returns the number of the character at a line and a column. All three count from 1.

@@ -320,6 +320,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Created(created) => created.message.clone(),
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
+        Step::StopJob { .. } => "stop job".to_owned(),
     };
     assert_eq!(steps.iter().map(describe).collect::<Vec<_>>(), expected);
 }
