@@ -165,6 +165,16 @@ pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection,
     Ok(with_deadlines(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
 }
 
+/// Returns a connection for query results. Its window is much larger than that of a stream, so the
+/// results that are not being read do not stall the others.
+///
+/// # Errors
+/// If the address is invalid.
+pub fn result_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
+    let endpoint = endpoint(address, caller)?.initial_stream_window_size(1 << 20);
+    Ok(with_deadlines(endpoint.initial_connection_window_size(1 << 30).connect_lazy()))
+}
+
 /// Fragments of the errors that rustls and h2 report when the cluster keys of two sides differ,
 /// each with its explanation.
 const KEY_MISMATCHES: [(&str, &str); 3] = [

@@ -80,6 +80,8 @@ impl Config {
 pub struct ClientAccess {
     /// The local accounts that need no credentials.
     pub local: LocalAccess,
+    /// The loopback address at which a master serves the PostgreSQL protocol.
+    pub postgres: Option<SocketAddr>,
 }
 
 impl ClientAccess {
@@ -87,6 +89,12 @@ impl ClientAccess {
     #[must_use]
     pub fn new(local: LocalAccess) -> Self {
         Self { local, ..Self::default() }
+    }
+
+    /// Sets the address for the PostgreSQL protocol.
+    #[must_use]
+    pub fn with_postgres(self, postgres: Option<SocketAddr>) -> Self {
+        Self { postgres, ..self }
     }
 }
 

@@ -8,7 +8,7 @@ use rainstorm_engine::graph::ChangelogMode;
 use rainstorm_engine::{Error, JobId};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::encode_streams;
-use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::error::{SqlError, SqlErrorCode, SqlErrors};
 use rainstorm_planner::script::QueryOutput;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
@@ -16,6 +16,8 @@ use rainstorm_proto::client::{
 };
 use tokio::sync::mpsc;
 use tonic::Status;
+
+use crate::sql_state;
 
 /// The sender of a client's events.
 pub(crate) type Events = mpsc::Sender<Result<ExecuteEvent, Status>>;
@@ -31,8 +33,7 @@ pub(crate) enum Stop {
 
 impl From<Failure> for Stop {
     fn from(failure: Failure) -> Self {
-        let Failure { message, causes, .. } = failure;
-        Self::Failed(Failed { sql_errors: Vec::new(), message, causes })
+        Self::Failed(failed_at_run_time(failure))
     }
 }
 
@@ -44,10 +45,29 @@ impl From<Error> for Stop {
 
 impl From<SqlErrors> for Stop {
     fn from(errors: SqlErrors) -> Self {
-        let message = errors.to_string();
-        let sql_errors = errors.0.into_iter().map(to_wire).collect();
-        Self::Failed(Failed { sql_errors, message, causes: Vec::new() })
+        Self::Failed(failed_in_text(errors))
     }
+}
+
+pub(crate) fn failed_at_run_time(Failure { message, causes, kind }: Failure) -> Failed {
+    Failed { message, causes, sql_state: sql_state::of_kind(kind).to_owned(), ..Failed::default() }
+}
+
+pub(crate) fn failed_in_text(errors: SqlErrors) -> Failed {
+    let message = errors.to_string();
+    let code = errors.0.first().map_or(SqlErrorCode::Internal, |error| error.code);
+    let sql_errors = errors.0.into_iter().map(to_wire).collect();
+    Failed {
+        sql_errors,
+        message,
+        causes: Vec::new(),
+        sql_state: sql_state::of_code(code).to_owned(),
+    }
+}
+
+/// Returns the failure of a statement that was cancelled or has timed out.
+pub(crate) fn cancelled(message: String) -> Failed {
+    Failed { message, sql_state: sql_state::QUERY_CANCELED.to_owned(), ..Failed::default() }
 }
 
 /// Sends an event to the client.
@@ -81,6 +101,14 @@ pub(crate) fn rows_started(
     query: Option<&QueryOutput>,
     bounded: bool,
 ) -> Result<Event, Stop> {
+    announcement(schema, query, bounded).map(Event::RowsStarted)
+}
+
+pub(crate) fn announcement(
+    schema: &Schema,
+    query: Option<&QueryOutput>,
+    bounded: bool,
+) -> Result<RowsStarted, Stop> {
     let mut started = RowsStarted {
         schema: encode_schema(schema)?,
         visible: schema.fields().len() as u32,
@@ -107,10 +135,10 @@ pub(crate) fn rows_started(
         started.reads_pipe = query.reads_pipe;
         started.limit = query.limit.map(|limit| limit as u64);
     }
-    Ok(Event::RowsStarted(started))
+    Ok(started)
 }
 
-fn encode_schema(schema: &Schema) -> Result<Bytes, Stop> {
+pub(crate) fn encode_schema(schema: &Schema) -> Result<Bytes, Error> {
     let bytes = StreamWriter::try_new(Vec::new(), schema).and_then(StreamWriter::into_inner);
     Ok(bytes.map_err(|error| Error::compute("encode a schema", error))?.into())
 }

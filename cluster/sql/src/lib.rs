@@ -1,7 +1,10 @@
-//! The SQL service of the leading master: plans scripts and runs their steps.
+//! The SQL service. The leading master plans scripts and runs their steps, and any master serves
+//! PostgreSQL clients.
 //!
 //! Each module depends only on those listed after it:
 //!
+//! - `postgres`: the PostgreSQL protocol
+//! - `service`: sessions that return final answers, by calling the leader
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
@@ -13,6 +16,7 @@
 //! - `statements`: limits, lists and cancels planning and batch queries
 //! - `job_names`: the names and ids of jobs
 //! - `events`: what a client is sent while its script runs
+//! - `sql_state`: the SQLSTATE codes of errors
 
 mod batch;
 mod compat;
@@ -23,16 +27,24 @@ mod job_names;
 mod master;
 mod planning;
 mod planning_threads;
+mod postgres;
 mod rescale;
 mod script;
 mod secrets;
+mod service;
 mod session;
 pub mod show;
+mod sql_state;
 mod statements;
 #[cfg(test)]
 mod testing;
 
-pub use self::grpc::{Current, alignment_service, client_service, session_service, worker_service};
+pub use self::grpc::{
+    Current, alignment_service, client_service, session_service, statement_service, worker_service,
+};
 pub use self::inference::FileInference;
 pub use self::master::Master;
+pub use self::postgres::PostgresServer;
+pub use self::service::dropped_rows::dropped_row_notes;
+pub use self::service::fold::Fold;
 pub use self::session::catalog::read_catalog;

@@ -71,7 +71,7 @@ pub(crate) async fn plan(
     tokio::select! {
         biased;
         planned = planned => Ok(planned??),
-        Some(timeout) = expiry(current, clock) => Err(timed_out(timeout).into()),
+        Some(timeout) = expiry(current, clock) => Err(timed_out(timeout)),
     }
 }
 

@@ -11,6 +11,9 @@ use rainstorm_proto::client::execute_event::Event;
 
 use crate::events::{Events, Stop, send, show};
 
+/// The column of SHOW SECRETS.
+pub(crate) const NAME_COLUMN: &str = "name";
+
 pub(crate) async fn execute(
     storage: &Storage,
     command: SecretCommand,
@@ -28,7 +31,7 @@ pub(crate) async fn execute(
         },
         SecretCommand::Show => {
             let names: ArrayRef = Arc::new(StringArray::from(secrets.names().await?));
-            let rows = RecordBatch::try_from_iter([("name", names)])
+            let rows = RecordBatch::try_from_iter([(NAME_COLUMN, names)])
                 .map_err(|error| Error::compute("list the secrets", error))?;
             return show(events, rows.schema(), vec![rows]).await;
         }

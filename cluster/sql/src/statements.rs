@@ -15,7 +15,7 @@ use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_proto::master::Progress;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::events::{Events, Stop};
+use crate::events::{Events, Stop, cancelled};
 use crate::job_names;
 
 /// How many SELECT statements may run at the same time.
@@ -91,7 +91,7 @@ impl Statements {
         let Some(timeout) = timeout else { return work.await };
         tokio::select! {
             biased;
-            () = self.clock.sleep(timeout) => Err(timed_out(timeout).into()),
+            () = self.clock.sleep(timeout) => Err(timed_out(timeout)),
             result = work => result,
         }
     }
@@ -197,11 +197,11 @@ impl Drop for Entry<'_> {
 }
 
 /// Returns the error of a statement that exceeded its timeout.
-pub(crate) fn timed_out(timeout: Duration) -> Error {
-    Error::Invalid(format!(
+pub(crate) fn timed_out(timeout: Duration) -> Stop {
+    Stop::Failed(cancelled(format!(
         "the statement was cancelled: it ran longer than its statement-timeout of {timeout:?}; \
          raise the limit with SET 'statement-timeout', or set it to 0 for none"
-    ))
+    )))
 }
 
 #[cfg(test)]

@@ -83,6 +83,7 @@ const SETTINGS: &[Setting] = &[
     },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
+    Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: &["master", "local"] },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting {
         name: "statement-timeout",

@@ -15,10 +15,10 @@ use rainstorm_proto::client::{
     CancelJobRequest, ExecuteEvent, ExecuteRequest, Failed, Job, JobStarted, ListJobsRequest,
     Progress, RowsStarted,
 };
+use rainstorm_sql::dropped_row_notes;
 use tonic::{Status, Streaming};
 
 use super::connect::ClusterClient;
-use super::dropped_rows::dropped_row_notes;
 use super::error::{CliError, describe_failure};
 use super::interrupt::Interrupt;
 use super::output::{Destination, Expanded, Format, RowWriter};

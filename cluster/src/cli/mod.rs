@@ -22,7 +22,6 @@ mod command;
 mod config;
 mod connect;
 mod context;
-mod dropped_rows;
 mod error;
 mod execute;
 mod input_buffer;

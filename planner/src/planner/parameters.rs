@@ -42,7 +42,7 @@ fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Ty
             }
         }
         Statement::Explain(inner) | Statement::Analyze(inner) => {
-            of_statement(context, inner, types)
+            of_statement(context, inner, types);
         }
         _ => {}
     }

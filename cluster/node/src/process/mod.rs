@@ -14,6 +14,7 @@ mod server;
 mod storage;
 mod worker_role;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_sdfs as fs;
 use rainstorm_sdfs::{Chunks, Sdfs};
-use rainstorm_sql::Master;
+use rainstorm_sql::{Master, PostgresServer};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -35,7 +36,7 @@ use uuid::Uuid;
 use self::logging::Logging;
 use self::master_role::MasterRole;
 use self::seeds::contact_seeds;
-use self::server::{Listeners, serve};
+use self::server::{Listeners, bind_postgres, serve};
 pub use self::storage::found_cluster;
 use self::storage::{leave_raft_group, open_files, open_raft_log, remove_former_ids, store};
 use self::worker_role::WorkerRole;
@@ -57,6 +58,7 @@ pub struct Node {
     gossiping: JoinHandle<()>,
     stop: CancellationToken,
     serving: JoinHandle<()>,
+    postgres: Option<PostgresServer>,
     /// Contacts the seeds that are not members.
     seed_task: Option<AbortOnDropHandle<()>>,
     files: Option<Sdfs>,
@@ -82,6 +84,21 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
+        let listener = bind_postgres(access).await?;
+        let mut node = Box::pin(Self::start_roles(config, access)).await?;
+        let Context { leader, clock, .. } = node.context.clone();
+        let start = |listener| PostgresServer::start(listener, access.local, leader, clock);
+        match listener.map(start).transpose() {
+            Ok(postgres) => node.postgres = postgres,
+            Err(error) => {
+                node.stop().await;
+                return Err(error.into());
+            }
+        }
+        Ok(node)
+    }
+
+    async fn start_roles(config: Config, access: ClientAccess) -> Result<Self, StartError> {
         register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
@@ -139,6 +156,7 @@ impl Node {
             gossip,
             stop,
             serving,
+            postgres: None,
             seed_task: None,
             files,
             chunks,
@@ -197,6 +215,12 @@ impl Node {
         &self.context.address
     }
 
+    /// Returns the address at which the node serves the PostgreSQL protocol, if it does.
+    #[must_use]
+    pub fn postgres_address(&self) -> Option<SocketAddr> {
+        self.postgres.as_ref().map(PostgresServer::address)
+    }
+
     /// Returns the node's name.
     #[must_use]
     pub fn name(&self) -> &str {
@@ -247,7 +271,7 @@ impl Node {
     /// Stops the jobs that this node leads, leaves the cluster, stops its tasks and releases the
     /// data directory.
     pub async fn stop(self) {
-        drop(self.seed_task);
+        drop((self.seed_task, self.postgres));
         if let Some(master_role) = self.master_role {
             master_role.stop(&self.context).await;
         }

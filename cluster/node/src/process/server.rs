@@ -12,7 +12,9 @@ use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
-use rainstorm_sql::{alignment_service, client_service, session_service, worker_service};
+use rainstorm_sql::{
+    alignment_service, client_service, session_service, statement_service, worker_service,
+};
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinHandle;
@@ -68,6 +70,19 @@ impl Listeners {
         let address = self.services.local_addr().map_err(|error| failed(config.listen, error))?;
         Ok(config.advertise.clone().unwrap_or_else(|| address.to_string()))
     }
+}
+
+/// Binds the listener for the PostgreSQL protocol, if there is to be one.
+pub(super) async fn bind_postgres(access: ClientAccess) -> Result<Option<TcpListener>, Error> {
+    let Some(at) = access.postgres else { return Ok(None) };
+    if !at.ip().is_loopback() {
+        return Err(Error::Invalid(format!(
+            "refusing to serve the PostgreSQL protocol on {at}: it has no TLS and no passwords, so \
+             only loopback addresses such as 127.0.0.1:{} are allowed",
+            at.port()
+        )));
+    }
+    TcpListener::bind(at).await.map(Some).map_err(|error| failed(at, error))
 }
 
 fn failed(listen: SocketAddr, error: std::io::Error) -> Error {
@@ -127,6 +142,7 @@ pub(super) fn serve(
         .add_optional_service(masters)
         .add_optional_service(parts.current.clone().map(client_service))
         .add_optional_service(parts.current.clone().map(session_service))
+        .add_optional_service(parts.current.clone().map(statement_service))
         .add_optional_service(parts.current.clone().map(worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))

@@ -2,6 +2,7 @@
 
 mod client;
 mod sessions;
+mod statements;
 
 use std::sync::Arc;
 
@@ -11,11 +12,13 @@ use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
+use rainstorm_proto::session::statements_server::StatementsServer;
 use tokio::sync::watch;
 use tonic::Status;
 
 use self::client::ClientApi;
 use self::sessions::SessionApi;
+use self::statements::StatementApi;
 use crate::master::Master;
 
 /// A receiver of a node's master, which is `None` unless the node is the leader.
@@ -31,6 +34,13 @@ pub fn client_service(current: Current) -> ClientServer<ClientApi> {
 /// Returns the service for the sessions of clients.
 pub fn session_service(current: Current) -> SessionsServer<SessionApi> {
     SessionsServer::new(SessionApi(current))
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Returns the service that describes statements.
+pub fn statement_service(current: Current) -> StatementsServer<StatementApi> {
+    StatementsServer::new(StatementApi(current))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

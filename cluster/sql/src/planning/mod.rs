@@ -6,15 +6,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::datatypes::DataType;
 use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
-use rainstorm_engine::ErrorKind;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
+use rainstorm_engine::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
@@ -26,6 +27,8 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 
 use crate::events::Stop;
 use crate::inference::FileInference;
@@ -175,10 +178,26 @@ impl ScriptPlanner {
         }
         let shared = self.catalog.snapshot().await?;
         let own = self.sessions.begin(&request.session)?;
-        let SessionState { temporary, settings } = (*own).clone();
-        let session = Session { catalog: shared.catalog.clone(), temporary, settings };
-        let planned = self.plan_or_restore(session, request, None).await?;
+        let planned = self.plan_or_restore(session_of(&shared, &own), request, None).await?;
         Ok(Planned { base: Some((shared, own)), ..planned })
+    }
+
+    /// Infers the types of the parameters of a session's statement.
+    pub(crate) async fn parameter_types(
+        &self,
+        request: &ExecuteRequest,
+    ) -> Result<BTreeMap<usize, DataType>, Error> {
+        let own = self.sessions.get(&request.session).unwrap_or_default();
+        let session = session_of(&*self.catalog.snapshot().await?, &own);
+        let (planner, script) = (self.planner.clone(), script_of(request));
+        let inference = FileInference::new(self.storage.clone(), InferredTables::default());
+        let (runtime, stopped) = (Handle::current(), CancellationToken::new());
+        let _stop = stopped.clone().drop_guard();
+        planning_threads::on_thread(move || {
+            let _scope = inference.enter(runtime, stopped);
+            planner.parameter_types(session, &script)
+        })
+        .await
     }
 
     /// Plans a script that has no session. It reads the catalog, but needs none if it is
@@ -297,6 +316,11 @@ fn reset_restored<'a>(
             let _ = session.settings.reset(key);
         }
     }
+}
+
+fn session_of(shared: &Snapshot, own: &SessionState) -> Session {
+    let SessionState { temporary, settings } = own.clone();
+    Session { catalog: shared.catalog.clone(), temporary, settings }
 }
 
 fn script_of(request: &ExecuteRequest) -> Script {

@@ -1,6 +1,7 @@
 //! Runs scripts. A script is planned as a whole and then run step by step.
 //!
 //! - [`plan`], [`admission`]: everything that can refuse a script before it starts
+//! - [`describe`]: plans a statement without running it
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
 //! - [`tables`], [`copy`]: the steps that the master runs on files
@@ -11,6 +12,7 @@ pub(crate) mod admission;
 pub(crate) mod background;
 pub(crate) mod conclusion;
 mod copy;
+mod describe;
 mod follow;
 mod location;
 mod plan;
@@ -42,14 +44,14 @@ use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, RowsFinished};
+use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
 use tokio::sync::mpsc;
 
 use self::background::with_background;
 use self::location::Location;
 use self::stop::CancelledWithScript;
 use crate::batch::{BatchQueries, BatchStep};
-use crate::events::{Events, Stop, rows_started, send, show};
+use crate::events::{Events, Stop, cancelled, rows_started, send, show};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
@@ -93,8 +95,7 @@ impl Scripts {
             Ok(()) => Event::Finished(Finished {}),
             Err(Stop::Failed(failed)) => Event::Failed(failed),
             Err(Stop::Cancelled(job)) => {
-                let message = format!("job {job} was cancelled");
-                Event::Failed(Failed { message, ..Failed::default() })
+                Event::Failed(cancelled(format!("job {job} was cancelled")))
             }
             Err(Stop::Disconnected) => return,
         };

@@ -22,6 +22,8 @@ use super::ScriptRun;
 use crate::events::{Events, Stop, send, show};
 use crate::statements::{LISTING_DELAY, Listing};
 
+/// The column of SHOW PARTITIONS.
+pub(super) const PARTITION_COLUMN: &str = "partition name";
 /// How many hexadecimal digits the id of a run has.
 const RUN_ID_DIGITS: usize = 12;
 
@@ -108,7 +110,7 @@ impl ScriptRun {
             Outcome::Done(message) => send(events, report(message)).await,
             Outcome::Partitions(names) => {
                 let names: ArrayRef = Arc::new(StringViewArray::from_iter_values(names));
-                let rows = RecordBatch::try_from_iter([("partition name", names)])
+                let rows = RecordBatch::try_from_iter([(PARTITION_COLUMN, names)])
                     .map_err(|error| Error::compute("list partitions", error))?;
                 show(events, rows.schema(), vec![rows]).await
             }

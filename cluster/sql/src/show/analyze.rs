@@ -13,6 +13,9 @@ use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
 use crate::events::{Events, Stop, show};
 
+/// The column that has the lines of a plan.
+pub(crate) const PLAN_COLUMN: &str = "plan";
+
 /// Shows the graph of a job's last attempt, with its metrics so far.
 pub(crate) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
     let unplaced = || Error::Invalid(format!("no task of job {} has run", job.id));
@@ -46,7 +49,7 @@ fn note(operator: &OperatorMeasures) -> String {
 
 pub(crate) async fn show_plan(kind: &str, text: &str, events: &Events) -> Result<(), Stop> {
     let lines = StringViewArray::from_iter_values(format!("== {kind} ==\n{text}").lines());
-    let rows = RecordBatch::try_from_iter([("plan", Arc::new(lines) as ArrayRef)]);
+    let rows = RecordBatch::try_from_iter([(PLAN_COLUMN, Arc::new(lines) as ArrayRef)]);
     let rows = rows.map_err(|error| Error::compute("show a plan", error))?;
     show(events, rows.schema(), vec![rows]).await
 }

@@ -214,6 +214,9 @@ pub(crate) struct Master {
     /// Address to listen on; port 0 picks a free port. Non-loopback addresses require a cluster key
     #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:4600")]
     pub(crate) listen: SocketAddr,
+    /// Also serve the PostgreSQL protocol at this loopback address; port 0 picks a free port
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) pg_listen: Option<SocketAddr>,
     /// Address at which other nodes reach this node (default: the --listen address)
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise: Option<String>,
@@ -282,6 +285,7 @@ const LOCAL_EXAMPLES: &str = "\
 Examples:
   rainstorm local --workers 2
   rainstorm local --masters 3 --workers 3
+  rainstorm local --pg-listen 127.0.0.1:5432
   rainstorm local --workers 4 --slots 1 --listen 127.0.0.1:4600
 
 Standard output starts with a line `master ADDR:PORT` for each master. Ctrl-C stops all processes.";
@@ -304,6 +308,9 @@ pub(crate) struct Local {
     /// require a cluster key
     #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
+    /// Also serve the PostgreSQL protocol at this loopback address; port 0 picks a free port
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) pg_listen: Option<SocketAddr>,
     /// Data directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,

@@ -57,7 +57,7 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     }
     let key = context.key.clone();
     let config = Config { key, ..Config::new(local.data.clone(), local.listen) };
-    let node = start_master(config, context.access).await?;
+    let node = start_master(config, context.access.with_postgres(local.pg_listen)).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];
     let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
@@ -100,6 +100,9 @@ async fn start_masters(
             arguments.push(SocketAddr::new(local.listen.ip(), 0).to_string().into());
         } else {
             arguments.extend(["--listen".into(), local.listen.to_string().into()]);
+            if let Some(address) = local.pg_listen {
+                arguments.extend(["--pg-listen".into(), address.to_string().into()]);
+            }
         }
         let (master, address) = spawn(context, &arguments, stdout)?;
         masters.push(master);

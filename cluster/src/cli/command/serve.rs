@@ -24,6 +24,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         name,
         join,
         listen,
+        pg_listen,
         advertise,
         zone,
         weight,
@@ -48,7 +49,10 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..Config::new(data, listen)
     };
-    let node = start_master(config, context.access).await?;
+    // `local` passes the address to one of its masters. The others must not read it from the
+    // environment or the configuration file.
+    let pg_listen = pg_listen.filter(|_| !end_with_stdin || config.join.is_empty());
+    let node = start_master(config, context.access.with_postgres(pg_listen)).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
@@ -71,7 +75,12 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
 /// If the node fails to start.
 pub(crate) async fn start_master(config: Config, access: ClientAccess) -> Result<Node> {
     let config = Config { takes_up: true, ..config };
-    Node::start_with(config, access).await.map_err(|error| CliError::from_error(&error))
+    let node = Node::start_with(config, access).await;
+    let node = node.map_err(|error| CliError::from_error(&error))?;
+    if let Some(address) = node.postgres_address() {
+        write_stderr(&format!("connect with: psql -h {} -p {}\n", address.ip(), address.port()));
+    }
+    Ok(node)
 }
 
 /// Runs a worker until it is stopped.

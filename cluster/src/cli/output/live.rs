@@ -9,8 +9,8 @@ use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use rainstorm_engine::escape;
 use rainstorm_proto::client::{RowsStarted, SortColumn};
+use rainstorm_sql::Fold;
 
-use super::fold::Fold;
 use super::stdout::write_exact;
 use super::{Style, terminal_width};
 

@@ -1,7 +1,6 @@
 //! Formats query results and writes them to standard output, a pager or a file.
 
 mod destination;
-mod fold;
 mod live;
 mod preview;
 mod records;
@@ -25,11 +24,11 @@ use rainstorm_engine::function::shown_in_zone;
 use rainstorm_engine::time::{Zone, take_shown_zone};
 use rainstorm_engine::{RowKind, row_kinds};
 use rainstorm_proto::client::RowsStarted;
+use rainstorm_sql::Fold;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 pub(crate) use self::destination::Destination;
-use self::fold::Fold;
 use self::live::LiveTable;
 use self::preview::Preview;
 use self::stdout::write_failed;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use arrow::array::{Int8Array, RecordBatch};
 use rainstorm_proto::client::RowsStarted;
+use rainstorm_sql::Fold;
 
-use super::fold::Fold;
 use super::{Destination, Mode, RowWriter, Style};
 use crate::cli::stderr::write_stderr;
 

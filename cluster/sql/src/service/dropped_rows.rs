@@ -2,8 +2,10 @@
 
 use rainstorm_proto::client::Progress;
 
-/// Returns warnings and notes about the rows that the jobs dropped.
-pub(crate) fn dropped_row_notes(reports: &[Progress]) -> String {
+/// Returns warnings and notes about the rows that the jobs dropped, as lines of the form
+/// `level: message`.
+#[must_use]
+pub fn dropped_row_notes(reports: &[Progress]) -> String {
     let note = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match reports
         .iter()
         .map(of)

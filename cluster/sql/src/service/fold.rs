@@ -10,17 +10,20 @@ use arrow::compute::{
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
-use rainstorm_engine::views::compact;
+use rainstorm_engine::batch::size::held_bytes;
+use rainstorm_engine::batch::views::compact;
 use rainstorm_proto::client::RowsStarted;
 
 /// The number of changes below which retracted rows are not worth dropping.
 const COMPACTION_ROWS: usize = 1 << 16;
 
 /// Collects the rows of a bounded result. An append-only result is stored without an index.
-pub(crate) struct Fold {
+pub struct Fold {
     schema: SchemaRef,
     batches: Vec<RecordBatch>,
     changes: Option<Changes>,
+    /// The size of `batches`.
+    bytes: usize,
 }
 
 /// The multiplicity of each distinct row of a result with retractions.
@@ -38,7 +41,10 @@ struct Changes {
 
 impl Fold {
     /// Creates an empty fold.
-    pub(crate) fn new(schema: SchemaRef, retracts: bool) -> Result<Self, ArrowError> {
+    ///
+    /// # Errors
+    /// If a column's type cannot be compared.
+    pub fn new(schema: SchemaRef, retracts: bool) -> Result<Self, ArrowError> {
         let changes = if retracts {
             let fields =
                 schema.fields().iter().map(|field| SortField::new(field.data_type().clone()));
@@ -53,11 +59,14 @@ impl Fold {
         } else {
             None
         };
-        Ok(Self { schema, batches: Vec::new(), changes })
+        Ok(Self { schema, batches: Vec::new(), changes, bytes: 0 })
     }
 
     /// Adds rows. A weight of -1 marks a retraction.
-    pub(crate) fn push(
+    ///
+    /// # Errors
+    /// If a column's type cannot be compared.
+    pub fn push(
         &mut self,
         rows: RecordBatch,
         weights: Option<&Int8Array>,
@@ -65,15 +74,24 @@ impl Fold {
         if let Some(changes) = &mut self.changes {
             if changes.room == 0 {
                 self.batches = vec![changes.compact(&self.batches)?];
+                self.bytes = self.batches.iter().map(held_bytes).sum();
             }
             changes.push(self.batches.len(), &rows, weights)?;
         }
+        self.bytes += held_bytes(&rows);
         self.batches.push(rows);
         Ok(())
     }
 
+    /// Estimates its memory. The index has a second copy of each distinct row.
+    pub(super) fn memory_bytes(&self) -> usize {
+        const ENTRY_BYTES: usize = 96;
+        let index = self.changes.as_ref().map(|it| self.bytes + ENTRY_BYTES * it.slots.len());
+        self.bytes + index.unwrap_or(0)
+    }
+
     /// Returns a line that warns of the retractions that matched no row, if there were any.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let count = self.changes.as_ref().map(|it| it.unmatched).filter(|count| *count > 0)?;
         let noun = if count == 1 { "retraction" } else { "retractions" };
         Some(format!(
@@ -83,7 +101,10 @@ impl Fold {
     }
 
     /// Returns the current rows, with all their columns.
-    pub(crate) fn current_rows(&self) -> Result<RecordBatch, ArrowError> {
+    ///
+    /// # Errors
+    /// If the rows do not fit into one batch.
+    pub fn current_rows(&self) -> Result<RecordBatch, ArrowError> {
         match &self.changes {
             None => concat_batches(&self.schema, &self.batches),
             Some(changes) => changes.current_rows(&self.schema, &self.batches),
@@ -91,7 +112,10 @@ impl Fold {
     }
 
     /// Returns the current rows after ORDER BY, OFFSET and LIMIT, without the hidden sort columns.
-    pub(crate) fn result(&self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
+    ///
+    /// # Errors
+    /// If the rows do not fit into one batch.
+    pub fn result(&self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
         let rows = sort(self.current_rows()?, started)?;
         let offset = (started.offset as usize).min(rows.num_rows());
         let rest = rows.num_rows() - offset;

@@ -1,0 +1,45 @@
+//! The service that describes statements without running them.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{Field, Schema};
+use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::session::statements_server::Statements;
+use rainstorm_proto::session::{Description, ParameterTypes};
+use tonic::{Request, Response, Status};
+
+use super::{Current, leader};
+use crate::events::{Stop, encode_schema};
+
+/// Describes statements on the leader.
+pub struct StatementApi(pub(crate) Current);
+
+#[tonic::async_trait]
+impl Statements for StatementApi {
+    async fn describe(
+        &self,
+        request: Request<ExecuteRequest>,
+    ) -> Result<Response<Description>, Status> {
+        let scripts = Arc::clone(&leader(&self.0)?.scripts);
+        match scripts.describe(&request.into_inner()).await {
+            Ok(description) => Ok(Response::new(description)),
+            Err(Stop::Failed(failed)) => {
+                Ok(Response::new(Description { failed: Some(failed), ..Description::default() }))
+            }
+            Err(Stop::Cancelled(_) | Stop::Disconnected) => Err(Status::cancelled("cancelled")),
+        }
+    }
+
+    async fn infer_parameters(
+        &self,
+        request: Request<ExecuteRequest>,
+    ) -> Result<Response<ParameterTypes>, Status> {
+        let planner = Arc::clone(&leader(&self.0)?.scripts.planner);
+        // The statement reports an unreadable catalog when it is planned.
+        let types = planner.parameter_types(&request.into_inner()).await.unwrap_or_default();
+        let fields = types.into_iter().map(|(number, it)| Field::new(number.to_string(), it, true));
+        let schema = encode_schema(&Schema::new(fields.collect::<Vec<_>>()));
+        let schema = schema.map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(ParameterTypes { schema }))
+    }
+}

@@ -1,0 +1,320 @@
+//! The state of one client, and the commands that change it.
+//!
+//! There are no transactions: each statement takes effect when it ends. BEGIN and COMMIT only decide
+//! how long cursors and portals stay open.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use pgwire::messages::extendedquery::PortalSuspended;
+use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use rainstorm_planner::prepared::{StatementText, Value};
+use sqlparser::keywords::Keyword;
+
+use super::command::{Command, Ending};
+use super::copy;
+use super::cursor::{Cursor, Opened};
+use super::settings::Settings;
+use super::value::Type;
+use super::wire::Writer;
+use crate::service::error::{Result, StatementError};
+use crate::service::leader::Leaders;
+use crate::service::rows::{Columns, Execution};
+use crate::service::session::Session;
+use crate::sql_state;
+
+/// The most cursors of a session. Each holds a running query.
+const CURSORS_MAX: usize = 16;
+
+/// One client's session, and what the protocol adds to it.
+pub(super) struct Client {
+    leaders: Arc<Leaders>,
+    pub(super) session: Session,
+    pub(super) settings: Settings,
+    pub(super) out: Writer,
+    /// The prepared statements. The unnamed one has an empty name.
+    pub(super) statements: HashMap<String, Arc<Prepared>>,
+    /// Each cursor, and whether it outlives its transaction.
+    cursors: HashMap<String, (Cursor, bool)>,
+    transaction: Option<Transaction>,
+}
+
+#[derive(Default)]
+struct Transaction {
+    has_written: bool,
+}
+
+/// A prepared statement.
+pub(super) struct Prepared {
+    pub(super) command: Command,
+    pub(super) parameters: Vec<Type>,
+    /// The size of its SQL.
+    pub(super) bytes: usize,
+    /// The types of the columns that the client was last told.
+    described: Mutex<Option<Vec<Type>>>,
+}
+
+/// A command that has started.
+pub(super) enum Started {
+    Empty,
+    /// It has finished, with this tag.
+    Done(String),
+    Rows(Box<Cursor>),
+    /// FETCH of a number of rows, or of all.
+    Fetch(String, Option<u64>),
+}
+
+impl Client {
+    pub(super) fn new(leaders: &Arc<Leaders>, out: Writer) -> Self {
+        Self {
+            leaders: Arc::clone(leaders),
+            session: Session::open(leaders),
+            settings: Settings::default(),
+            out,
+            statements: HashMap::new(),
+            cursors: HashMap::new(),
+            transaction: None,
+        }
+    }
+
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
+    /// Reports the settings that have changed, and that the next query may come.
+    pub(super) async fn ready(&mut self) -> Result<()> {
+        self.settings.report(&self.session, &mut self.out)?;
+        let is_open = self.is_in_transaction();
+        let status = if is_open { TransactionStatus::Transaction } else { TransactionStatus::Idle };
+        self.out.send(&ReadyForQuery::new(status))?;
+        self.out.flush().await.map(|()| self.out.shrink())
+    }
+
+    pub(super) fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
+        self.statements.get(name).cloned().ok_or_else(|| {
+            let message = format!("prepared statement \"{name}\" does not exist");
+            StatementError::new(sql_state::INVALID_STATEMENT_NAME, message)
+        })
+    }
+
+    pub(super) fn cursor_columns(&self, name: &str) -> Result<Columns> {
+        let (cursor, _) = self.cursors.get(name).ok_or_else(|| no_cursor(name))?;
+        Ok(cursor.columns.clone())
+    }
+
+    /// Returns the columns of a command's result without running it.
+    pub(super) async fn describe(
+        &mut self,
+        command: &Command,
+        values: &[Value],
+    ) -> Result<Option<Columns>> {
+        match command {
+            Command::Sql(sql) => self.session.describe(sql, values).await,
+            Command::Fetch(name, _) => self.cursor_columns(name).map(Some),
+            Command::Show(name) => Ok(Some(Columns::of_string(name))),
+            _ => Ok(None),
+        }
+    }
+
+    pub(super) fn columns_of(&self, started: &Started) -> Result<Option<Columns>> {
+        match started {
+            Started::Rows(cursor) => Ok(Some(cursor.columns.clone())),
+            Started::Fetch(name, _) => self.cursor_columns(name).map(Some),
+            Started::Empty | Started::Done(_) => Ok(None),
+        }
+    }
+
+    /// Runs a command up to its first row, or to its end if it returns none.
+    pub(super) async fn start(&mut self, command: &Command, values: &[Value]) -> Result<Started> {
+        let tag = match command {
+            Command::Empty => return Ok(Started::Empty),
+            Command::Sql(sql) => return self.start_sql(sql, values).await,
+            Command::Fetch(name, count) => return Ok(Started::Fetch(name.clone(), *count)),
+            Command::Show(name) => {
+                let value = self.settings.get(&self.session, name);
+                let execution = Execution::default().with_string(name, &value)?;
+                return Ok(Started::Rows(self.rows_of(execution).await?.into()));
+            }
+            Command::CopyOut(query, format) => {
+                let execution = self.session.execute(query, values).await?;
+                let cursor = self.rows_of(execution).await?;
+                let rows = copy::send(cursor, format, &mut self.out).await?;
+                return Ok(Started::Done(format!("COPY {rows}")));
+            }
+            Command::Declare { name, is_held, query } => {
+                self.declare(name, *is_held, query, values).await.map(|()| "DECLARE CURSOR")?
+            }
+            Command::Close(name) => {
+                // A cursor that has failed is closed already, and drivers close it again.
+                self.cursors.retain(|open, _| name.as_ref().is_some_and(|name| name != open));
+                "CLOSE CURSOR"
+            }
+            Command::Begin => {
+                self.transaction.get_or_insert_default();
+                "BEGIN"
+            }
+            Command::End(ending) => self.end(*ending)?,
+            Command::Set(name, value) => self
+                .settings
+                .set(&mut self.session, name, value.as_deref())
+                .await
+                .map(|()| "SET")?,
+            Command::Deallocate(name) => self.deallocate(name.as_deref()).map(|()| "DEALLOCATE")?,
+            Command::DiscardAll => {
+                (self.cursors, self.statements) = Default::default();
+                self.session = Session::open(&self.leaders);
+                self.settings.reset_all(&mut self.session).await.map(|()| "DISCARD ALL")?
+            }
+            Command::Accepted(tag) => tag,
+        };
+        Ok(Started::Done(tag.to_owned()))
+    }
+
+    /// Sends the rest of a command's answer, or `limit` rows of it. Returns whether more may follow.
+    pub(super) async fn finish(
+        &mut self,
+        started: &mut Started,
+        formats: &[i16],
+        limit: Option<u64>,
+    ) -> Result<bool> {
+        match started {
+            Started::Empty => self.out.send(&EmptyQueryResponse::new())?,
+            Started::Done(tag) => self.out.complete(tag.clone())?,
+            Started::Rows(cursor) => {
+                let rows = cursor.send(formats, limit, &mut self.out).await?;
+                if limit == Some(rows) {
+                    return self.out.send(&PortalSuspended::new()).map(|()| true);
+                }
+                self.out.complete(format!("SELECT {rows}"))?;
+            }
+            Started::Fetch(name, count) => {
+                let wanted = limit.filter(|limit| count.is_none_or(|count| *limit < count));
+                self.cursors
+                    .get(name)
+                    .ok_or_else(|| no_cursor(name))?
+                    .0
+                    .check(wanted.or(*count))?;
+                // The cursor is dropped if it fails or is cancelled, because rows may be lost.
+                let mut entry = self.cursors.remove(name).ok_or_else(|| no_cursor(name))?;
+                let rows = entry.0.send(formats, wanted.or(*count), &mut self.out).await?;
+                self.cursors.insert(name.clone(), entry);
+                if wanted == Some(rows) {
+                    *count = count.map(|count| count - rows);
+                    return self.out.send(&PortalSuspended::new()).map(|()| true);
+                }
+                self.out.complete(format!("FETCH {rows}"))?;
+            }
+        }
+        Ok(false)
+    }
+
+    async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
+        use Keyword::{DESC, DESCRIBE, EXPLAIN, RESET, SET, SHOW, USE};
+        let reads = matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE);
+        let execution = self.session.execute(sql, values).await?;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.has_written |= !reads && !sql.is_query();
+        }
+        Ok(match Cursor::open(execution, &mut self.out).await? {
+            Opened::Rows(cursor) => Started::Rows(cursor),
+            Opened::Finished { rows_written } => Started::Done(tag_of(sql, rows_written)),
+        })
+    }
+
+    async fn rows_of(&mut self, execution: Execution) -> Result<Cursor> {
+        match Cursor::open(execution, &mut self.out).await? {
+            Opened::Rows(cursor) => Ok(*cursor),
+            Opened::Finished { .. } => {
+                Err(StatementError::new(sql_state::INTERNAL_ERROR, "the query has no result"))
+            }
+        }
+    }
+
+    async fn declare(
+        &mut self,
+        name: &str,
+        is_held: bool,
+        query: &StatementText,
+        values: &[Value],
+    ) -> Result<()> {
+        if self.cursors.contains_key(name) {
+            let message = format!("cursor \"{name}\" already exists");
+            return Err(StatementError::new(sql_state::DUPLICATE_CURSOR, message));
+        }
+        if self.cursors.len() >= CURSORS_MAX {
+            let message = format!("a session can have at most {CURSORS_MAX} open cursors");
+            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
+        }
+        let execution = self.session.execute(query, values).await?;
+        let cursor = self.rows_of(execution).await?;
+        self.cursors.insert(name.to_owned(), (cursor, is_held || !self.is_in_transaction()));
+        Ok(())
+    }
+
+    fn deallocate(&mut self, name: Option<&str>) -> Result<()> {
+        name.map(|name| self.statement(name)).transpose()?;
+        self.statements.retain(|kept, _| name.is_some_and(|name| name != kept));
+        Ok(())
+    }
+
+    fn end(&mut self, ending: Ending) -> Result<&'static str> {
+        let has_written = self.transaction.as_ref().is_some_and(|it| it.has_written);
+        if has_written && ending != Ending::Commit {
+            let text = "ROLLBACK cannot undo a write: each statement takes effect when it ends";
+            self.out.warning(text)?;
+        }
+        if ending != Ending::ToSavepoint {
+            self.transaction = None;
+            self.cursors.retain(|_, (_, is_held)| *is_held);
+        }
+        Ok(if ending == Ending::Commit { "COMMIT" } else { "ROLLBACK" })
+    }
+}
+
+impl Prepared {
+    pub(super) fn new(command: Command, parameters: Vec<Type>, bytes: usize) -> Self {
+        Self { command, parameters, bytes, described: Mutex::default() }
+    }
+
+    /// Notes the columns that the client is told.
+    pub(super) fn remember(&self, columns: Option<&Columns>) {
+        *self.described.lock().unwrap_or_else(PoisonError::into_inner) = Some(types_of(columns));
+    }
+
+    /// Refuses a result that the client would decode as other types.
+    pub(super) fn check(&self, columns: Option<&Columns>) -> Result<()> {
+        let described = self.described.lock().unwrap_or_else(PoisonError::into_inner);
+        if described.as_ref().is_none_or(|described| *described == types_of(columns)) {
+            return Ok(());
+        }
+        // Drivers prepare the statement again if they see this message.
+        let message = "cached plan must not change result type";
+        Err(StatementError::new(sql_state::FEATURE_NOT_SUPPORTED, message))
+    }
+}
+
+fn types_of(columns: Option<&Columns>) -> Vec<Type> {
+    let fields = columns.into_iter().flat_map(|columns| columns.schema.fields());
+    fields.map(|field| Type::of_arrow(field.data_type())).collect()
+}
+
+fn no_cursor(name: &str) -> StatementError {
+    StatementError::new(sql_state::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+}
+
+/// Returns the tag of a statement without a result, such as `CREATE TABLE`.
+fn tag_of(sql: &StatementText, rows_written: u64) -> String {
+    use Keyword::{ALTER, BEGIN, CREATE, DROP, EXECUTE, INSERT};
+    let words = sql.tokens().take(6).map(|token| token.to_string().to_uppercase());
+    let words: Vec<_> = words.collect();
+    let is_kind =
+        |word: &&String| ["TABLE", "VIEW", "FUNCTION", "SECRET", "JOB"].contains(&&***word);
+    let first = words.first().cloned().unwrap_or_default();
+    match (sql.keyword(0), words.iter().find(is_kind)) {
+        (INSERT | EXECUTE | BEGIN, _) => format!("INSERT 0 {rows_written}"),
+        (keyword, Some(kind)) if matches!(keyword, CREATE | DROP | ALTER) || first == "STOP" => {
+            format!("{first} {kind}")
+        }
+        _ => first,
+    }
+}

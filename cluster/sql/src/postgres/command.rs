@@ -1,0 +1,337 @@
+//! Parses the statements that only this protocol has. All others go to the planner.
+
+use rainstorm_planner::prepared::{StatementText, character_at};
+use sqlparser::tokenizer::Token;
+
+use super::copy::Format;
+use super::settings;
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+
+/// One statement of a client.
+#[derive(Debug, Clone)]
+pub(super) enum Command {
+    Empty,
+    /// A statement of Rainstorm's SQL.
+    Sql(StatementText),
+    Begin,
+    End(Ending),
+    /// SET or RESET of a setting of PostgreSQL.
+    Set(&'static str, Option<String>),
+    /// SHOW of such a setting.
+    Show(&'static str),
+    Declare {
+        name: String,
+        /// WITH HOLD.
+        is_held: bool,
+        query: StatementText,
+    },
+    /// FETCH of a number of rows, or of all.
+    Fetch(String, Option<u64>),
+    /// CLOSE of a cursor, or of all.
+    Close(Option<String>),
+    /// DEALLOCATE of a prepared statement, or of all.
+    Deallocate(Option<String>),
+    DiscardAll,
+    CopyOut(StatementText, Format),
+    /// A statement that has no effect, with its tag.
+    Accepted(&'static str),
+}
+
+/// How a transaction ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Commit,
+    Rollback,
+    /// ROLLBACK TO, after which it continues.
+    ToSavepoint,
+}
+
+impl Command {
+    /// Parses the statements of a text.
+    pub(super) fn parse_all(text: &str) -> Result<Vec<Self>> {
+        let statements = StatementText::split(text).map_err(|errors| {
+            let position = errors.0.first().and_then(|it| character_at(text, it.line, it.column));
+            StatementError { position, ..errors.into() }
+        })?;
+        let parse = |sql: StatementText| {
+            let tokens = if sql.is_query() { Vec::new() } else { sql.tokens().collect() };
+            let command = Parser { sql: &sql, tokens, next: 0 }.command()?;
+            Ok(command.unwrap_or(Self::Sql(sql)))
+        };
+        statements.into_iter().map(parse).collect()
+    }
+
+    /// Returns the part that the planner gets, which may have parameters.
+    pub(super) fn sql(&self) -> Option<&StatementText> {
+        match self {
+            Self::Sql(sql) | Self::Declare { query: sql, .. } | Self::CopyOut(sql, _) => Some(sql),
+            _ => None,
+        }
+    }
+}
+
+struct Parser<'a> {
+    sql: &'a StatementText,
+    tokens: Vec<&'a Token>,
+    next: usize,
+}
+
+impl Parser<'_> {
+    /// Returns `None` for a statement of Rainstorm's SQL.
+    fn command(&mut self) -> Result<Option<Command>> {
+        let Some(Token::Word(first)) = self.tokens.first() else { return Ok(None) };
+        self.next = 1;
+        Ok(Some(match first.value.to_uppercase().as_str() {
+            "BEGIN" | "START" if !self.accept("STATEMENT") => Command::Begin,
+            "COMMIT" | "END" => Command::End(Ending::Commit),
+            "ROLLBACK" | "ABORT" => {
+                let _ = self.accept("WORK") || self.accept("TRANSACTION");
+                Command::End(if self.accept("TO") { Ending::ToSavepoint } else { Ending::Rollback })
+            }
+            "SAVEPOINT" => Command::Accepted("SAVEPOINT"),
+            "RELEASE" => Command::Accepted("RELEASE"),
+            "SET" => return self.set(),
+            "RESET" => return Ok(self.whole_setting().map(|name| Command::Set(name, None))),
+            "SHOW" => return Ok(self.whole_setting().map(Command::Show)),
+            "DECLARE" => self.declare()?,
+            "FETCH" => self.fetch()?,
+            "MOVE" => return Err(StatementError::unsupported("MOVE")),
+            "CLOSE" => Command::Close(self.name_or_all()?),
+            "DEALLOCATE" => {
+                self.accept("PREPARE");
+                Command::Deallocate(self.name_or_all()?)
+            }
+            "DISCARD" if self.accept("ALL") => Command::DiscardAll,
+            "COPY" => return self.copy(),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn set(&mut self) -> Result<Option<Command>> {
+        let is_local = self.accept("LOCAL");
+        self.accept("SESSION");
+        if self.accept("TRANSACTION") || self.accept("CHARACTERISTICS") {
+            return Ok(Some(Command::Accepted("SET")));
+        }
+        let Some(name) = self.setting() else { return Ok(None) };
+        if is_local {
+            return Err(StatementError::unsupported("SET LOCAL").with_hint("use SET and RESET"));
+        }
+        let _ = self.accept("TO") || self.accept_token(&Token::Eq);
+        if self.accept("DEFAULT") || self.accept("LOCAL") {
+            return self.end(Command::Set(name, None)).map(Some);
+        }
+        let part = |token: &&Token| match token {
+            Token::Comma => ", ".to_owned(),
+            token => text_of(token).unwrap_or_else(|| token.to_string()),
+        };
+        Ok(Some(Command::Set(name, Some(self.tokens[self.next..].iter().map(part).collect()))))
+    }
+
+    /// Parses the name of a setting of PostgreSQL, if one is next.
+    fn setting(&mut self) -> Option<&'static str> {
+        if self.accept("TIME") {
+            return self.accept("ZONE").then_some(settings::TIME_ZONE);
+        }
+        if self.accept("TRANSACTION") {
+            return (self.accept("ISOLATION") && self.accept("LEVEL"))
+                .then_some(settings::ISOLATION);
+        }
+        let Some(Token::Word(word)) = self.tokens.get(self.next) else { return None };
+        self.next += 1;
+        settings::known(&word.value)
+    }
+
+    fn whole_setting(&mut self) -> Option<&'static str> {
+        self.setting().filter(|_| self.next == self.tokens.len())
+    }
+
+    fn declare(&mut self) -> Result<Command> {
+        let name = self.name()?;
+        for feature in ["BINARY", "SCROLL"] {
+            if self.accept(feature) {
+                return Err(StatementError::unsupported(&format!("a {feature} cursor")));
+            }
+        }
+        let _ = self.accept("INSENSITIVE") || self.accept("ASENSITIVE");
+        let _ = self.accept("NO") && self.accept("SCROLL");
+        self.expect("CURSOR")?;
+        let is_held = self.accept("WITH");
+        if is_held || self.accept("WITHOUT") {
+            self.expect("HOLD")?;
+        }
+        self.expect("FOR")?;
+        Ok(Command::Declare { name, is_held, query: self.query(self.tokens.len())? })
+    }
+
+    fn fetch(&mut self) -> Result<Command> {
+        let directions = ["PRIOR", "FIRST", "LAST", "ABSOLUTE", "RELATIVE", "BACKWARD"];
+        let has_direction = self.tokens.len() > 2;
+        if let Some(word) = directions.into_iter().find(|it| has_direction && self.accept(it)) {
+            return Err(StatementError::unsupported(&format!("FETCH {word}")));
+        }
+        let _ = has_direction && (self.accept("NEXT") || self.accept("FORWARD"));
+        let count = match self.tokens.get(self.next) {
+            Some(Token::Number(digits, _)) => {
+                let count = digits.parse().ok().filter(|count| *count > 0);
+                let count = count.ok_or_else(|| self.expected("a positive number of rows"))?;
+                self.next += 1;
+                Some(count)
+            }
+            _ => (!self.accept("ALL")).then_some(1),
+        };
+        let _ = self.accept("FROM") || self.accept("IN");
+        let name = self.name()?;
+        self.end(Command::Fetch(name, count))
+    }
+
+    /// Parses COPY, unless it writes a file.
+    fn copy(&mut self) -> Result<Option<Command>> {
+        let is = |index: usize, word| self.tokens.get(index).is_some_and(|it| is_word(it, word));
+        let find =
+            |first, second| (2..self.tokens.len()).rfind(|at| is(*at, first) && is(at + 1, second));
+        let Some(to) = find("TO", "STDOUT") else {
+            let is_from_client =
+                self.tokens.get(1) != Some(&&Token::LParen) && find("FROM", "STDIN").is_some();
+            let refusal = StatementError::unsupported("COPY FROM STDIN");
+            return if is_from_client { Err(refusal.with_hint("use INSERT")) } else { Ok(None) };
+        };
+        let query = if self.accept_token(&Token::LParen) && *self.tokens[to - 1] == Token::RParen {
+            self.query(to - 1)?
+        } else {
+            self.copied_table(to)?
+        };
+        self.next = to + 2;
+        Ok(Some(Command::CopyOut(query, self.copy_options()?)))
+    }
+
+    /// Returns the query for `table [(column, …)]`, which ends before the token `to`.
+    fn copied_table(&self, to: usize) -> Result<StatementText> {
+        let open = self.tokens[..to].iter().position(|token| **token == Token::LParen);
+        let table = self.sql.part(1..open.unwrap_or(to)).ok_or_else(|| self.expected("a table"))?;
+        let columns = open.and_then(|open| self.sql.part(open + 1..to - 1));
+        let columns = columns.as_ref().map_or("*", StatementText::text);
+        let query = StatementText::split(&format!("SELECT {columns} FROM {}", table.text()))?.pop();
+        query.ok_or_else(|| self.expected("a table"))
+    }
+
+    /// Parses `[WITH] (FORMAT csv, HEADER)`, or the older form `[WITH] CSV HEADER`.
+    fn copy_options(&mut self) -> Result<Format> {
+        let mut format = Format::default();
+        while let Some(token) = self.tokens.get(self.next) {
+            self.next += 1;
+            match text_of(token).unwrap_or_else(|| token.to_string()).to_uppercase().as_str() {
+                "WITH" | "(" | "," | ")" | "FORMAT" => {}
+                name @ ("CSV" | "TEXT") => format.is_csv = name == "CSV",
+                "HEADER" => {
+                    format.has_header = !["FALSE", "OFF", "0"].iter().any(|it| self.accept(it));
+                    let _ = self.accept("TRUE") || self.accept("ON") || self.accept("1");
+                }
+                "NULL" => format.null = Some(self.string()?),
+                "DELIMITER" => match self.string()?.as_bytes() {
+                    [byte] if !byte.is_ascii_alphanumeric() && !b"\\\".\r\n".contains(byte) => {
+                        format.delimiter = Some(*byte);
+                    }
+                    _ => return Err(StatementError::unsupported("this DELIMITER")),
+                },
+                name => return Err(StatementError::unsupported(&format!("COPY with {name}"))),
+            }
+        }
+        Ok(format)
+    }
+
+    /// Returns the query that consists of the next tokens, up to the token `end`.
+    fn query(&self, end: usize) -> Result<StatementText> {
+        let query = self.sql.part(self.next..end).filter(StatementText::is_query);
+        query.ok_or_else(|| self.expected("a query"))
+    }
+
+    fn string(&mut self) -> Result<String> {
+        self.accept("AS");
+        let text = self.tokens.get(self.next).and_then(|token| text_of(token));
+        let text = text.ok_or_else(|| self.expected("a string"))?;
+        self.next += 1;
+        Ok(text)
+    }
+
+    /// Parses a name. Without quotes, it is folded to lower case.
+    fn name(&mut self) -> Result<String> {
+        let Some(Token::Word(word)) = self.tokens.get(self.next) else {
+            return Err(self.expected("a name"));
+        };
+        self.next += 1;
+        Ok(if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() })
+    }
+
+    fn name_or_all(&mut self) -> Result<Option<String>> {
+        let name = if self.accept("ALL") { None } else { Some(self.name()?) };
+        self.end(name)
+    }
+
+    fn end<T>(&self, parsed: T) -> Result<T> {
+        if self.next == self.tokens.len() {
+            Ok(parsed)
+        } else {
+            Err(self.expected("end of statement"))
+        }
+    }
+
+    fn accept(&mut self, word: &str) -> bool {
+        let is_next = self.tokens.get(self.next).is_some_and(|token| is_word(token, word));
+        self.next += usize::from(is_next);
+        is_next
+    }
+
+    fn accept_token(&mut self, token: &Token) -> bool {
+        let is_next = self.tokens.get(self.next) == Some(&token);
+        self.next += usize::from(is_next);
+        is_next
+    }
+
+    fn expect(&mut self, word: &str) -> Result<()> {
+        if self.accept(word) { Ok(()) } else { Err(self.expected(word)) }
+    }
+
+    fn expected(&self, what: &str) -> StatementError {
+        let found =
+            self.tokens.get(self.next).map_or("end of input".to_owned(), ToString::to_string);
+        StatementError::new(sql_state::SYNTAX_ERROR, format!("expected {what}, found: {found}"))
+    }
+}
+
+fn is_word(token: &Token, wanted: &str) -> bool {
+    match token {
+        Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted),
+        Token::Number(digits, _) => digits == wanted,
+        _ => false,
+    }
+}
+
+/// Returns a word or a string without its quotes.
+fn text_of(token: &Token) -> Option<String> {
+    match token {
+        Token::Word(word) => Some(word.value.clone()),
+        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text.clone()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_sequence_of_words_makes_the_parser_panic() {
+        let words =
+            ["COPY", "SET", "FETCH", "DECLARE", "TO STDOUT", "TIME", "(", ")", "1", "t", "'"];
+        let mut parsed = 0;
+        for number in 0..words.len().pow(5) {
+            let digits = std::iter::successors(Some(number), |it| Some(it / words.len()));
+            let text: Vec<_> =
+                digits.take(2 + number % 4).map(|it| words[it % words.len()]).collect();
+            parsed += usize::from(Command::parse_all(&text.join(" ")).is_ok());
+        }
+        assert!(parsed > 1000, "{parsed}");
+    }
+}

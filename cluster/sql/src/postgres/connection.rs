@@ -1,0 +1,101 @@
+//! The loop of a connection, and the simple query protocol.
+
+use pgwire::messages::PgWireFrontendMessage as Frontend;
+use pgwire::messages::response::EmptyQueryResponse;
+
+use super::backends::Backend;
+use super::client::Client;
+use super::command::Command;
+use super::cursor::Layout;
+use super::extended::Extended;
+use super::wire::{Reader, violation};
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+
+/// A connection that takes queries.
+pub(super) struct Connection {
+    reader: Reader,
+    client: Client,
+    extended: Extended,
+    backend: Backend,
+}
+
+impl Connection {
+    pub(super) fn new(reader: Reader, client: Client, backend: Backend) -> Self {
+        Self { reader, client, extended: Extended::default(), backend }
+    }
+
+    /// Answers messages until the client disconnects, which cancels its statements.
+    pub(super) async fn serve(self) {
+        let Self { mut reader, mut client, mut extended, backend } = self;
+        // After an error in the extended protocol, messages are skipped up to the next Sync.
+        let mut is_skipping = false;
+        while !client.out.is_broken {
+            let message = match reader.next().await {
+                Ok(Some(Frontend::Terminate(_)) | None) => return,
+                Ok(Some(message)) => message,
+                Err(error) => return client.out.fatal(&error).await,
+            };
+            is_skipping &= !matches!(message, Frontend::Sync(_));
+            if is_skipping {
+                continue;
+            }
+            let ends_cycle = matches!(message, Frontend::Query(_) | Frontend::Sync(_));
+            let must_flush = matches!(message, Frontend::Flush(_));
+            let answered = tokio::select! {
+                biased;
+                () = backend.cancelled.notified() => {
+                    let message = "the statement was cancelled by the client";
+                    Err(StatementError::new(sql_state::QUERY_CANCELED, message))
+                }
+                answered = Box::pin(answer(message, &mut client, &mut extended)) => answered,
+                () = reader.closed() => return,
+            };
+            if let Err(error) = &answered {
+                client.out.error(error);
+                is_skipping = !ends_cycle;
+            }
+            // A failed write ends the loop.
+            if ends_cycle {
+                extended.end_cycle(&client);
+                let _ = client.ready().await;
+            } else if must_flush || is_skipping || client.out.is_full() {
+                let _ = client.out.flush().await;
+            }
+        }
+    }
+}
+
+async fn answer(message: Frontend, client: &mut Client, extended: &mut Extended) -> Result<()> {
+    match message {
+        Frontend::Query(query) => simple_query(&query.query, client).await,
+        Frontend::Parse(parse) => extended.parse(parse, client).await,
+        Frontend::Bind(bind) => extended.bind(bind, client),
+        Frontend::Describe(describe) => extended.describe(describe, client).await,
+        Frontend::Execute(execute) => extended.execute(execute, client).await,
+        Frontend::Close(close) => extended.close(close, client),
+        // The protocol ignores the rest of a COPY that has failed.
+        Frontend::Sync(_)
+        | Frontend::Flush(_)
+        | Frontend::CopyData(_)
+        | Frontend::CopyDone(_)
+        | Frontend::CopyFail(_) => Ok(()),
+        _ => Err(violation("this message is valid only at the start of a connection")),
+    }
+}
+
+/// Runs the statements of a text in order, up to the first that fails.
+async fn simple_query(text: &str, client: &mut Client) -> Result<()> {
+    let commands = Command::parse_all(text)?;
+    if commands.is_empty() {
+        return client.out.send(&EmptyQueryResponse::new());
+    }
+    for command in commands {
+        let mut started = client.start(&command, &[]).await?;
+        if let Some(columns) = client.columns_of(&started)? {
+            Layout::new(&columns, &[])?.describe(&columns, &mut client.out)?;
+        }
+        client.finish(&mut started, &[], None).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! COPY … TO STDOUT, which sends each row as soon as it is known.
+
+use bytes::{BufMut as _, BytesMut};
+use pgwire::messages::copy::{CopyDone, CopyOutResponse};
+
+use super::cursor::{Cursor, Layout};
+use super::wire::Writer;
+use crate::service::error::Result;
+
+/// The options of COPY.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Format {
+    /// CSV, or else PostgreSQL's text format.
+    pub(super) is_csv: bool,
+    pub(super) has_header: bool,
+    pub(super) delimiter: Option<u8>,
+    pub(super) null: Option<String>,
+}
+
+/// Sends all rows, and returns their number.
+pub(super) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) -> Result<u64> {
+    let columns = cursor.columns.clone();
+    let (layout, width) = (Layout::new(&columns, &[])?, columns.schema.fields().len());
+    out.send(&CopyOutResponse::new(0, width as i16, vec![0; width]))?;
+    if format.has_header {
+        format.send_line(width, out, |index, value| {
+            value.put_slice(columns.schema.field(index).name().as_bytes());
+            true
+        });
+    }
+    let mut sent = 0;
+    while let Some(rows) = cursor.next_rows(u64::MAX, out).await? {
+        let encoders = layout.encoders(&rows, &columns)?;
+        for row in 0..rows.num_rows() {
+            format.send_line(width, out, |index, value| encoders[index].write(row, value));
+            if out.is_full() {
+                out.flush().await?;
+            }
+        }
+        sent += rows.num_rows() as u64;
+    }
+    out.send(&CopyDone::new())?;
+    Ok(sent)
+}
+
+impl Format {
+    /// Sends a line. `write` adds the value of a column, or returns `false` for NULL.
+    fn send_line(
+        &self,
+        width: usize,
+        out: &mut Writer,
+        write: impl Fn(usize, &mut BytesMut) -> bool,
+    ) {
+        out.send_with(b'd', |line| {
+            for index in 0..width {
+                if index > 0 {
+                    line.put_u8(self.delimiter());
+                }
+                let start = line.len();
+                if !write(index, line) {
+                    line.put_slice(self.null().as_bytes());
+                } else if let Some(escaped) = self.escaped(&line[start..]) {
+                    line.truncate(start);
+                    line.put_slice(&escaped);
+                }
+            }
+            line.put_u8(b'\n');
+        });
+    }
+
+    fn delimiter(&self) -> u8 {
+        self.delimiter.unwrap_or(if self.is_csv { b',' } else { b'\t' })
+    }
+
+    fn null(&self) -> &str {
+        self.null.as_deref().unwrap_or(if self.is_csv { "" } else { "\\N" })
+    }
+
+    /// Returns the form of a value that cannot be written as it is.
+    fn escaped(&self, value: &[u8]) -> Option<Vec<u8>> {
+        let escape = if self.is_csv { b'"' } else { b'\\' };
+        let is_special = |byte: &u8| [escape, self.delimiter(), b'\n', b'\r'].contains(byte);
+        // A line with only `\.` would end the data.
+        let is_reserved = self.is_csv && (value == self.null().as_bytes() || value == b"\\.");
+        if !is_reserved && !value.iter().any(is_special) {
+            return None;
+        }
+        let mut escaped = Vec::with_capacity(value.len() + 2);
+        for &byte in value {
+            match byte {
+                b'"' if self.is_csv => escaped.extend(b"\"\""),
+                _ if self.is_csv || !is_special(&byte) => escaped.push(byte),
+                b'\n' => escaped.extend(b"\\n"),
+                b'\r' => escaped.extend(b"\\r"),
+                b'\t' => escaped.extend(b"\\t"),
+                _ => escaped.extend([b'\\', byte]),
+            }
+        }
+        Some(if self.is_csv { [b"\"", &escaped[..], b"\""].concat() } else { escaped })
+    }
+}

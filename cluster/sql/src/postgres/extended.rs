@@ -1,0 +1,199 @@
+//! The extended query protocol: prepared statements and their portals.
+//!
+//! A statement is planned whenever it runs, so it sees the current catalog.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use pgwire::messages::data::{NoData, ParameterDescription};
+use pgwire::messages::extendedquery::{
+    Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete,
+    TARGET_TYPE_BYTE_STATEMENT as STATEMENT,
+};
+use rainstorm_planner::prepared::StatementText;
+use rainstorm_planner::prepared::Value;
+
+use super::client::{Client, Prepared, Started};
+use super::command::Command;
+use super::cursor::Layout;
+use super::value::{Type, decode, is_binary};
+use super::wire::violation;
+use crate::service::error::{Result, StatementError};
+use crate::service::rows::Columns;
+use crate::sql_state;
+
+/// The most prepared statements of a session, and the most bytes of their SQL.
+const STATEMENTS_MAX: usize = 10_000;
+const STATEMENT_BYTES_MAX: usize = 64 << 20;
+/// The most portals of a session. Each may hold a running query.
+const PORTALS_MAX: usize = 16;
+
+/// The portals of a connection. The unnamed one has an empty name.
+#[derive(Default)]
+pub(super) struct Extended {
+    portals: HashMap<String, Portal>,
+}
+
+/// A statement with the values of its parameters.
+struct Portal {
+    statement: Arc<Prepared>,
+    values: Vec<Value>,
+    /// The format codes of the result's columns.
+    formats: Vec<i16>,
+    started: Option<Started>,
+}
+
+impl Extended {
+    pub(super) async fn parse(&mut self, parse: Parse, client: &mut Client) -> Result<()> {
+        let name = parse.name.unwrap_or_default();
+        client.statements.remove("");
+        if client.statements.contains_key(&name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(StatementError::new(sql_state::DUPLICATE_STATEMENT, message));
+        }
+        let held: usize = client.statements.values().map(|statement| statement.bytes).sum();
+        if client.statements.len() >= STATEMENTS_MAX || held > STATEMENT_BYTES_MAX {
+            let message = "this session has too many prepared statements";
+            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
+                .with_hint("close some, or run DEALLOCATE ALL"));
+        }
+        let mut commands = Command::parse_all(&parse.query)?;
+        if commands.len() > 1 {
+            let message = "a prepared statement cannot contain several statements";
+            return Err(StatementError::new(sql_state::SYNTAX_ERROR, message));
+        }
+        let command = commands.pop().unwrap_or(Command::Empty);
+        let parameters = parameter_types(&command, &parse.type_oids, client).await?;
+        let statement = Prepared::new(command, parameters, parse.query.len());
+        client.statements.insert(name, Arc::new(statement));
+        client.out.send(&ParseComplete::new())
+    }
+
+    pub(super) fn bind(&mut self, bind: Bind, client: &mut Client) -> Result<()> {
+        let statement = client.statement(&bind.statement_name.unwrap_or_default())?;
+        let (given, wanted) = (bind.parameters.len(), statement.parameters.len());
+        if given != wanted {
+            return Err(violation(format!("the statement has {wanted} parameters, not {given}")));
+        }
+        let mut values = Vec::with_capacity(given);
+        for (index, (bytes, of)) in bind.parameters.iter().zip(&statement.parameters).enumerate() {
+            let is_binary = is_binary(&bind.parameter_format_codes, index, given)?;
+            values.push(decode(*of, bytes.as_deref(), is_binary).ok_or_else(|| {
+                let message = format!("parameter ${} is not a valid {of}", index + 1);
+                StatementError::new(sql_state::DATA_EXCEPTION, message)
+            })?);
+        }
+        let name = bind.portal_name.unwrap_or_default();
+        self.portals.remove(&name);
+        if self.portals.len() >= PORTALS_MAX {
+            let message = format!("a session can have at most {PORTALS_MAX} open portals");
+            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
+        }
+        let formats = bind.result_column_format_codes;
+        self.portals.insert(name, Portal { statement, values, formats, started: None });
+        client.out.send(&BindComplete::new())
+    }
+
+    pub(super) async fn describe(&mut self, describe: Describe, client: &mut Client) -> Result<()> {
+        let name = describe.name.unwrap_or_default();
+        if describe.target_type == STATEMENT {
+            let statement = client.statement(&name)?;
+            let values = sample_values(&statement);
+            let columns = client.describe(&statement.command, &values).await?;
+            let oids = statement.parameters.iter().map(|parameter| parameter.oid());
+            client.out.send(&ParameterDescription::new(oids.collect()))?;
+            statement.remember(columns.as_ref());
+            return send_columns(columns.as_ref(), &[], client);
+        }
+        let Some(portal) = self.portals.get_mut(&name) else {
+            // A cursor is a portal too.
+            let columns = client.cursor_columns(&name)?;
+            return send_columns(Some(&columns), &[], client);
+        };
+        let Portal { statement, values, formats, started } = portal;
+        // A query changes nothing, so it can start now instead of being planned twice.
+        if started.is_none() && matches!(&statement.command, Command::Sql(sql) if sql.is_query()) {
+            *started = Some(client.start(&statement.command, values).await?);
+        }
+        let columns = match started {
+            Some(started) => client.columns_of(started)?,
+            None => client.describe(&statement.command, values).await?,
+        };
+        statement.remember(columns.as_ref());
+        send_columns(columns.as_ref(), formats, client)
+    }
+
+    pub(super) async fn execute(&mut self, execute: Execute, client: &mut Client) -> Result<()> {
+        let name = execute.name.unwrap_or_default();
+        // The portal is dropped if its statement fails or is cancelled.
+        let mut portal = self.portals.remove(&name).ok_or_else(|| {
+            let message = format!("portal \"{name}\" does not exist");
+            StatementError::new(sql_state::INVALID_CURSOR_NAME, message)
+        })?;
+        let mut started = match portal.started.take() {
+            Some(started) => started,
+            None => client.start(&portal.statement.command, &portal.values).await?,
+        };
+        portal.statement.check(client.columns_of(&started)?.as_ref())?;
+        let limit = u64::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);
+        if client.finish(&mut started, &portal.formats, limit).await? {
+            self.portals.insert(name, Portal { started: Some(started), ..portal });
+        }
+        Ok(())
+    }
+
+    pub(super) fn close(&mut self, close: Close, client: &mut Client) -> Result<()> {
+        let name = close.name.unwrap_or_default();
+        if close.target_type == STATEMENT {
+            client.statements.remove(&name);
+        } else {
+            self.portals.remove(&name);
+        }
+        client.out.send(&CloseComplete::new())
+    }
+
+    /// Closes the portals, unless a transaction keeps them open.
+    pub(super) fn end_cycle(&mut self, client: &Client) {
+        if !client.is_in_transaction() {
+            self.portals.clear();
+        }
+    }
+}
+
+/// Returns the declared types of the parameters, and infers the others.
+async fn parameter_types(
+    command: &Command,
+    oids: &[u32],
+    client: &mut Client,
+) -> Result<Vec<Type>> {
+    let mut types = oids.iter().map(|oid| Type::of_oid(*oid)).collect::<Result<Vec<_>>>()?;
+    let Some(sql) = command.sql() else { return Ok(types) };
+    types.resize(types.len().max(sql.parameter_count()), Type::UNKNOWN);
+    if types.contains(&Type::UNKNOWN) {
+        for (number, inferred) in client.session.parameter_types(sql).await? {
+            let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));
+            if let Some(declared) = declared.filter(|declared| **declared == Type::UNKNOWN) {
+                *declared = Type::of_arrow(&inferred);
+            }
+        }
+    }
+    Ok(types)
+}
+
+/// Returns values with which a statement has the same columns as with any others.
+fn sample_values(statement: &Prepared) -> Vec<Value> {
+    let mut values: Vec<_> = statement.parameters.iter().map(|it| it.null()).collect();
+    for number in statement.command.sql().into_iter().flat_map(StatementText::row_counts) {
+        if let Some(Value::Scalar(_, count)) = values.get_mut(number - 1) {
+            *count = Some("1".to_owned());
+        }
+    }
+    values
+}
+
+fn send_columns(columns: Option<&Columns>, formats: &[i16], client: &mut Client) -> Result<()> {
+    match columns {
+        Some(columns) => Layout::new(columns, formats)?.describe(columns, &mut client.out),
+        None => client.out.send(&NoData::new()),
+    }
+}

@@ -1,0 +1,131 @@
+//! The PostgreSQL protocol, as an adapter on the sessions of [`service`](crate::service).
+//!
+//! `pgwire` encodes and decodes the messages. The loop around them is ours, because it must bound
+//! what a client can hold, and must notice a disconnect while a statement runs.
+//!
+//! - `startup`: admits a client
+//! - `connection`, `extended`: the simple and the extended query protocol
+//! - `client`: runs a `command` in the client's session
+//! - `settings`: the settings of PostgreSQL that drivers send
+//! - `cursor`, `copy`: send the rows of a result
+//! - `value`: types, and the text and binary forms of their values
+//! - `wire`: the socket; `backends`: the open connections, for cancel requests
+
+mod backends;
+mod client;
+mod command;
+mod connection;
+mod copy;
+mod cursor;
+mod extended;
+mod settings;
+mod startup;
+mod value;
+mod wire;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::time::ClockRef;
+use rainstorm_engine::Error;
+use rainstorm_net::local::LocalAccess;
+use rainstorm_net::refusals::Refusals;
+use rainstorm_net::route::Route;
+use rustix::process::{Resource, getrlimit};
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
+
+use self::backends::Backends;
+use self::startup::Admission;
+use crate::service::leader::Leaders;
+
+/// The most sessions of one master. They also get at most half of its file descriptors.
+const SESSIONS_MAX: u64 = 4096;
+/// How many further connections may be starting, for example to cancel a query.
+const STARTING_MAX: usize = 128;
+/// The pause after a failed `accept`.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves PostgreSQL clients until it is dropped.
+///
+/// It has threads of its own, so that converting results delays neither Raft nor gossip.
+pub struct PostgresServer {
+    runtime: Option<Runtime>,
+    address: SocketAddr,
+}
+
+impl PostgresServer {
+    /// Starts serving the local accounts that `access` admits, as administrators.
+    ///
+    /// # Errors
+    /// `Io` if the threads cannot be started.
+    pub fn start(
+        listener: TcpListener,
+        access: LocalAccess,
+        leader: Route,
+        clock: ClockRef,
+    ) -> Result<Self, Error> {
+        let failed = |error| Error::io("start the PostgreSQL server", error);
+        let address = listener.local_addr().map_err(failed)?;
+        let listener = listener.into_std().map_err(failed)?;
+        let runtime = Builder::new_multi_thread().thread_name("postgres").enable_all().build();
+        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let admission = Admission {
+            access,
+            backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
+            refusals: Refusals::new(Arc::clone(&clock)),
+            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock))),
+        };
+        let runtime = runtime.map_err(failed)?;
+        runtime.spawn(async move {
+            if let Err(error) = accept(listener, Arc::new(admission), clock).await {
+                tracing::error!(%error, "the PostgreSQL server has stopped");
+            }
+        });
+        Ok(Self { runtime: Some(runtime), address })
+    }
+
+    /// Returns the address that it listens on.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+}
+
+impl Drop for PostgresServer {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+async fn accept(
+    listener: std::net::TcpListener,
+    admission: Arc<Admission>,
+    clock: ClockRef,
+) -> io::Result<()> {
+    let listener = TcpListener::from_std(listener)?;
+    let sockets = Arc::new(Semaphore::new(admission.backends.capacity() + STARTING_MAX));
+    while let Ok(permit) = Arc::clone(&sockets).acquire_owned().await {
+        match listener.accept().await {
+            Ok((socket, _)) => {
+                let admission = Arc::clone(&admission);
+                tokio::spawn(async move {
+                    if let Some(connection) = admission.admit(socket).await {
+                        Box::pin(connection.serve()).await;
+                    }
+                    drop(permit);
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a PostgreSQL connection; retrying");
+                clock.sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    Ok(())
+}

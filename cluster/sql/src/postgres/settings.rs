@@ -1,0 +1,154 @@
+//! The settings of PostgreSQL that drivers send and read.
+//!
+//! Two of them stand for settings of the session. The others are either fixed, or are stored and
+//! have no effect.
+
+use std::collections::BTreeMap;
+
+use pgwire::messages::startup::ParameterStatus;
+
+use super::wire::{Writer, c_string};
+use crate::service::error::{Result, StatementError};
+use crate::service::session::Session;
+use crate::sql_state;
+
+pub(super) const TIME_ZONE: &str = "TimeZone";
+pub(super) const ISOLATION: &str = "transaction_isolation";
+
+/// What SET does.
+#[derive(Clone, Copy)]
+enum Effect {
+    /// It changes this setting of the session.
+    Alias(&'static str),
+    /// It succeeds only if the value begins with one of these, ignoring case.
+    Fixed(&'static [&'static str]),
+    Stored,
+}
+
+use Effect::{Alias, Fixed, Stored};
+
+/// Each setting's name, default and effect. Clients are told the first [`REPORTED`] of them.
+const KNOWN: [(&str, &str, Effect); 21] = [
+    ("application_name", "", Stored),
+    ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
+    ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
+    ("integer_datetimes", "on", Fixed(&[])),
+    ("IntervalStyle", "postgres", Fixed(&["postgres"])),
+    ("server_encoding", "UTF8", Fixed(&[])),
+    ("server_version", concat!("15.0 (Rainstorm ", env!("CARGO_PKG_VERSION"), ")"), Fixed(&[])),
+    ("standard_conforming_strings", "on", Fixed(&["on", "true"])),
+    (TIME_ZONE, "UTC", Alias("table.local-time-zone")),
+    ("bytea_output", "hex", Fixed(&["hex"])),
+    ("client_min_messages", "notice", Stored),
+    ("default_transaction_isolation", "read committed", Stored),
+    ("extra_float_digits", "1", Stored),
+    ("idle_in_transaction_session_timeout", "0", Stored),
+    ("lock_timeout", "0", Stored),
+    ("max_identifier_length", "63", Fixed(&[])),
+    ("search_path", "public", Stored),
+    ("server_version_num", "150000", Fixed(&[])),
+    ("statement_timeout", "0", Alias("statement-timeout")),
+    (ISOLATION, "read committed", Stored),
+    ("transaction_read_only", "off", Fixed(&["off", "false"])),
+];
+const REPORTED: usize = 9;
+
+/// Returns the usual spelling of a setting's name, if it is one of PostgreSQL's.
+pub(super) fn known(name: &str) -> Option<&'static str> {
+    find(name).map(|(name, ..)| name)
+}
+
+fn find(name: &str) -> Option<(&'static str, &'static str, Effect)> {
+    KNOWN.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(name))
+}
+
+/// The settings of one client.
+#[derive(Default)]
+pub(super) struct Settings {
+    /// The values from the startup message, which RESET returns to.
+    defaults: BTreeMap<String, String>,
+    stored: BTreeMap<&'static str, String>,
+    /// The values that the client was last told.
+    reported: BTreeMap<&'static str, String>,
+}
+
+impl Settings {
+    pub(super) fn get(&self, session: &Session, name: &str) -> String {
+        let Some((name, default, effect)) = find(name) else { return String::new() };
+        let value = match effect {
+            Alias(key) => session.setting(key),
+            Fixed(_) | Stored => self.stored.get(name).map(String::as_str),
+        };
+        value.unwrap_or(default).to_owned()
+    }
+
+    /// Applies a setting of the startup message, which may also be one of Rainstorm's.
+    pub(super) async fn set_default(
+        &mut self,
+        session: &mut Session,
+        name: &str,
+        value: &str,
+    ) -> Result<()> {
+        self.defaults.insert(known(name).unwrap_or(name).to_owned(), value.to_owned());
+        self.set(session, name, Some(value)).await
+    }
+
+    /// Changes a setting, or resets it if `value` is `None`.
+    pub(super) async fn set(
+        &mut self,
+        session: &mut Session,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<()> {
+        let Some((name, default, effect)) = find(name) else {
+            return session.set(name, value).await;
+        };
+        let value = value.or(self.defaults.get(name).map(String::as_str));
+        match (effect, value) {
+            (Alias(key), value) if name == TIME_ZONE => {
+                session.set(key, value.map(zone_name).as_deref()).await?;
+            }
+            (Alias(key), value) => session.set(key, value).await?,
+            (Fixed(allowed), Some(value))
+                if !allowed.iter().any(|it| value.to_ascii_lowercase().starts_with(it)) =>
+            {
+                let message = format!("{name} is always '{default}', and cannot be '{value}'");
+                return Err(StatementError::new(sql_state::INVALID_PARAMETER_VALUE, message));
+            }
+            (Stored, Some(value)) => drop(self.stored.insert(name, value.to_owned())),
+            (Fixed(_) | Stored, _) => drop(self.stored.remove(name)),
+        }
+        Ok(())
+    }
+
+    /// Gives a new session the settings of the startup message.
+    pub(super) async fn reset_all(&mut self, session: &mut Session) -> Result<()> {
+        self.stored.clear();
+        for (name, value) in self.defaults.clone() {
+            self.set(session, &name, Some(&value)).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells the client the values that it does not know yet.
+    pub(super) fn report(&mut self, session: &Session, out: &mut Writer) -> Result<()> {
+        for (name, ..) in &KNOWN[..REPORTED] {
+            let value = self.get(session, name);
+            if self.reported.insert(name, value.clone()).as_ref() != Some(&value) {
+                out.send(&ParameterStatus::new((*name).to_owned(), c_string(&value)))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Converts the name of a zone. In PostgreSQL, `GMT+05:00` and `+05:00` lie west of Greenwich.
+fn zone_name(name: &str) -> String {
+    let named = name.strip_prefix("GMT").or_else(|| name.strip_prefix("UTC"));
+    let offset = named.or_else(|| name.contains(':').then_some(name)).unwrap_or_default();
+    match offset.split_at_checked(1) {
+        Some(("+", hours)) => format!("GMT-{hours}"),
+        Some(("-", hours)) => format!("GMT+{hours}"),
+        _ => name.to_owned(),
+    }
+}

@@ -1,0 +1,173 @@
+//! Reads the values of parameters from text or binary.
+
+use bytes::Buf as _;
+use rainstorm_planner::prepared::{Value, ValueType};
+
+use super::time::{self, DAY, EPOCH_DAYS};
+use super::{Type, numeric};
+
+/// Returns the value of a parameter, or `None` if the bytes are malformed.
+pub(crate) fn decode(of: Type, bytes: Option<&[u8]>, is_binary: bool) -> Option<Value> {
+    let (kind, Some(bytes)) = (of.element.kind, bytes) else { return Some(of.null()) };
+    Some(match (of.is_array, is_binary) {
+        (false, true) => Value::Scalar(kind, Some(from_binary(kind, bytes)?)),
+        (false, false) => Value::Scalar(kind, Some(from_text(kind, str::from_utf8(bytes).ok()?)?)),
+        (true, true) => Value::Array(kind, Some(array_from_binary(kind, bytes)?)),
+        (true, false) => {
+            Value::Array(kind, Some(array_from_text(kind, str::from_utf8(bytes).ok()?)?))
+        }
+    })
+}
+
+fn from_text(kind: ValueType, text: &str) -> Option<String> {
+    Some(match kind {
+        ValueType::Bytes => match text.strip_prefix("\\x") {
+            Some(digits) => digits.to_owned(),
+            None => (!text.contains('\\')).then(|| hex::encode(text))?,
+        },
+        // JDBC adds its offset to every date and time. PostgreSQL ignores it for these types.
+        ValueType::Date | ValueType::Time | ValueType::Timestamp => without_offset(text).to_owned(),
+        ValueType::Interval => interval_in_words(text),
+        _ => text.to_owned(),
+    })
+}
+
+fn without_offset(text: &str) -> &str {
+    let after_date = text.find([' ', ':']).unwrap_or(text.len());
+    let offset = text[after_date..].find(['+', '-', 'Z']);
+    text[..offset.map_or(text.len(), |offset| after_date + offset)].trim_end()
+}
+
+/// Spells out the time in an interval such as `1 day 02:03:04`.
+fn interval_in_words(text: &str) -> String {
+    let words = text.split_whitespace().map(|word| {
+        let sign = if word.starts_with('-') { "-" } else { "" };
+        match word.split(':').collect::<Vec<_>>()[..] {
+            [hours, minutes, seconds] => {
+                format!("{hours} hours {sign}{minutes} minutes {sign}{seconds} seconds")
+            }
+            _ => word.to_owned(),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+fn from_binary(kind: ValueType, bytes: &[u8]) -> Option<String> {
+    let int = || bytes.try_into().ok().map(i32::from_be_bytes);
+    let long = || bytes.try_into().ok().map(i64::from_be_bytes);
+    let mut text = String::new();
+    match kind {
+        ValueType::Unknown | ValueType::String => text.push_str(str::from_utf8(bytes).ok()?),
+        ValueType::Boolean => text = (u8::from_be_bytes(bytes.try_into().ok()?) != 0).to_string(),
+        ValueType::SmallInt => text = i16::from_be_bytes(bytes.try_into().ok()?).to_string(),
+        ValueType::Int => text = int()?.to_string(),
+        ValueType::BigInt => text = long()?.to_string(),
+        ValueType::Float => text = format!("{:e}", f32::from_be_bytes(bytes.try_into().ok()?)),
+        ValueType::Double => text = format!("{:e}", f64::from_be_bytes(bytes.try_into().ok()?)),
+        ValueType::Decimal => text = numeric::decode(bytes)?,
+        ValueType::Bytes => text = hex::encode(bytes),
+        ValueType::Date => {
+            let days = i64::from(int()?) + i64::from(EPOCH_DAYS);
+            time::write_date(&mut text, days, |_| Ok(())).ok()?;
+        }
+        ValueType::Time => time::write_time(&mut text, long()?).ok()?,
+        ValueType::Timestamp | ValueType::Instant => {
+            let micros = long()?.checked_add(i64::from(EPOCH_DAYS) * DAY)?;
+            time::write_timestamp(&mut text, micros, (kind == ValueType::Instant).then_some(0))
+                .ok()?;
+        }
+        ValueType::Interval => {
+            let mut parts = Some(bytes).filter(|bytes| bytes.len() == 16)?;
+            let (micros, days, months) = (parts.get_i64(), parts.get_i32(), parts.get_i32());
+            text = format!("{months} months {days} days {micros} microseconds");
+        }
+    }
+    Some(text)
+}
+
+fn array_from_binary(kind: ValueType, mut bytes: &[u8]) -> Option<Vec<Option<String>>> {
+    let mut int = || bytes.try_get_i32().ok();
+    let (dimensions, _has_nulls, _oid) = (int()?, int()?, int()?);
+    let (length, _first_index) = match dimensions {
+        0 => (0, 1),
+        1 => (int()?, int()?),
+        _ => return None,
+    };
+    let mut elements = Vec::new();
+    for _ in 0..length {
+        elements.push(match bytes.try_get_i32().ok()? {
+            -1 => None,
+            size => Some(from_binary(kind, bytes.split_off(..usize::try_from(size).ok()?)?)?),
+        });
+    }
+    bytes.is_empty().then_some(elements)
+}
+
+fn array_from_text(kind: ValueType, text: &str) -> Option<Vec<Option<String>>> {
+    let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
+    let mut elements = Vec::new();
+    while !rest.is_empty() {
+        if !elements.is_empty() {
+            rest = rest.strip_prefix(',')?.trim_start();
+        }
+        let element = if let Some(quoted) = rest.strip_prefix('"') {
+            let (mut characters, mut element) = (quoted.chars(), String::new());
+            loop {
+                match characters.next()? {
+                    '"' => break,
+                    '\\' => element.push(characters.next()?),
+                    character => element.push(character),
+                }
+            }
+            rest = characters.as_str().trim_start();
+            Some(element)
+        } else {
+            let plain;
+            (plain, rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
+            if plain.is_empty() || plain.contains(['{', '}', '"', '\\']) {
+                return None;
+            }
+            Some(plain.trim_end().to_owned()).filter(|plain| !plain.eq_ignore_ascii_case("NULL"))
+        };
+        elements.push(match element {
+            Some(element) => Some(from_text(kind, &element)?),
+            None => None,
+        });
+    }
+    Some(elements)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::super::SCALARS;
+    use super::*;
+
+    #[test]
+    fn an_array_in_text_has_quoted_and_null_elements() {
+        let elements = array_from_text(ValueType::String, r#"{a b , "c,\"d" ,null,"NULL",""}"#);
+        let expected = [Some("a b"), Some("c,\"d"), None, Some("NULL"), Some("")];
+        assert_eq!(elements.unwrap(), expected.map(|it| it.map(str::to_owned)));
+        for malformed in ["", "{", "{a,}", "{,a}", "{{1},{2}}", "{\"a}", "{\"a\"b}"] {
+            assert_eq!(array_from_text(ValueType::String, malformed), None, "{malformed}");
+        }
+    }
+
+    #[test]
+    fn random_bytes_are_decoded_or_refused() {
+        let (mut random, mut decoded) = (StdRng::seed_from_u64(1), 0);
+        let alphabet = b"\0\0\0\0\x01\x02\x04\x40\x7f\x80\xff{},\"\\ :-+1x\xc3\xa9";
+        for _ in 0..20_000 {
+            let length = random.random_range(0..=28);
+            let bytes: Vec<u8> =
+                (0..length).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect();
+            for element in SCALARS {
+                let of = Type { element, is_array: random.random() };
+                decoded += usize::from(decode(of, Some(&bytes), random.random()).is_some());
+            }
+        }
+        assert!(decoded > 1000, "{decoded}");
+    }
+}

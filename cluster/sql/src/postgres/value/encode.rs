@@ -1,0 +1,285 @@
+//! Writes the values of a column in text or in binary.
+
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, StringViewArray};
+use arrow::buffer::NullBuffer;
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{
+    ArrowPrimitiveType, DataType, Date32Type, Float32Type, Float64Type, Int64Type,
+    IntervalMonthDayNanoType, Time64MicrosecondType, TimeUnit,
+};
+use bytes::{BufMut as _, BytesMut};
+use rainstorm_engine::format::json_text;
+use rainstorm_engine::function::{intervals_in_days, shown_in_zone};
+use rainstorm_engine::time::Zone;
+use rainstorm_planner::prepared::ValueType;
+
+use super::super::wire::with_length;
+use super::time::{self, DAY, EPOCH_DAYS, SECOND};
+use super::{JSON, Type, numeric};
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+
+/// Writes the value of a row that is not NULL.
+type Writer = Box<dyn Fn(usize, &mut BytesMut) + Send + Sync>;
+
+/// The values of one column of a batch. Whatever can fail does so when it is created, so that a row
+/// is never sent in part.
+pub(crate) struct Encoder {
+    nulls: Option<NullBuffer>,
+    writer: Writer,
+}
+
+impl Encoder {
+    pub(crate) fn new(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Self> {
+        let writer = match of.element.kind {
+            _ if of.is_array => arrays(values, of, is_binary, zone)?,
+            _ if of.element == JSON => strings(json(values, zone)?),
+            ValueType::Boolean => booleans(values, is_binary)?,
+            ValueType::SmallInt | ValueType::Int | ValueType::BigInt => {
+                let size = of.element.size as usize;
+                let write_binary = move |it, out: &mut BytesMut| out.put_int(it, size);
+                either::<Int64Type>(values, is_binary, write_binary, |it, out| write!(out, "{it}"))?
+            }
+            ValueType::Float => {
+                either::<Float32Type>(values, is_binary, |it, out| out.put_f32(it), float)?
+            }
+            ValueType::Double => {
+                either::<Float64Type>(values, is_binary, |it, out| out.put_f64(it), float)?
+            }
+            ValueType::Decimal if is_binary => {
+                let digits = as_strings(values)?;
+                Box::new(move |row, out: &mut BytesMut| numeric::encode(digits.value(row), out))
+            }
+            ValueType::Decimal | ValueType::String | ValueType::Unknown => {
+                strings(as_strings(values)?)
+            }
+            ValueType::Bytes => bytes(values, is_binary)?,
+            ValueType::Date => dates(values, is_binary)?,
+            ValueType::Time => {
+                let write_text = |it, out: &mut BytesMut| time::write_time(out, it);
+                either::<Time64MicrosecondType>(
+                    values,
+                    is_binary,
+                    |it, out| out.put_i64(it),
+                    write_text,
+                )?
+            }
+            ValueType::Timestamp => timestamps(values, is_binary, None)?,
+            ValueType::Instant => timestamps(values, is_binary, Some(zone))?,
+            ValueType::Interval => intervals(values, is_binary)?,
+        };
+        Ok(Self { nulls: values.logical_nulls(), writer })
+    }
+
+    fn is_null(&self, row: usize) -> bool {
+        self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
+    }
+
+    /// Writes a value, or returns `false` if it is NULL.
+    pub(crate) fn write(&self, row: usize, out: &mut BytesMut) -> bool {
+        let is_value = !self.is_null(row);
+        if is_value {
+            (self.writer)(row, out);
+        }
+        is_value
+    }
+
+    /// Writes a value after its length, which is -1 for NULL.
+    pub(crate) fn write_field(&self, row: usize, out: &mut BytesMut) {
+        if self.is_null(row) {
+            out.put_i32(-1);
+        } else {
+            with_length(out, 0, |out| (self.writer)(row, out));
+        }
+    }
+}
+
+fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef> {
+    Ok(cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })?)
+}
+
+fn as_strings(values: &dyn Array) -> Result<StringViewArray> {
+    Ok(cast(values, &DataType::Utf8View)?.as_string_view().clone())
+}
+
+/// Returns a writer of the values as `T`, in one of two forms.
+fn either<T: ArrowPrimitiveType>(
+    values: &dyn Array,
+    is_binary: bool,
+    binary: impl Fn(T::Native, &mut BytesMut) + Send + Sync + 'static,
+    text: impl Fn(T::Native, &mut BytesMut) -> fmt::Result + Send + Sync + 'static,
+) -> Result<Writer> {
+    let values = cast(values, &T::DATA_TYPE)?.as_primitive::<T>().values().clone();
+    if is_binary {
+        return Ok(Box::new(move |row, out| binary(values[row], out)));
+    }
+    Ok(Box::new(move |row, out| {
+        // The buffer grows, and the range of dates has been checked.
+        let _ = text(values[row], out);
+    }))
+}
+
+fn strings(values: StringViewArray) -> Writer {
+    Box::new(move |row, out| out.put_slice(values.value(row).as_bytes()))
+}
+
+fn booleans(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
+    let values = cast(values, &DataType::Boolean)?.as_boolean().clone();
+    let forms = if is_binary { [0, 1] } else { *b"ft" };
+    Ok(Box::new(move |row, out| out.put_u8(forms[usize::from(values.value(row))])))
+}
+
+fn float<F: Into<f64> + Copy + fmt::Display + fmt::LowerExp>(
+    value: F,
+    out: &mut BytesMut,
+) -> fmt::Result {
+    match value.into() {
+        f64::INFINITY => out.write_str("Infinity"),
+        f64::NEG_INFINITY => out.write_str("-Infinity"),
+        wide if wide == 0.0 || (1e-4..1e15).contains(&wide.abs()) => write!(out, "{value}"),
+        _ => write!(out, "{value:e}"),
+    }
+}
+
+fn bytes(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
+    let values = cast(values, &DataType::LargeBinary)?.as_binary::<i64>().clone();
+    Ok(Box::new(move |row, out| {
+        if is_binary {
+            out.put_slice(values.value(row));
+        } else {
+            out.put_slice(b"\\x");
+            out.put_slice(hex::encode(values.value(row)).as_bytes());
+        }
+    }))
+}
+
+fn out_of_range() -> StatementError {
+    StatementError::new(
+        sql_state::DATA_EXCEPTION,
+        "a date or timestamp of the result is out of range",
+    )
+}
+
+fn dates(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
+    let values = cast(values, &DataType::Date32)?;
+    let mut days = values.as_primitive::<Date32Type>().iter().flatten();
+    if !days.all(|days| time::is_in_range(days.into())) {
+        return Err(out_of_range());
+    }
+    let write_text = |days: i32, out: &mut BytesMut| time::write_date(out, days.into(), |_| Ok(()));
+    either::<Date32Type>(&values, is_binary, |days, out| out.put_i32(days - EPOCH_DAYS), write_text)
+}
+
+/// Nanoseconds are rounded down, because the protocol has only microseconds.
+fn timestamps(values: &ArrayRef, is_binary: bool, zone: Option<Zone>) -> Result<Writer> {
+    let (factor, divisor) = match values.data_type() {
+        DataType::Dictionary(_, of) => return timestamps(&cast(values, of)?, is_binary, zone),
+        DataType::Timestamp(TimeUnit::Second, _) => (SECOND, 1),
+        DataType::Timestamp(TimeUnit::Millisecond, _) => (1000, 1),
+        DataType::Timestamp(TimeUnit::Nanosecond, _) => (1, 1000),
+        _ => (1, 1),
+    };
+    let counts = cast(values, &DataType::Int64)?;
+    let micros = counts.as_primitive::<Int64Type>().try_unary::<_, Int64Type, _>(|count| {
+        let micros = count.div_euclid(divisor).checked_mul(factor);
+        micros.filter(|micros| time::is_in_range(micros / DAY)).ok_or_else(out_of_range)
+    })?;
+    either::<Int64Type>(
+        &micros,
+        is_binary,
+        |micros, out| out.put_i64(micros - i64::from(EPOCH_DAYS) * DAY),
+        move |micros, out| {
+            let offset = zone.map(|zone| zone.offset_at(micros.div_euclid(SECOND)));
+            time::write_timestamp(out, micros, offset)
+        },
+    )
+}
+
+fn intervals(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
+    let is_duration = matches!(values.data_type(), DataType::Duration(_));
+    let values = if is_duration { intervals_in_days(values) } else { Ok(Arc::clone(values)) };
+    let values =
+        values.map_err(|error| rainstorm_engine::Error::compute("convert an interval", error))?;
+    either::<IntervalMonthDayNanoType>(
+        &values,
+        is_binary,
+        |it, out| {
+            out.put_i64(it.nanoseconds / 1000);
+            out.put_i32(it.days);
+            out.put_i32(it.months);
+        },
+        |it, out| time::write_interval(out, it.months, it.days, it.nanoseconds / 1000),
+    )
+}
+
+/// Converts nested values to the JSON that the command line prints.
+fn json(values: &ArrayRef, zone: Zone) -> Result<StringViewArray> {
+    let rows = RecordBatch::try_from_iter([("", Arc::clone(values))])?;
+    let lines = json_text(&shown_in_zone(&rows, zone)?)?;
+    let lines = String::from_utf8_lossy(&lines);
+    Ok(lines.lines().map(|line| line.strip_prefix("{\"\":")?.strip_suffix('}')).collect())
+}
+
+fn arrays(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Writer> {
+    let values = match values.data_type() {
+        DataType::LargeList(field) | DataType::FixedSizeList(field, _) => {
+            cast(values, &DataType::List(Arc::clone(field)))?
+        }
+        _ => Arc::clone(values),
+    };
+    let lists = values
+        .as_list_opt::<i32>()
+        .ok_or_else(|| StatementError::unsupported("this array type"))?;
+    let offsets = lists.offsets().clone();
+    // A slice of a batch shares the elements of the whole batch.
+    let (first, last) = (offsets[0] as usize, offsets[lists.len()] as usize);
+    let elements = lists.values().slice(first, last - first);
+    let elements = Encoder::new(&elements, Type { is_array: false, ..of }, is_binary, zone)?;
+    Ok(Box::new(move |row, out| {
+        let range = offsets[row] as usize - first..offsets[row + 1] as usize - first;
+        if !is_binary {
+            return write_array_text(&elements, range, out);
+        }
+        out.put_i32(i32::from(!range.is_empty()));
+        out.put_i32(i32::from(range.clone().any(|index| elements.is_null(index))));
+        out.put_u32(of.element.oid);
+        if !range.is_empty() {
+            // The length and the first index of the only dimension.
+            out.put_i32(range.len() as i32);
+            out.put_i32(1);
+        }
+        for index in range {
+            elements.write_field(index, out);
+        }
+    }))
+}
+
+fn write_array_text(elements: &Encoder, range: std::ops::Range<usize>, out: &mut BytesMut) {
+    out.put_u8(b'{');
+    for index in range.clone() {
+        if index > range.start {
+            out.put_u8(b',');
+        }
+        let start = out.len();
+        if !elements.write(index, out) {
+            out.put_slice(b"NULL");
+            continue;
+        }
+        let is_special = |byte: &u8| *byte <= b' ' || b"{},\"\\".contains(byte);
+        let text = &out[start..];
+        if text.is_empty() || text.eq_ignore_ascii_case(b"NULL") || text.iter().any(is_special) {
+            let text = text.to_vec();
+            out.truncate(start);
+            out.put_u8(b'"');
+            for byte in text {
+                out.put_bytes(b'\\', usize::from(matches!(byte, b'"' | b'\\')));
+                out.put_u8(byte);
+            }
+            out.put_u8(b'"');
+        }
+    }
+    out.put_u8(b'}');
+}

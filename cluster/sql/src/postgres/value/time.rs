@@ -1,0 +1,84 @@
+//! Dates, times and intervals as text, in PostgreSQL's ISO style.
+
+use std::fmt::{self, Write};
+
+use chrono::{Datelike as _, NaiveDate};
+
+pub(super) const SECOND: i64 = 1_000_000;
+pub(super) const DAY: i64 = 86_400 * SECOND;
+/// The binary forms count from 2000-01-01, which is this many days after 1970-01-01.
+pub(super) const EPOCH_DAYS: i32 = 10_957;
+
+/// Returns whether a day, counted from 1970, and the days beside it can be written.
+pub(super) fn is_in_range(days: i64) -> bool {
+    days.unsigned_abs() < 90_000_000
+}
+
+/// Writes a date, or with `rest` a timestamp, and then its era if that is BC.
+pub(super) fn write_date<W: Write>(
+    out: &mut W,
+    days: i64,
+    rest: impl FnOnce(&mut W) -> fmt::Result,
+) -> fmt::Result {
+    let date = i32::try_from(days).ok().and_then(NaiveDate::from_epoch_days).ok_or(fmt::Error)?;
+    let (is_common_era, year) = date.year_ce();
+    write!(out, "{year:04}-{:02}-{:02}", date.month(), date.day())?;
+    rest(out)?;
+    out.write_str(if is_common_era { "" } else { " BC" })
+}
+
+/// Writes microseconds since 1970 as a timestamp, at an offset in seconds if it is an instant.
+pub(super) fn write_timestamp(
+    out: &mut impl Write,
+    micros: i64,
+    offset: Option<i32>,
+) -> fmt::Result {
+    let local = micros.saturating_add(i64::from(offset.unwrap_or(0)) * SECOND);
+    write_date(out, local.div_euclid(DAY), |out| {
+        out.write_char(' ')?;
+        write_time(out, local.rem_euclid(DAY))?;
+        let Some(offset) = offset else { return Ok(()) };
+        let seconds = offset.unsigned_abs();
+        write!(out, "{}{:02}", if offset < 0 { '-' } else { '+' }, seconds / 3600)?;
+        match (seconds / 60 % 60, seconds % 60) {
+            (0, 0) => Ok(()),
+            (minutes, 0) => write!(out, ":{minutes:02}"),
+            (minutes, seconds) => write!(out, ":{minutes:02}:{seconds:02}"),
+        }
+    })
+}
+
+/// Writes microseconds as `[-]HH:MM:SS[.fraction]`.
+pub(super) fn write_time(out: &mut impl Write, micros: i64) -> fmt::Result {
+    let (seconds, mut fraction) = ((micros / SECOND).abs(), (micros % SECOND).abs());
+    let sign = if micros < 0 { "-" } else { "" };
+    write!(out, "{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
+    if fraction == 0 {
+        return Ok(());
+    }
+    let mut digits = 6;
+    while fraction % 10 == 0 {
+        (fraction, digits) = (fraction / 10, digits - 1);
+    }
+    write!(out, ".{fraction:0digits$}")
+}
+
+pub(super) fn write_interval(
+    out: &mut impl Write,
+    months: i32,
+    days: i32,
+    micros: i64,
+) -> fmt::Result {
+    let mut separator = "";
+    for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
+        if count != 0 {
+            write!(out, "{separator}{count} {unit}{}", if count == 1 { "" } else { "s" })?;
+            separator = " ";
+        }
+    }
+    if micros == 0 && !separator.is_empty() {
+        return Ok(());
+    }
+    out.write_str(separator)?;
+    write_time(out, micros)
+}

@@ -1,0 +1,217 @@
+//! Reads and writes the messages of one connection, with bounds on their size and on waiting.
+
+use std::time::Duration;
+
+use bytes::{BufMut as _, BytesMut};
+use pgwire::messages::response::{CommandComplete, ErrorResponse, NoticeResponse};
+use pgwire::messages::{
+    DecodeContext, Message, PgWireFrontendMessage as Frontend, ProtocolVersion,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::time::timeout;
+
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+
+/// The largest message from a client. It holds the largest statement.
+const MESSAGE_BYTES_MAX: usize = 17 << 20;
+/// How much is read ahead while a statement runs.
+const READ_AHEAD_BYTES: usize = 1 << 20;
+/// Output is written once it reaches this size.
+const BUFFER_BYTES: usize = 64 << 10;
+/// How long a client may leave its socket full before it is disconnected.
+const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
+/// Drivers refuse long notices, so each text of an error is cut to this size.
+const FIELD_BYTES_MAX: usize = 8 << 10;
+
+pub(super) fn split(socket: TcpStream) -> (Reader, Writer) {
+    // Small replies must not be delayed. A failure only costs time.
+    let _ = socket.set_nodelay(true);
+    let (read, write) = socket.into_split();
+    let context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
+    (
+        Reader { socket: read, buffer: BytesMut::new(), context },
+        Writer { socket: write, buffer: BytesMut::new(), is_broken: false },
+    )
+}
+
+pub(super) fn violation(message: impl Into<String>) -> StatementError {
+    StatementError::new(sql_state::PROTOCOL_VIOLATION, message)
+}
+
+pub(super) struct Reader {
+    socket: OwnedReadHalf,
+    buffer: BytesMut,
+    pub(super) context: DecodeContext,
+}
+
+impl Reader {
+    /// Returns the next message, or `None` if the client has disconnected. After an error, the
+    /// connection must be closed.
+    pub(super) async fn next(&mut self) -> Result<Option<Frontend>> {
+        loop {
+            if !self.context.awaiting_frontend_startup {
+                check(&self.buffer)?;
+            }
+            let decoded = Frontend::decode(&mut self.buffer, &self.context);
+            if let Some(message) =
+                decoded.map_err(|it| violation(format!("invalid message: {it}")))?
+            {
+                if self.buffer.is_empty() {
+                    self.buffer = BytesMut::new();
+                }
+                return Ok(Some(message));
+            }
+            if !self.fill().await {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Waits until the client disconnects, and keeps what it sends meanwhile.
+    pub(super) async fn closed(&mut self) {
+        while self.buffer.len() < READ_AHEAD_BYTES {
+            if !self.fill().await {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    async fn fill(&mut self) -> bool {
+        self.buffer.reserve(1 << 10);
+        matches!(self.socket.read_buf(&mut self.buffer).await, Ok(1..))
+    }
+}
+
+/// Refuses the first message in a buffer if it is too large, or if its SQL is not UTF-8. The decoder
+/// would replace the invalid bytes.
+fn check(buffer: &[u8]) -> Result<()> {
+    let Some(([kind, length @ ..], rest)) = buffer.split_first_chunk::<5>() else { return Ok(()) };
+    let length = u32::from_be_bytes(*length) as usize;
+    if length > MESSAGE_BYTES_MAX {
+        let limit = MESSAGE_BYTES_MAX >> 20;
+        let message = format!("a message of {length} bytes exceeds the limit of {limit} MiB");
+        return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
+    }
+    let body = rest.get(..length.saturating_sub(4)).unwrap_or_default();
+    let sql = match kind {
+        b'Q' => body.split(|byte| *byte == 0).next(),
+        b'P' => body.split(|byte| *byte == 0).nth(1),
+        _ => None,
+    };
+    if sql.is_some_and(|sql| str::from_utf8(sql).is_err()) {
+        return Err(StatementError::new(sql_state::INVALID_ENCODING, "the SQL is not valid UTF-8"));
+    }
+    Ok(())
+}
+
+pub(super) struct Writer {
+    socket: OwnedWriteHalf,
+    /// Only whole messages are added, so a write may be abandoned and continued.
+    buffer: BytesMut,
+    /// Whether a write has failed. The connection must then be closed.
+    pub(super) is_broken: bool,
+}
+
+impl Writer {
+    /// Queues a message.
+    pub(super) fn send(&mut self, message: &impl Message) -> Result<()> {
+        let start = self.buffer.len();
+        message.encode(&mut self.buffer).map_err(|error| {
+            self.buffer.truncate(start);
+            StatementError::new(sql_state::LIMIT_EXCEEDED, format!("cannot send a reply: {error}"))
+        })
+    }
+
+    /// Queues a message of a kind, whose body `write` adds. This saves rows an allocation each.
+    pub(super) fn send_with(&mut self, kind: u8, write: impl FnOnce(&mut BytesMut)) {
+        self.buffer.put_u8(kind);
+        with_length(&mut self.buffer, 4, write);
+    }
+
+    /// Declines a request for encryption.
+    pub(super) fn decline(&mut self) {
+        self.buffer.put_u8(b'N');
+    }
+
+    pub(super) fn complete(&mut self, tag: impl Into<String>) -> Result<()> {
+        self.send(&CommandComplete::new(tag.into()))
+    }
+
+    pub(super) fn warning(&mut self, message: &str) -> Result<()> {
+        let warning = StatementError::new(sql_state::WARNING, message);
+        self.send(&NoticeResponse::new(fields("WARNING", &warning)))
+    }
+
+    pub(super) fn error(&mut self, error: &StatementError) {
+        self.is_broken |= self.send(&ErrorResponse::new(fields("ERROR", error))).is_err();
+    }
+
+    /// Sends the error with which the connection closes.
+    pub(super) async fn fatal(&mut self, error: &StatementError) {
+        // The client may be gone.
+        let _ = self.send(&ErrorResponse::new(fields("FATAL", error)));
+        let _ = self.flush().await;
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.buffer.len() >= BUFFER_BYTES
+    }
+
+    /// Writes the queued messages.
+    pub(super) async fn flush(&mut self) -> Result<()> {
+        while !self.buffer.is_empty() && !self.is_broken {
+            let written = timeout(WRITE_TIMEOUT, self.socket.write_buf(&mut self.buffer)).await;
+            if written.is_err() {
+                tracing::warn!(
+                    ?WRITE_TIMEOUT,
+                    "disconnected a PostgreSQL client that stopped reading"
+                );
+            }
+            self.is_broken = !matches!(written, Ok(Ok(1..)));
+        }
+        if self.is_broken {
+            return Err(StatementError::new(sql_state::CONNECTION_FAILURE, "lost the client"));
+        }
+        Ok(())
+    }
+
+    /// Frees the buffer of a connection that may stay idle.
+    pub(super) fn shrink(&mut self) {
+        if self.buffer.is_empty() {
+            self.buffer = BytesMut::new();
+        }
+    }
+}
+
+/// Writes a length of four bytes and then what `write` adds. The length includes `extra`.
+pub(super) fn with_length(out: &mut BytesMut, extra: usize, write: impl FnOnce(&mut BytesMut)) {
+    let start = out.len();
+    out.put_i32(0);
+    write(out);
+    let length = (out.len() - start - 4 + extra) as u32;
+    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+}
+
+fn fields(severity: &str, error: &StatementError) -> Vec<(u8, String)> {
+    let position = error.position.map(|position| position.to_string());
+    let fields = [
+        (b'S', Some(severity)),
+        (b'V', Some(severity)),
+        (b'C', Some(error.state.as_str())),
+        (b'M', Some(error.message.as_str())),
+        (b'D', error.detail.as_deref()),
+        (b'H', error.hint.as_deref()),
+        (b'P', position.as_deref()),
+    ];
+    let shown = |text: &str| c_string(&text[..text.floor_char_boundary(FIELD_BYTES_MAX)]);
+    fields.into_iter().filter_map(|(code, text)| Some((code, shown(text?)))).collect()
+}
+
+/// Replaces NUL, which would end a string of the protocol.
+pub(super) fn c_string(text: &str) -> String {
+    text.replace('\0', "\u{fffd}")
+}

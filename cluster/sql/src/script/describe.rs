@@ -1,0 +1,68 @@
+//! Describes a statement without running it.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use rainstorm_engine::Error;
+use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_planner::script::Step;
+use rainstorm_planner::statement::SecretCommand;
+use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
+use rainstorm_proto::session::Description;
+
+use super::Scripts;
+use super::tables::PARTITION_COLUMN;
+use crate::events::{Stop, announcement};
+use crate::planning::is_durable;
+use crate::secrets::NAME_COLUMN;
+use crate::show::analyze::PLAN_COLUMN;
+use crate::show::jobs;
+use crate::show::members::table_of_members;
+
+impl Scripts {
+    /// Plans a statement, and keeps nothing that it defines.
+    pub(crate) async fn describe(&self, request: &ExecuteRequest) -> Result<Description, Stop> {
+        let _permit = self.statements.plannings.admit()?;
+        let steps = Box::pin(self.planner.plan(request, None)).await?.steps;
+        let is_unbounded =
+            |it: &Step| matches!(it, Step::Job(job) if is_durable(job) && !job.bounded);
+        let mut description = Description {
+            writes_unbounded: steps.iter().any(is_unbounded),
+            ..Description::default()
+        };
+        // The rows of the query after COPY go into its file.
+        for step in steps.iter().take_while(|step| !matches!(step, Step::Copy(_))) {
+            description.rows = rows_of(step)?.or(description.rows);
+        }
+        Ok(description)
+    }
+}
+
+fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
+    let strings = |name: &str| Arc::new(Schema::new(vec![Field::new(name, DataType::Utf8, false)]));
+    let schema: SchemaRef = match step {
+        Step::Job(job) if job.analyzed => strings(PLAN_COLUMN),
+        Step::Job(job) => {
+            let query = job.query.as_ref();
+            return query.map(|it| announcement(&it.schema, Some(it), job.bounded)).transpose();
+        }
+        Step::Batch { analyzed: true, .. } | Step::AnalyzeJob { .. } => strings(PLAN_COLUMN),
+        Step::Batch { query, .. } => Arc::clone(query.plan.schema().inner()),
+        Step::Rows(rows) => rows.schema(),
+        Step::ShowJobs => jobs::rows(&[])?.schema(),
+        Step::ShowMembers => {
+            table_of_members(&[]).map_err(|error| Error::compute("list members", error))?.schema()
+        }
+        Step::Secret(SecretCommand::Show) => strings(NAME_COLUMN),
+        Step::Maintain(_, Maintenance::ShowPartitions(_)) => strings(PARTITION_COLUMN),
+        Step::Done { .. }
+        | Step::Warning { .. }
+        | Step::AlterJob { .. }
+        | Step::StopJob { .. }
+        | Step::Secret(_)
+        | Step::Maintain(..)
+        | Step::Copy(_)
+        | Step::Created(_) => return Ok(None),
+    };
+    announcement(&schema, None, true).map(Some)
+}

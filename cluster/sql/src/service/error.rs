@@ -1,0 +1,80 @@
+//! The error of a statement, in the parts that SQL clients show.
+
+use arrow::error::ArrowError;
+use rainstorm_engine::Error;
+use rainstorm_planner::error::SqlErrors;
+use rainstorm_planner::prepared::BoundText;
+use rainstorm_proto::client::Failed;
+
+use crate::events::{failed_at_run_time, failed_in_text};
+use crate::sql_state;
+
+pub(crate) type Result<T, E = StatementError> = std::result::Result<T, E>;
+
+/// Why a statement failed. Its session remains usable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StatementError {
+    /// The SQLSTATE.
+    pub(crate) state: String,
+    pub(crate) message: String,
+    /// The causes, or the further errors of the statement.
+    pub(crate) detail: Option<String>,
+    pub(crate) hint: Option<String>,
+    /// The number of a character in the client's text, from 1.
+    pub(crate) position: Option<usize>,
+}
+
+impl StatementError {
+    pub(crate) fn new(state: &str, message: impl Into<String>) -> Self {
+        let (state, message) = (state.to_owned(), message.into());
+        Self { state, message, detail: None, hint: None, position: None }
+    }
+
+    pub(crate) fn unsupported(feature: &str) -> Self {
+        Self::new(sql_state::FEATURE_NOT_SUPPORTED, format!("{feature} is not supported"))
+    }
+
+    pub(crate) fn with_hint(self, hint: &str) -> Self {
+        Self { hint: Some(hint.to_owned()), ..self }
+    }
+
+    /// Converts the leader's report on a statement.
+    pub(crate) fn of_statement(failed: Failed, text: &BoundText) -> Self {
+        let first = failed.sql_errors.first();
+        let position = first.and_then(|it| text.position(it.line as usize, it.column as usize));
+        Self { position, ..failed.into() }
+    }
+}
+
+impl From<Failed> for StatementError {
+    fn from(Failed { sql_errors, message, causes, sql_state }: Failed) -> Self {
+        // A leader of an earlier release sends no code.
+        let state = if sql_state.is_empty() { sql_state::INTERNAL_ERROR } else { &sql_state };
+        let mut errors = sql_errors.into_iter();
+        let (message, hint) =
+            errors.next().map_or((message, String::new()), |it| (it.message, it.help));
+        let detail = errors.map(|it| it.message).chain(causes).collect::<Vec<_>>().join("\n");
+        let [detail, hint] = [detail, hint].map(|text| Some(text).filter(|it| !it.is_empty()));
+        Self { detail, hint, ..Self::new(state, message) }
+    }
+}
+
+impl From<SqlErrors> for StatementError {
+    fn from(errors: SqlErrors) -> Self {
+        failed_in_text(errors).into()
+    }
+}
+
+impl From<Error> for StatementError {
+    fn from(error: Error) -> Self {
+        let is_memory = matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. });
+        let error = Self::from(failed_at_run_time(error.into()));
+        if is_memory { Self { state: sql_state::OUT_OF_MEMORY.to_owned(), ..error } } else { error }
+    }
+}
+
+impl From<ArrowError> for StatementError {
+    fn from(error: ArrowError) -> Self {
+        Error::compute("convert the result", error).into()
+    }
+}

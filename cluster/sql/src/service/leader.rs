@@ -1,0 +1,72 @@
+//! The connection over which the sessions of a master reach the leader.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rainstorm_base::time::ClockRef;
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial;
+use rainstorm_net::route::Route;
+use tonic::Status;
+
+use super::error::{Result, StatementError};
+use crate::sql_state;
+
+/// Finds the leader. Its connection is not that of the node, so results that clients leave unread
+/// cannot delay the node's own calls.
+pub(crate) struct Leaders {
+    route: Route,
+    pub(super) clock: ClockRef,
+    last: Mutex<Option<Leader>>,
+}
+
+/// The master that was the leader when a statement began.
+#[derive(Clone)]
+pub(super) struct Leader {
+    route: Route,
+    address: Arc<str>,
+    pub(super) connection: Connection,
+}
+
+impl Leaders {
+    pub(crate) fn new(route: Route, clock: ClockRef) -> Self {
+        Self { route, clock, last: Mutex::default() }
+    }
+
+    /// Returns the master that is thought to lead.
+    pub(super) fn current(&self) -> Result<Leader> {
+        let (address, _) = self.route.get();
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(leader) = last.as_ref().filter(|leader| leader.address == address) {
+            return Ok(leader.clone());
+        }
+        let connection = dial::result_connection(&address, self.route.caller());
+        let invalid = |_| format!("the leader has the invalid address {address}");
+        let connection = connection
+            .map_err(invalid)
+            .map_err(|message| StatementError::new(sql_state::CONNECTION_FAILURE, message))?;
+        Ok(last.insert(Leader { route: self.route.clone(), address, connection }).clone())
+    }
+}
+
+impl Leader {
+    /// Awaits a call, unless another master becomes the leader first.
+    pub(super) async fn call<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T> {
+        let cause = tokio::select! {
+            biased;
+            reply = call => match reply {
+                Ok(reply) => return Ok(reply),
+                Err(status) => status.message().to_owned(),
+            },
+            () = self.route.moved(&self.address) => "another master has become the leader".to_owned(),
+        };
+        Err(self.lost(cause))
+    }
+
+    /// Returns the error of a statement whose outcome the leader has not reported.
+    pub(super) fn lost(&self, cause: String) -> StatementError {
+        let message = format!("lost the leader at {} during the statement", self.address);
+        let error = StatementError::new(sql_state::RESOLUTION_UNKNOWN, message);
+        StatementError { detail: Some(cause), ..error }
+            .with_hint("run a query again; a write may or may not have taken effect")
+    }
+}

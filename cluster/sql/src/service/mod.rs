@@ -1,0 +1,16 @@
+//! Sessions that return final answers, for protocols whose clients cannot fold changes.
+//!
+//! The service runs on any master and sends each statement to the leader. It keeps a copy of each
+//! session, so a session survives a change of leader.
+//!
+//! - `session`: prepares and executes statements
+//! - `rows`, [`fold`], [`dropped_rows`]: turn the leader's events into an answer and its warnings
+//! - `leader`: the connection to the leader
+//! - `error`: errors with their SQLSTATE
+
+pub(crate) mod dropped_rows;
+pub(crate) mod error;
+pub(crate) mod fold;
+pub(crate) mod leader;
+pub(crate) mod rows;
+pub(crate) mod session;

@@ -1,0 +1,220 @@
+//! Turns the events of a statement into its answer.
+//!
+//! A bounded result consists of its final rows: retractions, ORDER BY and LIMIT are applied here,
+//! within the memory limit of the process. An unbounded result consists of its changes.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray as _, Int8Array, RecordBatch, StringArray};
+use arrow::datatypes::{DataType, Field, Int8Type, Schema, SchemaRef};
+use arrow::ipc::reader::StreamReader;
+use rainstorm_engine::batch::TARGET_BATCH_ROWS;
+use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
+use rainstorm_engine::time::{Zone, take_shown_zone};
+use rainstorm_engine::{Error, row_kinds, spawn_blocking};
+use rainstorm_planner::prepared::BoundText;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{ExecuteEvent, Progress, RowsStarted};
+use tokio::runtime::Handle;
+use tonic::Streaming;
+
+use super::dropped_rows::dropped_row_notes;
+use super::error::{Result, StatementError};
+use super::fold::Fold;
+use super::leader::Leader;
+
+/// The name of the fold in errors about memory.
+const MEMORY_HOLDER: &str = "the result of the query";
+
+/// The columns of a result.
+#[derive(Debug, Clone)]
+pub(crate) struct Columns {
+    /// The changes of an updating result begin with the column `op`.
+    pub(crate) schema: SchemaRef,
+    /// The zone in which instants are shown.
+    pub(crate) zone: Zone,
+    pub(crate) is_bounded: bool,
+}
+
+impl Columns {
+    pub(super) fn announced(started: &RowsStarted) -> Result<Self> {
+        let mut schema = Arc::unwrap_or_clone(schema_of(&started.schema)?);
+        let zone = take_shown_zone(&mut schema).map_err(|it| Error::Invalid(it.to_string()))?;
+        let op = has_op(started).then(|| Arc::new(Field::new("op", DataType::Utf8, false)));
+        let visible = schema.fields().iter().take(started.visible as usize).cloned();
+        let schema = Arc::new(Schema::new(op.into_iter().chain(visible).collect::<Vec<_>>()));
+        Ok(Self { schema, zone, is_bounded: started.bounded })
+    }
+
+    /// Returns the columns of a result that consists of one string.
+    pub(crate) fn of_string(name: &str) -> Self {
+        let schema = Arc::new(Schema::new(vec![Field::new(name, DataType::Utf8, false)]));
+        Self { schema, zone: Zone::UTC, is_bounded: true }
+    }
+}
+
+fn has_op(started: &RowsStarted) -> bool {
+    started.retracts && !started.bounded
+}
+
+pub(super) fn schema_of(ipc: &[u8]) -> Result<SchemaRef> {
+    Ok(StreamReader::try_new(ipc, None)?.schema())
+}
+
+/// A part of an answer.
+pub(crate) enum Output {
+    /// The statement returns rows, which follow.
+    Columns(Columns),
+    Rows(RecordBatch),
+    Warning(String),
+}
+
+/// A running statement. Dropping it cancels the statement.
+#[derive(Default)]
+pub(crate) struct Execution {
+    /// `None` once the statement has finished.
+    events: Option<Events>,
+    ready: VecDeque<Output>,
+    result: Option<OpenResult>,
+    /// The last report of its job.
+    progress: Progress,
+}
+
+struct Events {
+    stream: Streaming<ExecuteEvent>,
+    leader: Leader,
+    text: BoundText,
+}
+
+struct OpenResult {
+    started: RowsStarted,
+    /// The number of columns, with those that only sort.
+    width: usize,
+    fold: Option<Fold>,
+    memory: MemoryBudget,
+}
+
+impl Execution {
+    pub(super) fn new(stream: Streaming<ExecuteEvent>, leader: Leader, text: BoundText) -> Self {
+        Self { events: Some(Events { stream, leader, text }), ..Self::default() }
+    }
+
+    /// Adds a result that consists of one string.
+    pub(crate) fn with_string(mut self, column: &str, value: &str) -> Result<Self> {
+        let columns = Columns::of_string(column);
+        let value: ArrayRef = Arc::new(StringArray::from(vec![value]));
+        let rows = RecordBatch::try_new(Arc::clone(&columns.schema), vec![value])?;
+        self.ready.extend([Output::Columns(columns), Output::Rows(rows)]);
+        Ok(self)
+    }
+
+    /// Returns the number of rows that its job has written.
+    pub(crate) fn rows_written(&self) -> u64 {
+        self.progress.rows_out
+    }
+
+    /// Waits until the statement has finished, and keeps its output.
+    pub(super) async fn finish(&mut self) -> Result<()> {
+        while self.events.is_some() {
+            self.receive().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the next part of the answer, or `None` after the statement has finished.
+    pub(crate) async fn next(&mut self) -> Result<Option<Output>> {
+        while self.ready.is_empty() && self.events.is_some() {
+            self.receive().await?;
+        }
+        Ok(self.ready.pop_front())
+    }
+
+    async fn receive(&mut self) -> Result<()> {
+        let Some(Events { stream, leader, text }) = &mut self.events else { return Ok(()) };
+        let event = leader.call(stream.message()).await?;
+        match event.ok_or_else(|| leader.lost("it closed the result stream".to_owned()))?.event {
+            Some(Event::Failed(failed)) => return Err(StatementError::of_statement(failed, text)),
+            Some(Event::Warning(warning)) => self.ready.push_back(Output::Warning(warning)),
+            Some(Event::Progress(progress)) => self.progress = progress,
+            Some(Event::RowsStarted(started)) => {
+                self.ready.push_back(Output::Columns(Columns::announced(&started)?));
+                self.result = Some(OpenResult::new(started)?);
+            }
+            Some(Event::Rows(rows)) => self.push(&rows.batches)?,
+            Some(Event::RowsFinished(_)) => self.finish_rows().await?,
+            Some(Event::Finished(_)) => {
+                self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
+                self.events = None;
+            }
+            Some(Event::JobStarted(_) | Event::Message(_)) | None => {}
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, ipc: &[u8]) -> Result<()> {
+        let Some(result) = &mut self.result else { return Ok(()) };
+        for batch in StreamReader::try_new(ipc, None)? {
+            self.ready.extend(result.push(&batch?)?.map(Output::Rows));
+        }
+        Ok(())
+    }
+
+    async fn finish_rows(&mut self) -> Result<()> {
+        let Some(OpenResult { started, fold, .. }) = &mut self.result else { return Ok(()) };
+        let (Some(fold), started) = (fold.take(), started.clone()) else { return Ok(()) };
+        self.warn(&fold.warning().unwrap_or_default());
+        let rows = spawn_blocking(&Handle::current(), move || fold.result(&started)).await;
+        let rows = rows.map_err(|error| Error::Internal(error.to_string()))??;
+        for offset in (0..rows.num_rows()).step_by(TARGET_BATCH_ROWS) {
+            let length = TARGET_BATCH_ROWS.min(rows.num_rows() - offset);
+            self.ready.push_back(Output::Rows(rows.slice(offset, length)));
+        }
+        Ok(())
+    }
+
+    /// Adds a warning for each line of the form `level: message`.
+    fn warn(&mut self, lines: &str) {
+        let messages = lines.lines().filter_map(|line| line.split_once(": "));
+        self.ready.extend(messages.map(|(_, message)| Output::Warning(message.to_owned())));
+    }
+}
+
+impl OpenResult {
+    fn new(started: RowsStarted) -> Result<Self> {
+        let schema = schema_of(&started.schema)?;
+        let width = schema.fields().len();
+        let is_limited = started.limit.is_some() || started.offset > 0;
+        let waits = started.retracts || is_limited || !started.order_by.is_empty();
+        let fold = (started.bounded && waits).then(|| Fold::new(schema, started.retracts));
+        let (fold, memory) = (fold.transpose()?, MemoryBudget::in_process(NO_JOB_LIMIT));
+        Ok(Self { started, width, fold, memory })
+    }
+
+    /// Returns the rows of a batch, unless they must wait for the end of the result.
+    fn push(&mut self, batch: &RecordBatch) -> Result<Option<RecordBatch>> {
+        let weights = batch.columns().get(self.width);
+        let weights = weights.and_then(|weights| weights.as_primitive_opt::<Int8Type>());
+        let rows = batch.project(&(0..self.width).collect::<Vec<_>>())?;
+        let Some(fold) = &mut self.fold else { return self.changes(&rows, weights).map(Some) };
+        fold.push(rows, weights)?;
+        // The final rows are a second copy.
+        self.memory.resize(MEMORY_HOLDER, self.memory.held_bytes(), 2 * fold.memory_bytes())?;
+        Ok(None)
+    }
+
+    fn changes(&self, rows: &RecordBatch, weights: Option<&Int8Array>) -> Result<RecordBatch> {
+        let visible = rows.project(&(0..self.started.visible as usize).collect::<Vec<_>>())?;
+        if !has_op(&self.started) {
+            return Ok(visible);
+        }
+        let key = self.started.upsert_key.as_ref();
+        let key: Option<Vec<_>> = key.map(|it| it.columns.iter().map(|it| *it as usize).collect());
+        let kinds = row_kinds(rows, weights, key.as_deref())?;
+        let op: ArrayRef =
+            Arc::new(StringArray::from_iter_values(kinds.iter().map(|it| it.symbol())));
+        let names = visible.schema_ref().fields().iter().map(|field| field.name().as_str());
+        let columns = names.zip(visible.columns().iter().cloned());
+        Ok(RecordBatch::try_from_iter(std::iter::once(("op", op)).chain(columns))?)
+    }
+}

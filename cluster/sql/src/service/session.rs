@@ -1,0 +1,263 @@
+//! A client's session: its settings and temporary objects, and the statements that it runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::datatypes::DataType;
+use rainstorm_base::ids::unique_id;
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
+use rainstorm_planner::settings::Settings;
+use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::client_client::ClientClient;
+use rainstorm_proto::session::sessions_client::SessionsClient;
+use rainstorm_proto::session::statements_client::StatementsClient;
+use rainstorm_proto::session::{
+    CloseSessionRequest, Description, GetSessionRequest, OpenSessionRequest, SessionState,
+};
+use sqlparser::keywords::Keyword;
+use tokio::runtime::Handle;
+
+use super::error::{Result, StatementError};
+use super::leader::{Leader, Leaders};
+use super::rows::{Columns, Execution, schema_of};
+use crate::planning::JOB_NAME;
+use crate::{job_names, sql_state};
+
+/// How long a statement waits for a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+/// The pause between two attempts to reach one.
+const LEADER_INTERVAL: Duration = Duration::from_millis(100);
+/// The column in which an unbounded INSERT returns the id of its job.
+const JOB_ID: &str = "job_id";
+
+/// A session on the shared catalog. It is closed when it is dropped.
+pub(crate) struct Session {
+    leaders: Arc<Leaders>,
+    name: String,
+    /// The copy from which a new leader restores the session.
+    saved: SessionState,
+    /// Whether a statement may have changed the session since the copy was made.
+    is_unsaved: bool,
+    /// The leader that has the session, if any.
+    opened_at: Option<Leader>,
+}
+
+impl Session {
+    pub(crate) fn open(leaders: &Arc<Leaders>) -> Self {
+        let (leaders, name) = (Arc::clone(leaders), unique_id().simple().to_string());
+        Self { leaders, name, saved: SessionState::default(), is_unsaved: false, opened_at: None }
+    }
+
+    /// Returns the value of a setting, unless it has its default.
+    pub(crate) fn setting(&self, key: &str) -> Option<&str> {
+        self.saved.settings.get(key).map(String::as_str)
+    }
+
+    /// Changes a setting, or resets it if `value` is `None`.
+    pub(crate) async fn set(&mut self, key: &str, value: Option<&str>) -> Result<()> {
+        if self.is_unsaved {
+            self.leader().await?;
+        }
+        let mut saved = self.saved.clone();
+        if let Some(value) = value {
+            let checked = Settings::default().set(key, value);
+            checked.map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
+            saved.settings.insert(key.to_owned(), value.to_owned());
+        } else {
+            saved.settings.remove(key);
+        }
+        // The next statement creates the session anew from the copy.
+        *self = Self::open(&self.leaders);
+        self.saved = saved;
+        Ok(())
+    }
+
+    /// Returns the types of the parameters that their context determines, by their numbers.
+    pub(crate) async fn parameter_types(
+        &mut self,
+        statement: &StatementText,
+    ) -> Result<BTreeMap<usize, DataType>> {
+        let leader = self.leader().await?;
+        let mut client = statements(&leader);
+        let reply = leader.call(client.infer_parameters(self.request(statement.text()))).await?;
+        let schema = schema_of(&reply.into_inner().schema)?;
+        let fields = schema.fields().iter();
+        let known = fields.filter_map(|it| Some((it.name().parse().ok()?, it.data_type().clone())));
+        Ok(known.chain(statement.row_counts().map(|number| (number, DataType::Int64))).collect())
+    }
+
+    /// Returns the columns that a statement would return, without running it.
+    pub(crate) async fn describe(
+        &mut self,
+        statement: &StatementText,
+        values: &[Value],
+    ) -> Result<Option<Columns>> {
+        if matches!(statement.keyword(0), Keyword::CREATE | Keyword::DROP | Keyword::ALTER) {
+            return Ok(None);
+        }
+        let leader = self.leader().await?;
+        let description = self.plan(&leader, &statement.bind(values)?).await?;
+        if description.writes_unbounded {
+            return Ok(Some(Columns::of_string(JOB_ID)));
+        }
+        description.rows.as_ref().map(Columns::announced).transpose()
+    }
+
+    /// Starts a statement. An unbounded INSERT is submitted as a durable job, and returns its id.
+    pub(crate) async fn execute(
+        &mut self,
+        statement: &StatementText,
+        values: &[Value],
+    ) -> Result<Execution> {
+        let (text, first) = (statement.bind(values)?, statement.keyword(0));
+        let leader = self.leader().await?;
+        if may_write(statement) && self.plan(&leader, &text).await?.writes_unbounded {
+            if first == Keyword::CREATE {
+                return Err(StatementError::unsupported("CREATE TABLE AS of an unbounded query")
+                    .with_hint("create the table, and then INSERT INTO it, which starts a job"));
+            }
+            return self.submit(leader, text).await;
+        }
+        let changes_session = matches!(
+            first,
+            Keyword::SET | Keyword::RESET | Keyword::CREATE | Keyword::DROP | Keyword::ALTER
+        );
+        self.is_unsaved = changes_session;
+        let mut execution = start(leader.clone(), self.request(&text.text), text).await?;
+        if changes_session {
+            let finished = execution.finish().await;
+            let saved = self.save(&leader).await;
+            finished.and(saved)?;
+        }
+        Ok(execution)
+    }
+
+    /// Submits a statement as a script of its own, which has the session's settings and temporary
+    /// objects. Later leaders resume it with the definitions that it has now.
+    async fn submit(&self, leader: Leader, text: BoundText) -> Result<Execution> {
+        let name = self.setting(JOB_NAME).map(str::to_owned);
+        let name = name.unwrap_or_else(|| format!("insert-{}", job_names::short_id()));
+        let request = ExecuteRequest {
+            session: String::new(),
+            settings: self.saved.settings.clone(),
+            job_name: name.clone(),
+            detached: true,
+            ..self.request(&format!("{}\n{}", self.saved.temporary_objects, text.text))
+        };
+        let mut execution = start(leader, request, text).await?;
+        execution.finish().await.map_err(|error| StatementError { position: None, ..error })?;
+        execution.with_string(JOB_ID, &name)
+    }
+
+    async fn plan(&self, leader: &Leader, text: &BoundText) -> Result<Description> {
+        let mut client = statements(leader);
+        let reply = leader.call(client.describe(self.request(&text.text))).await?;
+        let mut description = reply.into_inner();
+        match description.failed.take() {
+            Some(failed) => Err(StatementError::of_statement(failed, text)),
+            None => Ok(description),
+        }
+    }
+
+    fn request(&self, text: &str) -> ExecuteRequest {
+        let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
+        ExecuteRequest {
+            text: text.to_owned(),
+            session: self.name.clone(),
+            base_directory: directory.display().to_string(),
+            variables: literal_variables(text).into_iter().collect(),
+            ..ExecuteRequest::default()
+        }
+    }
+
+    /// Waits for a leader and makes sure that it has the session. Only this call is retried, so no
+    /// statement runs twice.
+    async fn leader(&mut self) -> Result<Leader> {
+        let clock = Arc::clone(&self.leaders.clock);
+        let attempts = async {
+            loop {
+                let leader = self.leaders.current()?;
+                let (session, state) = (self.name.clone(), Some(self.saved.clone()));
+                let mut client = sessions(&leader);
+                self.opened_at = Some(leader.clone());
+                match leader.call(client.open_session(OpenSessionRequest { session, state })).await
+                {
+                    Ok(reply) => return Ok::<_, StatementError>((leader, reply.into_inner())),
+                    Err(_) => clock.sleep(LEADER_INTERVAL).await,
+                }
+            }
+        };
+        let (leader, mut reply) = tokio::select! {
+            biased;
+            opened = attempts => opened?,
+            () = clock.sleep(LEADER_TIMEOUT) => {
+                return Err(not_run(&format!("no leader answered within {LEADER_TIMEOUT:?}")));
+            }
+        };
+        if reply.created && std::mem::take(&mut self.is_unsaved) {
+            reply.lost.push("any change by its last statement".to_owned());
+        }
+        if self.is_unsaved {
+            self.save(&leader).await?;
+        }
+        if !reply.lost.is_empty() {
+            let lost = reply.lost.join("; ");
+            return Err(not_run(&format!("the session was restored, but it lost {lost}")));
+        }
+        Ok(leader)
+    }
+
+    async fn save(&mut self, leader: &Leader) -> Result<()> {
+        let (mut client, session) = (sessions(leader), self.name.clone());
+        let reply = leader.call(client.get_session(GetSessionRequest { session })).await?;
+        (self.saved, self.is_unsaved) = (reply.into_inner(), false);
+        Ok(())
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let (Some(leader), Ok(runtime)) = (self.opened_at.take(), Handle::try_current()) else {
+            return;
+        };
+        let session = std::mem::take(&mut self.name);
+        // A leader that misses the call evicts the session in time.
+        runtime.spawn(async move {
+            drop(sessions(&leader).close_session(CloseSessionRequest { session }).await);
+        });
+    }
+}
+
+/// Returns whether a statement may start a job that writes a table.
+fn may_write(statement: &StatementText) -> bool {
+    let mut keywords = (0..statement.tokens().count()).map(|index| statement.keyword(index));
+    match keywords.next() {
+        Some(Keyword::INSERT | Keyword::EXECUTE | Keyword::BEGIN) => true,
+        Some(Keyword::CREATE) => keywords.any(|keyword| keyword == Keyword::SELECT),
+        _ => false,
+    }
+}
+
+async fn start(leader: Leader, request: ExecuteRequest, text: BoundText) -> Result<Execution> {
+    let mut client =
+        ClientClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let stream = leader.call(client.execute(request)).await?.into_inner();
+    Ok(Execution::new(stream, leader, text))
+}
+
+fn not_run(reason: &str) -> StatementError {
+    let message = format!("the statement was not run: {reason}");
+    StatementError::new(sql_state::CANNOT_CONNECT_NOW, message)
+}
+
+fn sessions(leader: &Leader) -> SessionsClient<Connection> {
+    SessionsClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+fn statements(leader: &Leader) -> StatementsClient<Connection> {
+    StatementsClient::new(leader.connection.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+}
