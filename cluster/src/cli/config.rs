@@ -187,10 +187,12 @@ impl ConfigFile {
 
     /// Gives the flags of `command` their environment variables, and the file's values as defaults.
     pub(crate) fn apply(&self, command: Command) -> Command {
+        // Each command gets its own copy, or it would inherit the value of the section `[sql]`.
+        let trust = command.get_arguments().find(|arg| arg.get_long() == Some(TRUST_LOCAL)).cloned();
         let of_prompt = command.mut_args(|arg| self.for_arg(arg, "sql"));
         of_prompt.mut_subcommands(|command| {
             let name = command.get_name().to_owned();
-            self.for_command(command, &name)
+            self.for_command(command.args(&trust), &name)
         })
     }
 

@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::BoolishValueParser;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use rainstorm_base::units::{parse_duration, parse_size};
@@ -51,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key_file: Option<PathBuf>,
     /// Let every account of this machine use the nodes that this command starts, and their files
-    #[arg(long, global = true)]
+    #[arg(long, global = true, value_parser = BoolishValueParser::new())]
     pub(crate) trust_local: bool,
     #[command(flatten)]
     pub(crate) sql: Sql,
