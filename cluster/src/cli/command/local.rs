@@ -96,13 +96,13 @@ async fn start_masters(
             arguments.extend(["--memory-limit".into(), bytes.to_string().into()]);
         }
         if let Some(first) = addresses.first() {
-            arguments.extend(["--join".into(), first.into(), "--listen".into()]);
-            arguments.push(SocketAddr::new(local.listen.ip(), 0).to_string().into());
-        } else {
-            arguments.extend(["--listen".into(), local.listen.to_string().into()]);
-            if let Some(address) = local.pg_listen {
-                arguments.extend(["--pg-listen".into(), address.to_string().into()]);
-            }
+            arguments.extend(["--join".into(), first.into()]);
+        }
+        // The first master gets the ports that were given, and the others get free ones.
+        let own = |at: SocketAddr| if number == 1 { at } else { SocketAddr::new(at.ip(), 0) };
+        arguments.extend(["--listen".into(), own(local.listen).to_string().into()]);
+        if let Some(address) = local.pg_listen {
+            arguments.extend(["--pg-listen".into(), own(address).to_string().into()]);
         }
         let (master, address) = spawn(context, &arguments, stdout)?;
         masters.push(master);

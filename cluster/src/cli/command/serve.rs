@@ -49,9 +49,6 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..Config::new(data, listen)
     };
-    // `local` passes the address to one of its masters. The others must not read it from the
-    // environment or the configuration file.
-    let pg_listen = pg_listen.filter(|_| !end_with_stdin || config.join.is_empty());
     let node = start_master(config, context.access.with_postgres(pg_listen)).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
