@@ -1,5 +1,7 @@
 //! Clusters with a secret key.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use crate::clusters::serving;
@@ -10,6 +12,20 @@ use crate::{Ran, run};
 async fn key(directory: &Path, name: &str) {
     let text = run(directory, &["key"]).await.stdout;
     std::fs::write(directory.join(name), text).unwrap();
+    std::fs::set_permissions(directory.join(name), Permissions::from_mode(0o600)).unwrap();
+}
+
+#[tokio::test]
+async fn a_key_file_that_others_can_read_gets_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    key(here, "own.key").await;
+    let warning = "warning: other accounts can read the cluster key own.key; run chmod 600 on it\n";
+    for (mode, expected) in [(0o600, ""), (0o400, ""), (0o640, warning), (0o604, warning)] {
+        std::fs::set_permissions(here.join("own.key"), Permissions::from_mode(mode)).unwrap();
+        let ran = run(here, &["config", "--cluster-key-file", "own.key"]).await;
+        assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), expected), "{mode:o}");
+    }
 }
 
 #[tokio::test]

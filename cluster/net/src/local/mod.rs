@@ -33,11 +33,19 @@ impl LocalAccess {
     /// # Errors
     /// The reason for the log, if it is not.
     pub fn check(self, connection: &TcpStream) -> Result<(), String> {
+        self.check_as(rustix::process::geteuid().as_raw(), connection)
+    }
+
+    /// Checks a connection as a process of the account `own` would.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    pub fn check_as(self, own: u32, connection: &TcpStream) -> Result<(), String> {
         if self == Self::Everyone {
             return Ok(());
         }
         let owner = || owner_of(connection.peer_addr()?, connection.local_addr()?);
-        check_owner(owner(), rustix::process::geteuid().as_raw())
+        check_owner(owner(), own)
     }
 }
 
