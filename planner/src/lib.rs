@@ -72,6 +72,7 @@ mod stream;
 mod subquery;
 mod table_options;
 pub mod types;
+pub mod user;
 mod visit;
 mod walk;
 

@@ -13,6 +13,7 @@ use rainstorm_engine::semantics::Semantics;
 
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::statement::SecretCommand;
+use crate::user::UserCommand;
 
 /// The variable that tells one run of a script from all others. It is part of the directories that
 /// CREATE TABLE AS chooses, so a run that is planned again must have the same value. An empty value
@@ -66,6 +67,8 @@ pub enum Step {
     },
     /// A statement about secrets, which the master stores.
     Secret(SecretCommand),
+    /// A statement about users, which the master stores.
+    User(UserCommand),
     /// EXPLAIN ANALYZE JOB, for which the master shows the job's metrics.
     AnalyzeJob {
         /// The job, as in SHOW JOBS.

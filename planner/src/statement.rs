@@ -4,6 +4,8 @@ use arrow::datatypes::DataType;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
+use crate::user::UserCommand;
+
 /// Flink's name for the only catalog.
 pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
 /// Flink's name for the only database.
@@ -60,6 +62,8 @@ pub enum Statement {
     Use,
     /// CREATE SECRET, DROP SECRET or SHOW SECRETS.
     Secret(SecretCommand),
+    /// CREATE USER, ALTER USER, DROP USER or SHOW USERS.
+    User(UserCommand),
     /// A statement that fills, changes, maintains or exports a table.
     Table(Box<TableCommand>),
 }

@@ -24,6 +24,8 @@ impl StatementParser<'_> {
             self.parse_create_function(mode)
         } else if self.accept("SECRET") {
             self.parse_create_secret(mode)
+        } else if self.accept("USER") {
+            self.parse_create_user(mode)
         } else {
             self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }

@@ -30,6 +30,7 @@ mod template;
 mod tokens;
 mod tree;
 mod types;
+mod user;
 
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
@@ -40,6 +41,7 @@ pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::statement::{Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement};
+use crate::user::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
 pub(crate) use source::Source;
@@ -175,6 +177,7 @@ impl StatementParser<'_> {
         match word.as_str() {
             "CREATE" => self.parse_create(),
             "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
+            "DROP" if self.accept("USER") => self.parse_drop_user(),
             "DROP" => self.parse_drop(),
             "INSERT" => Ok(Statement::Insert(vec![self.parse_insert()?])),
             "BEGIN" if !self.next_is("STATEMENT") => {
@@ -196,11 +199,13 @@ impl StatementParser<'_> {
                 Ok(Statement::Describe(self.parse_dotted_name()?))
             }
             "SHOW" if self.accept("SECRETS") => Ok(Statement::Secret(SecretCommand::Show)),
+            "SHOW" if self.accept("USERS") => Ok(Statement::User(UserCommand::Show)),
             "SHOW" if self.accept("PARTITIONS") => self.parse_show_partitions(),
             "SHOW" => self.parse_show(),
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
+            "ALTER" if self.accept("USER") => self.parse_alter_user(),
             "STOP" => self.parse_stop_job(),
             "TRUNCATE" => self.parse_truncate(),
             "COPY" => self.parse_copy(),

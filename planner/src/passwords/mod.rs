@@ -40,6 +40,14 @@ static SECRET: LazyLock<Regex> = LazyLock::new(|| {
     let name = format!(r#"(?:if{GAP}+not{GAP}+exists{GAP}+)?(?:[\w`".-]+{GAP}*)?"#);
     pattern(&format!(r"{start}{name}(?:as\b{GAP}*)?"))
 });
+/// CREATE USER or ALTER USER, up to its password or to the quote that begins its first string.
+static USER: LazyLock<Regex> = LazyLock::new(|| {
+    let start = format!(r"(?i)\b(?:create|replace|temp|temporary|alter){GAP}+(?:user|role)\b");
+    let password = format!(r"\b(?:pass?w\w*|identified\s+by)\b(?:{GAP}|=)*");
+    pattern(&format!(r"{start}{GAP}*[^\s;']*(?:{GAP}|[^;'])*?(?:{password}|')"))
+});
+static AFTER_PASSWORD: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"(?i)^\s*(?:;|--|/\*|$|role\s+\w+\s*(?:;|$))"));
 /// What follows the closing quote of a value.
 static AFTER_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:[,)]|--|/\*|$)"));
 static AFTER_STATEMENT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(?:;|--|/\*|$)"));
@@ -68,8 +76,8 @@ pub fn is_secret_key(key: &str) -> bool {
     (has_word && !key.starts_with(COLUMN_OPTIONS)) || of_connector() || of_format()
 }
 
-/// The passwords in a text: the values of secret options and of CREATE SECRET, and those in the
-/// URLs of options.
+/// The passwords in a text: those of users, the values of secret options and of CREATE SECRET, and
+/// those in the URLs of options.
 pub struct Passwords<'a> {
     text: &'a str,
     /// The values without their quotes, in order. They do not overlap.
@@ -82,6 +90,9 @@ impl<'a> Passwords<'a> {
     pub fn find(text: &'a str) -> Self {
         let secrets = SECRET.find_iter(text).map(|it| value_at(text, it.end(), &AFTER_STATEMENT));
         let mut found: Vec<_> = secrets.collect();
+        found.extend(USER.find_iter(text).map(|it| {
+            value_at(text, it.end() - usize::from(it.as_str().ends_with('\'')), &AFTER_PASSWORD)
+        }));
         let mut next = 0;
         while let Some(option) = KEY.captures_at(text, next) {
             let (before, [key]) = option.extract();

@@ -314,6 +314,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::AnalyzeJob { name } => format!("analyze {name}"),
         Step::ShowMembers => "members".to_owned(),
         Step::Secret(command) => format!("{command:?}"),
+        Step::User(command) => format!("{command:?}"),
         Step::AlterJob { name, parallelism } => format!("{name} with {parallelism}"),
         Step::Maintain(sink, operation) => format!("{operation:?} {}", sink.table),
         Step::Copy(_) => "copy".to_owned(),

@@ -1,0 +1,101 @@
+//! Parsing of CREATE USER, ALTER USER and DROP USER. No error quotes a token, which may be a
+//! password.
+
+use rainstorm_engine::secret::MASK;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Span, Token};
+
+use super::StatementParser;
+use crate::error::{SqlError, SqlErrorCode, unsupported};
+use crate::statement::{CreateMode, Statement};
+use crate::user::{Password, Role, UserCommand};
+
+/// The longest name that PostgreSQL's clients send.
+const NAME_LENGTH_MAX: usize = 63;
+const CREATE: &str = "expected CREATE USER name PASSWORD '…' [ROLE reader | writer | admin]";
+const ALTER: &str = "expected ALTER USER name [PASSWORD '…'] [ROLE reader | writer | admin]";
+
+impl StatementParser<'_> {
+    /// Parses what follows `CREATE USER`.
+    pub(super) fn parse_create_user(&mut self, mode: CreateMode) -> Result<Statement, SqlError> {
+        let keyword = self.parser.get_current_token().span;
+        if mode != CreateMode::default() {
+            return Err(unsupported(keyword, "a user cannot be temporary or replaced"));
+        }
+        let if_not_exists = self.parse_if_not_exists(mode).if_not_exists;
+        let name = self.parse_user_name()?;
+        let (Some(password), role) = self.parse_user_clauses(keyword, CREATE)? else {
+            return Err(SqlError::at(SqlErrorCode::Parse, keyword, CREATE));
+        };
+        let role = role.unwrap_or_default();
+        Ok(Statement::User(UserCommand::Create { name, password, role, if_not_exists }))
+    }
+
+    /// Parses what follows `ALTER USER`.
+    pub(super) fn parse_alter_user(&mut self) -> Result<Statement, SqlError> {
+        let keyword = self.parser.get_current_token().span;
+        let name = self.parse_user_name()?;
+        match self.parse_user_clauses(keyword, ALTER)? {
+            (None, None) => Err(SqlError::at(SqlErrorCode::Parse, keyword, ALTER)),
+            (password, role) => Ok(Statement::User(UserCommand::Alter { name, password, role })),
+        }
+    }
+
+    /// Parses what follows `DROP USER`.
+    pub(super) fn parse_drop_user(&mut self) -> Result<Statement, SqlError> {
+        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+        let name = self.parse_user_name()?;
+        Ok(Statement::User(UserCommand::Drop { name, if_exists }))
+    }
+
+    /// Parses PASSWORD and ROLE, in any order, up to the end of the statement.
+    fn parse_user_clauses(
+        &mut self,
+        keyword: Span,
+        expected: &str,
+    ) -> Result<(Option<Password>, Option<Role>), SqlError> {
+        let malformed = || SqlError::at(SqlErrorCode::Parse, keyword, expected);
+        let (mut password, mut role) = (None, None);
+        self.accept("WITH");
+        while !self.at_end() {
+            if password.is_none() && self.accept("PASSWORD") {
+                let Token::SingleQuotedString(text) = self.parser.next_token().token else {
+                    return Err(malformed());
+                };
+                if text.is_empty() || text == MASK {
+                    let message = "the password is empty or masked";
+                    return Err(SqlError::at(SqlErrorCode::InvalidStatement, keyword, message));
+                }
+                password = Some(Password(text));
+            } else if role.is_none() && self.accept("ROLE") {
+                let Token::Word(word) = self.parser.next_token().token else {
+                    return Err(malformed());
+                };
+                role = Some(Role::named(&word.value).ok_or_else(malformed)?);
+            } else {
+                return Err(malformed());
+            }
+        }
+        Ok((password, role))
+    }
+
+    fn parse_user_name(&mut self) -> Result<String, SqlError> {
+        let token = self.parser.next_token();
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.@".contains(c);
+        match token.token {
+            Token::Word(word)
+                if (1..=NAME_LENGTH_MAX).contains(&word.value.len())
+                    && word.value.chars().all(is_allowed) =>
+            {
+                Ok(word.value.to_ascii_lowercase())
+            }
+            _ => {
+                let message = format!(
+                    "expected the name of a user: up to {NAME_LENGTH_MAX} letters, digits, '_', \
+                     '-', '.' and '@'"
+                );
+                Err(SqlError::at(SqlErrorCode::Parse, token.span, message))
+            }
+        }
+    }
+}
