@@ -16,7 +16,7 @@ pub fn is_system_path(path: &Path) -> bool {
     matches!(
         (segments.next(), segments.next(), segments.next()),
         (Some("_logs" | "_uploads"), _, _)
-            | (Some("catalog"), Some("default" | "_secrets"), _)
+            | (Some("catalog"), Some("default" | "_secrets" | "_users"), _)
             | (Some("members"), Some("admin-states"), _)
             | (
                 Some("jobs"),
@@ -36,6 +36,7 @@ mod tests {
         for path in [
             "catalog/default",
             "catalog/_secrets/kafka",
+            "catalog/_users",
             "jobs/a/_record",
             "jobs/a/_s3/location",
             "jobs/a/run",
