@@ -11,6 +11,7 @@
 //! - `batch`, [`show`], `rescale`: steps that need no new job
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
+//! - `users`: users, their passwords and their roles
 //! - `planning_threads`: the threads that the planner runs on
 //! - `inference`: reads the files whose columns the planner infers
 //! - `statements`: limits, lists and cancels planning and batch queries
@@ -38,9 +39,10 @@ mod sql_state;
 mod statements;
 #[cfg(test)]
 mod testing;
+mod users;
 
 pub use self::grpc::{
-    Current, alignment_service, client_service, session_service, statement_service, worker_service,
+    Current, alignment_service, client_service, session_service, statement_service, user_service, worker_service,
 };
 pub use self::inference::FileInference;
 pub use self::master::Master;

@@ -14,6 +14,7 @@ pub(crate) const INVALID_PARAMETER_VALUE: &str = "22023";
 pub(crate) const INVALID_STATEMENT_NAME: &str = "26000";
 pub(crate) const INVALID_AUTHORIZATION: &str = "28000";
 pub(crate) const INVALID_CURSOR_NAME: &str = "34000";
+pub(crate) const PERMISSION_DENIED: &str = "42501";
 pub(crate) const SYNTAX_ERROR: &str = "42601";
 pub(crate) const DUPLICATE_CURSOR: &str = "42P03";
 pub(crate) const DUPLICATE_STATEMENT: &str = "42P05";

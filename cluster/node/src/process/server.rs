@@ -13,7 +13,7 @@ use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql::{
-    alignment_service, client_service, session_service, statement_service, worker_service,
+    alignment_service, client_service, session_service, statement_service, user_service, worker_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
@@ -143,6 +143,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(client_service))
         .add_optional_service(parts.current.clone().map(session_service))
         .add_optional_service(parts.current.clone().map(statement_service))
+        .add_optional_service(parts.current.clone().map(user_service))
         .add_optional_service(parts.current.clone().map(worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))

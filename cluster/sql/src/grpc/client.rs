@@ -10,6 +10,7 @@ use prost::Message as _;
 use rainstorm_engine::storage::s3;
 use rainstorm_jobs::{CheckpointStore, WorkerId};
 use rainstorm_membership::{Member, Role};
+use rainstorm_planner::user::USER;
 use rainstorm_proto::client::client_server::Client as ClientService;
 use rainstorm_proto::client::{
     CancelJobReply, CancelJobRequest, DrainMemberReply, DrainMemberRequest, ExecuteEvent,
@@ -22,6 +23,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::users::until_revoked;
 use super::{Current, leader};
 use crate::script::stop::NotStopped;
 
@@ -84,8 +86,13 @@ impl ClientService for ClientApi {
     ) -> Result<Response<Self::ExecuteStream>, Status> {
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
         let scripts = Arc::clone(&leader(&self.0)?.scripts);
-        tokio::spawn(scripts.execute(request.into_inner(), None, events));
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+        let request = request.into_inner();
+        let stream: Self::ExecuteStream = match request.variables.get(USER).cloned() {
+            Some(user) => Box::pin(until_revoked(receiver, Arc::clone(&scripts.planner.users), user)),
+            None => Box::pin(ReceiverStream::new(receiver)),
+        };
+        tokio::spawn(scripts.execute(request, None, events));
+        Ok(Response::new(stream))
     }
 
     async fn list_jobs(

@@ -3,6 +3,7 @@
 mod client;
 mod sessions;
 mod statements;
+mod users;
 
 use std::sync::Arc;
 
@@ -13,12 +14,14 @@ use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
+use rainstorm_proto::session::users_server::UsersServer;
 use tokio::sync::watch;
 use tonic::Status;
 
 use self::client::ClientApi;
 use self::sessions::SessionApi;
 use self::statements::StatementApi;
+use self::users::UserApi;
 use crate::master::Master;
 
 /// A receiver of a node's master, which is `None` unless the node is the leader.
@@ -43,6 +46,11 @@ pub fn statement_service(current: Current) -> StatementsServer<StatementApi> {
     StatementsServer::new(StatementApi(current))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Returns the service from which masters get the logins of users.
+pub fn user_service(current: Current) -> UsersServer<UserApi> {
+    UsersServer::new(UserApi(current))
 }
 
 /// Returns the service that receives the workers' reports.

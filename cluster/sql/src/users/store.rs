@@ -1,0 +1,186 @@
+//! The users: one JSON object in SDFS, which no table can reach, cached by the leader.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
+use rainstorm_base::format::Format;
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::user::{ROLE, Role, USER, name_of};
+use rainstorm_proto::client::{ExecuteRequest, Failed};
+use rainstorm_proto::session::Login;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, watch};
+
+use super::scram::{Verifier, random};
+use crate::events::Stop;
+use crate::sql_state;
+
+const PATH: &str = "catalog/_users";
+const VERSION: u32 = 1;
+const FORMAT: Format = Format::new("users", VERSION);
+
+/// The users by their names.
+pub(super) type Accounts = BTreeMap<String, Account>;
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Account {
+    /// The name and a random id.
+    pub(super) identity: String,
+    pub(super) role: String,
+    pub(super) verifier: String,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct File {
+    version: u32,
+    /// The secret from which the salts of unknown users are derived.
+    decoy_secret: String,
+    users: Accounts,
+    /// `None` if the object does not exist.
+    #[serde(skip)]
+    stored: Option<UpdateVersion>,
+}
+
+impl File {
+    fn role_of(&self, identity: &str) -> Option<Role> {
+        let account = self.users.get(name_of(identity)).filter(|it| it.identity == identity)?;
+        Role::named(&account.role)
+    }
+}
+
+/// Reads and changes the users.
+pub(crate) struct Users {
+    store: Arc<dyn ObjectStore>,
+    /// `None` if the stored version is unknown.
+    cached: watch::Sender<Option<Arc<File>>>,
+    /// Held while the object is read or written.
+    io: Mutex<()>,
+}
+
+impl Users {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>) -> Self {
+        Self { store, cached: watch::Sender::new(None), io: Mutex::default() }
+    }
+
+    /// Returns what is needed to check the password of a client.
+    pub(crate) async fn login(&self, name: &str) -> Result<Login> {
+        let (file, name) = (self.current().await?, name.to_ascii_lowercase());
+        let decoy = (String::new(), Verifier::decoy(&file.decoy_secret, &name).to_string());
+        let (identity, verifier) =
+            file.users.get(&name).map_or(decoy, |it| (it.identity.clone(), it.verifier.clone()));
+        Ok(Login { has_users: !file.users.is_empty(), identity, verifier, is_unreadable: false })
+    }
+
+    /// Returns a request with the present role of its user, or refuses it if the user was dropped.
+    /// A script that `is_resumed` was authorized when it was submitted, so it loses its user.
+    pub(crate) async fn with_role<'a>(
+        &self,
+        request: &'a ExecuteRequest,
+        is_resumed: bool,
+    ) -> Result<Cow<'a, ExecuteRequest>, Stop> {
+        let Some(identity) = request.variables.get(USER) else { return Ok(Cow::Borrowed(request)) };
+        let mut request = request.clone();
+        if is_resumed {
+            request.variables.remove(USER);
+        } else {
+            let role = self.current().await?.role_of(identity);
+            let role = role.ok_or_else(|| Stop::Failed(dropped(identity)))?;
+            request.variables.insert(ROLE.to_owned(), role.name().to_owned());
+        }
+        Ok(Cow::Owned(request))
+    }
+
+    /// Waits until a user is dropped or demoted, and returns the failure of its running statements.
+    pub(crate) async fn revoked(&self, identity: &str) -> Failed {
+        let (mut changes, mut highest) = (self.cached.subscribe(), Role::Reader);
+        let reason = loop {
+            match self.current().await.map(|file| file.role_of(identity)) {
+                Ok(Some(role)) if role >= highest => highest = role,
+                Ok(Some(role)) => break format!("its user has become a {}", role.name()),
+                Ok(None) => return dropped(identity),
+                Err(_) => break "the role of its user cannot be read".to_owned(),
+            }
+            // The sender lives in `self`.
+            let _ = changes.changed().await;
+        };
+        let message = format!("the statement was cancelled: {reason}");
+        Failed { message, sql_state: sql_state::PERMISSION_DENIED.to_owned(), ..Failed::default() }
+    }
+
+    pub(super) async fn accounts(&self) -> Result<Accounts> {
+        Ok(self.current().await?.users.clone())
+    }
+
+    /// Stores the result of a change, unless it fails or changes nothing.
+    pub(super) async fn update<T>(
+        &self,
+        change: impl FnOnce(&mut Accounts) -> Result<T>,
+    ) -> Result<T> {
+        let _io = self.io.lock().await;
+        let before = self.load().await?;
+        let mut file = File { version: VERSION, ..(*before).clone() };
+        let result = change(&mut file.users)?;
+        if file.users == before.users {
+            return Ok(result);
+        }
+        if file.decoy_secret.is_empty() {
+            file.decoy_secret = hex::encode(random()?);
+        }
+        let body = serde_json::to_vec(&file).map_err(|error| Error::Internal(error.to_string()))?;
+        let mode = file.stored.take().map_or(PutMode::Create, PutMode::Update);
+        // A write that fails or is abandoned may have taken effect.
+        self.cached.send_replace(None);
+        let written = self.store.put_opts(&Path::from(PATH), body.into(), mode.into()).await;
+        file.stored = Some(written.map_err(|error| Error::storage("store the users", error))?.into());
+        self.cached.send_replace(Some(Arc::new(file)));
+        Ok(result)
+    }
+
+    async fn current(&self) -> Result<Arc<File>> {
+        let cached = self.cached.borrow().clone();
+        if let Some(file) = cached {
+            return Ok(file);
+        }
+        let _io = self.io.lock().await;
+        self.load().await
+    }
+
+    /// Returns the cached file, or reads it. The caller holds `io`.
+    async fn load(&self) -> Result<Arc<File>> {
+        let cached = self.cached.borrow().clone();
+        if let Some(file) = cached {
+            return Ok(file);
+        }
+        let failed = |error| Error::storage("read the users", error);
+        let file = Arc::new(match self.store.get(&Path::from(PATH)).await {
+            Err(object_store::Error::NotFound { .. }) => File::default(),
+            found => {
+                let found = found.map_err(failed)?;
+                let (e_tag, version) = (found.meta.e_tag.clone(), found.meta.version.clone());
+                let file = decode(&found.bytes().await.map_err(failed)?)?;
+                File { stored: Some(UpdateVersion { e_tag, version }), ..file }
+            }
+        });
+        self.cached.send_replace(Some(Arc::clone(&file)));
+        Ok(file)
+    }
+}
+
+/// No error quotes the file, which has the verifiers.
+fn decode(bytes: &[u8]) -> Result<File> {
+    let refused = |reason| Error::Invalid(format!("cannot read the users (sdfs:///{PATH}): {reason}"));
+    let file: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
+    let version = u32::try_from(file["version"].as_u64().unwrap_or(1)).unwrap_or(u32::MAX);
+    FORMAT.check(version).map_err(|newer| refused(newer.to_string()))?;
+    serde_json::from_value(file).map_err(|_| {
+        refused("it is damaged; remove it with `rainstorm fs rm --force`, and create them again".into())
+    })
+}
+
+fn dropped(identity: &str) -> Failed {
+    let message = format!("user '{}' has been dropped", name_of(identity));
+    Failed { message, sql_state: sql_state::INVALID_AUTHORIZATION.to_owned(), ..Failed::default() }
+}
