@@ -41,6 +41,9 @@ pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, Sql
             session.catalog.put_unreadable(unreadable(kind, &attempt, &errors));
         }
     }
+    if let Some(rest) = script.strip_prefix(CATALOG_HEADER) {
+        session.catalog.read_owners(rest.lines().nth(1).unwrap_or_default());
+    }
     Ok(session.catalog)
 }
 

@@ -22,8 +22,9 @@ use crate::session::Session;
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, Metadata, NameFilter, Show};
 use crate::types::{identifier_sql, type_sql};
 
-/// The newest version of the stored catalog's format. Version 2 adds dialects and time zones.
-pub(crate) const CATALOG_VERSION: u32 = 2;
+/// The newest version of the stored catalog's format. Version 2 adds dialects and time zones, and
+/// version 3 owners. The lowest version that suffices is written.
+pub(crate) const CATALOG_VERSION: u32 = 3;
 /// The prefix of a catalog's first line, which the version follows. Version 1 is written without
 /// that line.
 pub(crate) const CATALOG_HEADER: &str = "-- rainstorm catalog ";
@@ -148,7 +149,8 @@ impl Catalog {
         texts.extend(self.ordered_functions().map(|(order, function)| (order, function.to_sql())));
         texts.extend(self.ordered_unreadable().map(|(order, kept)| (order, kept.sql.clone())));
         texts.sort_unstable();
-        let header = self.has_pins().then(|| format!("{CATALOG_HEADER}{CATALOG_VERSION}\n"));
+        let header = self.owners_line().map(|owners| format!("{CATALOG_HEADER}3\n{owners}"));
+        let header = header.or_else(|| self.has_pins().then(|| format!("{CATALOG_HEADER}2\n")));
         texts
             .into_iter()
             .fold(header.unwrap_or_default(), |script, (_, text)| script + &text + ";\n\n")

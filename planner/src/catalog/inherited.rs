@@ -78,6 +78,7 @@ impl Catalog {
         catalog.relations.retain(|name, _| used.relations.contains(name));
         catalog.functions.retain(|name, _| used.functions.contains(name));
         catalog.unreadable.clear();
+        catalog.owners = Arc::default();
         catalog
     }
 

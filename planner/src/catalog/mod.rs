@@ -2,6 +2,7 @@
 
 mod inherited;
 mod metadata;
+mod owners;
 mod source;
 mod system;
 
@@ -20,6 +21,7 @@ use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
+pub use self::owners::{Change, Namespace};
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
@@ -376,12 +378,9 @@ impl Unreadable {
     }
 }
 
-/// A set of tables, views and functions.
+/// A set of tables, views and functions. A script is planned on a clone, which is cheap.
 ///
-/// A lookup prefers an exact match of the name. Otherwise it accepts a case-insensitive match, if
-/// there is exactly one.
-///
-/// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
+/// A lookup prefers an exact match of the name, and else accepts a sole case-insensitive one.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     relations: BTreeMap<String, (u64, Relation)>,
@@ -389,6 +388,7 @@ pub struct Catalog {
     unreadable: Vec<(u64, Unreadable)>,
     next: u64,
     inherited: inherited::Inherited,
+    owners: owners::Owners,
 }
 
 impl Catalog {

@@ -22,8 +22,9 @@ use serde::{Deserialize, Serialize};
 pub use self::store::JobRecords;
 use crate::json;
 
-/// The newest format. Format 2 adds [`Definitions`], and is written only for a record with them.
-const FORMAT: u16 = 2;
+/// The newest format. Format 2 adds [`Definitions`], and format 3 an owner. The lowest format that
+/// suffices is written.
+const FORMAT: u16 = 3;
 
 /// Everything that is stored about a named script, apart from its checkpoints.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,12 +40,14 @@ pub struct JobRecord {
     pub jobs: BTreeMap<String, Job>,
     #[serde(default, skip_serializing_if = "Definitions::is_empty")]
     definitions: Definitions,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<String>,
 }
 
 impl Default for JobRecord {
     fn default() -> Self {
         let (format, definitions) = (json::first_format(), Definitions::default());
-        Self { format, submission: None, last_run: None, jobs: BTreeMap::new(), definitions }
+        Self { format, submission: None, last_run: None, jobs: BTreeMap::new(), definitions, owner: None }
     }
 }
 
@@ -57,8 +60,28 @@ impl JobRecord {
 
     /// Sets the definitions that a run starts with.
     pub fn set_definitions(&mut self, definitions: Definitions) {
-        self.format = if definitions.is_empty() { json::first_format() } else { FORMAT };
         self.definitions = definitions;
+        self.choose_format();
+    }
+
+    /// Returns the identity of the user who started the last run, or `None` if an admin did.
+    #[must_use]
+    pub fn owner(&self) -> Option<&str> {
+        self.owner.as_deref()
+    }
+
+    /// Sets the owner.
+    pub fn set_owner(&mut self, owner: Option<&str>) {
+        self.owner = owner.map(str::to_owned);
+        self.choose_format();
+    }
+
+    fn choose_format(&mut self) {
+        self.format = match &self.owner {
+            Some(_) => 3,
+            None if self.definitions.is_empty() => json::first_format(),
+            None => 2,
+        };
     }
 
     /// Returns the submission if the leader has to keep it running.
