@@ -38,6 +38,8 @@ pub enum SqlErrorCode {
     Internal,
     /// Planning was cancelled.
     Cancelled,
+    /// The user's role does not allow the statement.
+    PermissionDenied,
 }
 
 impl SqlErrorCode {
@@ -59,6 +61,7 @@ impl SqlErrorCode {
             Self::Exists => "exists",
             Self::Internal => "internal",
             Self::Cancelled => "cancelled",
+            Self::PermissionDenied => "permission_denied",
         }
     }
 }

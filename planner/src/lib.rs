@@ -34,6 +34,7 @@
 //! # Ok::<(), rainstorm_planner::error::SqlErrors>(())
 //! ```
 
+mod access;
 mod analyzer;
 mod bind;
 pub mod catalog;

@@ -40,6 +40,7 @@ pub(crate) fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::Exists => "42P07",
         SqlErrorCode::Internal => INTERNAL_ERROR,
         SqlErrorCode::Cancelled => QUERY_CANCELED,
+        SqlErrorCode::PermissionDenied => PERMISSION_DENIED,
         _ => "42000",
     }
 }

@@ -1,0 +1,206 @@
+//! Checks a statement before it is planned. The matches have no wildcards, so that a new statement
+//! does not compile until it is classified here.
+
+use sqlparser::ast::{Expr, Ident};
+use sqlparser::tokenizer::Span;
+
+use super::changes::stored;
+use super::options::{check_hint, check_option, check_options, check_settings};
+use super::queries::{check_name, check_tables};
+use super::{Checked, Rights, denied, only_admins};
+use crate::catalog::{Catalog, Namespace, Relation};
+use crate::error::SqlError;
+use crate::settings::Settings;
+use crate::statement::{
+    Alteration, ColumnClause, ColumnClauseKind, CreateTable, Insert, LikeFeature, LikeStrategy,
+    MaintenanceClause, Show, Statement, TableCommand,
+};
+use crate::user::{Role, UserCommand};
+
+impl Rights<'_> {
+    /// Checks a statement, and the state of the session that it would use.
+    pub(crate) fn check(self, statement: &Statement) -> Checked {
+        // These let a demoted user remove what it may no longer use.
+        if !matches!(statement, Statement::Reset(_) | Statement::Drop(_)) {
+            self.check_session().map_err(|error| {
+                let help = "the session has it from before: RESET it, DROP it, or connect again";
+                SqlError { line: 0, column: 0, ..error }.with_help(help)
+            })?;
+        }
+        self.check_statement(statement)
+    }
+
+    fn check_session(self) -> Checked {
+        let temporary = &self.session.temporary;
+        check_settings(&self.session.settings, Span::empty())?;
+        temporary.names().try_for_each(|(space, name)| {
+            self.check_free(space, name)?;
+            self.check_definition(&stored(temporary, space, name)?)
+        })
+    }
+
+    fn check_statement(self, statement: &Statement) -> Checked {
+        let here = Span::empty();
+        match statement {
+            Statement::Query(query) => check_tables(&**query),
+            Statement::Describe(name) => check_name(&[name]),
+            Statement::Explain(inner) | Statement::Analyze(inner) | Statement::Filtered(inner, _) => {
+                self.check_statement(inner)
+            }
+            Statement::Set { key, value } => {
+                // The planner reports an invalid setting.
+                let mut settings = Settings::default();
+                drop(settings.set(&key.value, value));
+                settings.job_name().map_or(Ok(()), |_| self.check_writer())?;
+                check_settings(&settings, key.span)
+            }
+            Statement::Show(what) => check_show(*what),
+            Statement::Reset(_) | Statement::ShowCreate(_) | Statement::Use | Statement::AnalyzeJob(_) => Ok(()),
+            Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => {
+                self.check_writer()?;
+                self.check_definition(statement)
+            }
+            // The changes to the catalog are checked afterwards.
+            Statement::Drop(_) => Ok(()),
+            Statement::Insert(inserts) => inserts.iter().try_for_each(|it| self.check_insert(it)),
+            Statement::Table(command) => self.check_table_command(command),
+            Statement::AlterJob { .. } | Statement::StopJob(_) => self.check_writer(),
+            Statement::Secret(_) => Err(only_admins(here, "manage secrets")),
+            Statement::User(UserCommand::Alter { name, role: None, .. })
+                if name == self.user.name() =>
+            {
+                Ok(())
+            }
+            Statement::User(_) => Err(only_admins(here, "manage users")),
+        }
+    }
+
+    /// Checks what a CREATE statement names.
+    fn check_definition(self, statement: &Statement) -> Checked {
+        match statement {
+            Statement::CreateTable(create) => self.check_create_table(create),
+            Statement::CreateView(view) => check_tables(&*view.query),
+            Statement::CreateFunction(function) => check_tables(&function.body),
+            _ => Err(only_admins(Span::empty(), "define such an object")),
+        }
+    }
+
+    fn check_create_table(self, create: &CreateTable) -> Checked {
+        check_options(create.with_options())?;
+        check_columns(&create.columns, create.watermark.as_ref())?;
+        let copies = create.like_strategy(LikeFeature::Options) != LikeStrategy::Excluding;
+        if let Some(like) = create.like.as_ref().filter(|_| copies) {
+            let checked = self.check_owns(like).and_then(|()| self.check_options_of(like, &[]));
+            return checked.map_err(|error| error.with_help("add (EXCLUDING OPTIONS) after LIKE"));
+        }
+        // The session's copy of the table would name the directory that is chosen for it.
+        if create.mode.temporary && create.with_options().all(|it| it.key != "connector") {
+            return Err(only_admins(create.name.span, "create a temporary table without a connector"));
+        }
+        Ok(())
+    }
+
+    fn check_insert(self, insert: &Insert) -> Checked {
+        let Insert { table, options, partition, source, columns: _, overwrite: _ } = insert;
+        self.check_owns(table)?;
+        check_hint(options)?;
+        check_values(partition)?;
+        check_tables(&**source)
+    }
+
+    fn check_table_command(self, command: &TableCommand) -> Checked {
+        match command {
+            TableCommand::CreateAs { table, query, order: _ } => {
+                self.check_writer()?;
+                self.check_create_table(table)?;
+                check_tables(&**query)
+            }
+            TableCommand::Alter(table, alteration) => {
+                self.check_owns(&table.name)?;
+                self.check_alteration(&table.name, alteration)
+            }
+            TableCommand::Maintain(table, clause) => match clause {
+                MaintenanceClause::ShowPartitions(values) => check_values(values),
+                MaintenanceClause::DropPartitions { partitions, if_exists: _ } => {
+                    self.check_owns(&table.name)?;
+                    partitions.iter().try_for_each(|values| check_values(values))
+                }
+                MaintenanceClause::Compact
+                | MaintenanceClause::Truncate
+                | MaintenanceClause::Repair => self.check_owns(&table.name),
+            },
+            TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
+        }
+    }
+
+    fn check_alteration(self, table: &Ident, alteration: &Alteration) -> Checked {
+        match alteration {
+            Alteration::Add(columns, watermark) => check_columns(columns, watermark.as_ref()),
+            Alteration::ModifyWatermark(_, expr) => check_tables(expr),
+            Alteration::DropWatermark | Alteration::Rename(_) => Ok(()),
+            // An admin may have given the table a secret, which other options could send elsewhere.
+            Alteration::Set(options) => {
+                check_options(options).and_then(|()| self.check_options_of(table, &["path"]))
+            }
+            Alteration::Reset(_) => self.check_options_of(table, &["path"]),
+        }
+    }
+
+    /// Checks the options that a table has, except those in `kept`.
+    fn check_options_of(self, name: &Ident, kept: &[&str]) -> Checked {
+        let Some(table) = self.session.table(&name.value) else { return Ok(()) };
+        let mut options = table.options.iter().filter(|(key, _)| !kept.contains(&key.as_str()));
+        check_option("connector", &table.connector, name.span)?;
+        options.try_for_each(|(key, value)| check_option(key, value, name.span))
+    }
+
+    pub(super) fn check_writer(self) -> Checked {
+        if self.user.role >= Role::Writer {
+            return Ok(());
+        }
+        Err(denied(Span::empty(), &format!("user '{}' is a reader", self.user.name())))
+    }
+
+    /// Checks that the user is a writer who owns a relation. The planner reports an unknown name.
+    fn check_owns(self, name: &Ident) -> Checked {
+        self.check_writer()?;
+        let Some(relation) = self.session.relation(&name.value) else { return Ok(()) };
+        let has = |catalog: &&Catalog| {
+            catalog.relation(relation.name()).map(Relation::name) == Some(relation.name())
+        };
+        if has(&&self.session.temporary) {
+            return Ok(());
+        }
+        let catalog = self.shared().find(has).unwrap_or(&self.session.catalog);
+        let checked = self.check_owner(catalog, Namespace::Relation, relation.name());
+        checked.map_err(|error| error.or_at(name.span))
+    }
+}
+
+fn check_show(what: Show) -> Checked {
+    match what {
+        Show::Members => Err(only_admins(Span::empty(), "list the nodes")),
+        Show::Tables
+        | Show::Views
+        | Show::Functions
+        | Show::Jobs
+        | Show::Settings
+        | Show::UserFunctions
+        | Show::Catalogs
+        | Show::Databases
+        | Show::CurrentCatalog
+        | Show::CurrentDatabase => Ok(()),
+    }
+}
+
+fn check_columns(columns: &[ColumnClause], watermark: Option<&(Ident, Expr)>) -> Checked {
+    let computed = columns.iter().filter_map(|column| match &column.kind {
+        ColumnClauseKind::Computed(expr) => Some(expr),
+        ColumnClauseKind::Physical { .. } | ColumnClauseKind::Metadata { .. } => None,
+    });
+    computed.chain(watermark.map(|(_, expr)| expr)).try_for_each(check_tables)
+}
+
+fn check_values(values: &[(Ident, Expr)]) -> Checked {
+    values.iter().try_for_each(|(_, value)| check_tables(value))
+}
