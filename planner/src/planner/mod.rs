@@ -1,5 +1,6 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
+mod authorize;
 mod check;
 mod parameters;
 mod tables;
@@ -28,6 +29,7 @@ use crate::show;
 use crate::statement::{
     DEFAULT_DATABASE, Insert, NameFilter, ObjectKind, ParsedStatement, Show, Statement,
 };
+use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
 
 /// The minimum timeout for parsing, so that a tiny `statement-timeout` cannot prevent its own
@@ -90,11 +92,12 @@ impl Planner {
             let statements = parse::parse_script(template.text())?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
+            let user = User::of(&script.variables);
             for statement in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
                 begin(run.timeout_of(&statement.statement));
-                run.statement(statement)
+                run.statement_of(user.as_ref(), statement)
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }
             run.finish()

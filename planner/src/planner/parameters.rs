@@ -14,6 +14,7 @@ use crate::resolve::resolve_with_parameters;
 use crate::script::Script;
 use crate::session::{QueryContext, Session};
 use crate::statement::{Insert, Statement};
+use crate::user::User;
 
 type Types = BTreeMap<usize, DataType>;
 
@@ -24,9 +25,11 @@ impl Planner {
     #[must_use]
     pub fn parameter_types(&self, session: Session, script: &Script) -> BTreeMap<usize, DataType> {
         let run = ScriptPlanner::new(self, session, &script.base_directory);
-        let mut types = Types::new();
+        let (user, mut types) = (User::of(&script.variables), Types::new());
         for parsed in parse::parse_script(&script.text).unwrap_or_default() {
-            of_statement(run.context(), &parsed.statement, &mut types);
+            if run.authorize(user.as_ref(), &parsed.statement).is_ok() {
+                of_statement(run.context(), &parsed.statement, &mut types);
+            }
         }
         types
     }

@@ -15,7 +15,7 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
-use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_engine::ErrorKind;
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
@@ -23,9 +23,11 @@ use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_planner::Planner;
+use rainstorm_planner::catalog::{Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_planner::user::User;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -35,6 +37,7 @@ use crate::inference::FileInference;
 use crate::planning_threads;
 use crate::session::catalog::{SharedCatalog, Snapshot};
 use crate::session::state::{SessionState, Sessions};
+use crate::users::Users;
 
 /// The setting for the number of tasks per operator.
 const PARALLELISM: &str = "parallelism.default";
@@ -49,6 +52,8 @@ pub(crate) struct Planned {
     /// What it was planned against, if it belongs to a session.
     base: Option<(Arc<Snapshot>, Arc<SessionState>)>,
     pub(crate) steps: Vec<Step>,
+    /// Its user, unless it has the rights of the cluster key.
+    pub(crate) user: Option<User>,
     /// The `statement-timeout` of each step.
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The semantics of each of its jobs.
@@ -91,6 +96,12 @@ impl ReplanInputs {
 }
 
 impl Planned {
+    /// Returns what it changes in the shared catalog.
+    pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
+        let since = |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
+        self.base.as_ref().map(since).unwrap_or_default()
+    }
+
     /// Returns the jobs that take checkpoints, with their semantics.
     fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         let jobs = self.steps.iter().filter_map(|step| match step {
@@ -138,6 +149,7 @@ pub(crate) struct ScriptPlanner {
     clock: ClockRef,
     pub(crate) catalog: SharedCatalog,
     pub(crate) sessions: Sessions,
+    pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
     files: Arc<dyn ObjectStore>,
@@ -153,6 +165,7 @@ impl ScriptPlanner {
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
             sessions: Sessions::default(),
+            users: Arc::new(Users::new(Arc::clone(&files))),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
@@ -170,6 +183,7 @@ impl ScriptPlanner {
         request: &ExecuteRequest,
         resumed: Option<&str>,
     ) -> Result<Planned, Stop> {
+        let request = &*self.users.with_role(request, resumed.is_some()).await?;
         if let Some(name) = resumed {
             return self.plan_or_restore(Session::default(), request, Some(name)).await;
         }
@@ -186,18 +200,19 @@ impl ScriptPlanner {
     pub(crate) async fn parameter_types(
         &self,
         request: &ExecuteRequest,
-    ) -> Result<BTreeMap<usize, DataType>, Error> {
+    ) -> Result<BTreeMap<usize, DataType>, Stop> {
+        let request = &*self.users.with_role(request, false).await?;
         let own = self.sessions.get(&request.session).unwrap_or_default();
         let session = session_of(&*self.catalog.snapshot().await?, &own);
         let (planner, script) = (self.planner.clone(), script_of(request));
         let inference = FileInference::new(self.storage.clone(), InferredTables::default());
         let (runtime, stopped) = (Handle::current(), CancellationToken::new());
         let _stop = stopped.clone().drop_guard();
-        planning_threads::on_thread(move || {
+        let types = planning_threads::on_thread(move || {
             let _scope = inference.enter(runtime, stopped);
             planner.parameter_types(session, &script)
-        })
-        .await
+        });
+        Ok(types.await?)
     }
 
     /// Plans a script that has no session. It reads the catalog, but needs none if it is
@@ -262,6 +277,7 @@ impl ScriptPlanner {
         }
         let clock = times_out.then(|| Arc::clone(&self.clock));
         let (planner, script) = (self.planner.clone(), script_of(request));
+        let user = User::of(&script.variables);
         let inference = FileInference::new(self.storage.clone(), inferred);
         let planned = planning_threads::plan(planner, session, script, inference.clone(), clock);
         let (mut session, steps) = planned.await?;
@@ -294,6 +310,7 @@ impl ScriptPlanner {
             definitions: Definitions { catalog, inferred: replan_inputs.inferred.to_json() },
             session,
             base: None,
+            user,
             steps,
             timeouts,
             semantics,

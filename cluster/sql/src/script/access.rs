@@ -83,7 +83,7 @@ pub(super) fn log_ddl(planned: &Planned) {
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),
             Step::Maintain(_, Maintenance::ShowPartitions(_)) => return None,
-            Step::Maintain(table, operation) => format!("{operation:?} of {}", table.name),
+            Step::Maintain(sink, operation) => format!("{operation:?} of {}", sink.table),
             _ => return None,
         })
     });

@@ -10,6 +10,7 @@ use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 use rainstorm_planner::script::{JobPlan, Step};
+use rainstorm_planner::user::User;
 
 use super::ScriptRun;
 use crate::events::Stop;
@@ -103,6 +104,9 @@ impl ScriptRun {
         let remember_settings = |record: &mut JobRecord| {
             record.last_run.get_or_insert_default().settings.clone_from(&self.settings);
             record.set_definitions(self.definitions.clone());
+            if !self.is_resumed {
+                record.set_owner(self.user.as_ref().and_then(User::as_owner));
+            }
         };
         records.update(&self.name, remember_settings).await?;
         self.first_bounded = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);

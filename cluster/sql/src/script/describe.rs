@@ -7,6 +7,7 @@ use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
+use rainstorm_planner::user::UserCommand;
 use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::Description;
 
@@ -18,6 +19,7 @@ use crate::secrets::NAME_COLUMN;
 use crate::show::analyze::PLAN_COLUMN;
 use crate::show::jobs;
 use crate::show::members::table_of_members;
+use crate::users;
 
 impl Scripts {
     /// Plans a statement, and keeps nothing that it defines.
@@ -54,12 +56,14 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
             table_of_members(&[]).map_err(|error| Error::compute("list members", error))?.schema()
         }
         Step::Secret(SecretCommand::Show) => strings(NAME_COLUMN),
+        Step::User(UserCommand::Show) => users::rows_of([])?.schema(),
         Step::Maintain(_, Maintenance::ShowPartitions(_)) => strings(PARTITION_COLUMN),
         Step::Done { .. }
         | Step::Warning { .. }
         | Step::AlterJob { .. }
         | Step::StopJob { .. }
         | Step::Secret(_)
+        | Step::User(_)
         | Step::Maintain(..)
         | Step::Copy(_)
         | Step::Created(_) => return Ok(None),

@@ -1,6 +1,6 @@
 //! Runs scripts. A script is planned as a whole and then run step by step.
 //!
-//! - [`plan`], [`admission`]: everything that can refuse a script before it starts
+//! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`describe`]: plans a statement without running it
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
@@ -8,6 +8,7 @@
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
+mod access;
 pub(crate) mod admission;
 pub(crate) mod background;
 pub(crate) mod conclusion;
@@ -43,6 +44,7 @@ use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
 use rainstorm_planner::statement::SecretCommand;
+use rainstorm_planner::user::User;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
 use tokio::sync::mpsc;
@@ -137,6 +139,7 @@ impl Scripts {
 pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
+    user: Option<User>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
     pub(crate) named: bool,
     /// The name given in the request, which overrides `pipeline.name`.
@@ -208,6 +211,7 @@ impl ScriptRun {
             scripts,
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
+            user: planned.user.clone(),
             named,
             given_name,
             detached: request.detached,
@@ -346,6 +350,7 @@ impl ScriptRun {
                 | Step::AnalyzeJob { .. }
                 | Step::ShowJobs
                 | Step::ShowMembers
+                | Step::User(_)
                 | Step::Batch { .. } => true,
                 Step::Job(plan) => !is_durable(plan),
             }
@@ -386,6 +391,7 @@ impl ScriptRun {
             Step::Secret(command) => {
                 secrets::execute(&self.scripts.node.connectors.storage, command, events).await
             }
+            Step::User(it) => self.scripts.planner.users.execute(it, self.user.as_ref(), events).await,
             Step::ShowMembers => {
                 let rows = table_of_members(&self.scripts.admin.members())
                     .map_err(|error| Error::compute("list members", error))?;

@@ -7,6 +7,7 @@ use rainstorm_jobs::JobState;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
+use super::access::log_ddl;
 use super::{ScriptRun, Scripts};
 use crate::events::{Events, Stop, send};
 use crate::planning::{JOB_NAME, Planned};
@@ -34,8 +35,12 @@ impl Scripts {
                 let listing = Listing { name, state, delay, rows_out };
                 self.statements.supervise(listing, events, planning).await?
             };
+            self.authorize(request, &planned).await?;
             // The commit is never interrupted: the cached catalog must match the stored one.
             if self.planner.commit(&request.session, &planned).await? {
+                if resumed.is_none() {
+                    log_ddl(&planned);
+                }
                 return Ok(planned);
             }
         }
