@@ -65,6 +65,7 @@ pub mod membership {
 pub mod node {
     pub use rainstorm_logs::{LineFormat, LogFiles};
     pub use rainstorm_net::local::LocalAccess;
+    pub use rainstorm_net::tls::{ServerTls, TlsError};
     pub use rainstorm_node::{ClientAccess, Config, LogConfig, Node, StartError};
 }
 

@@ -3,7 +3,7 @@
 //! - [`key`]: the cluster key; [`deadline`], [`limits`]: bounds on calls and messages
 //! - [`dial`]: outgoing connections; [`route`]: connections that follow the leader
 //! - [`listen`], [`accept`]: incoming connections; [`refusals`]: the log of rejected peers
-//! - [`local`]: which accounts of this machine need no credentials
+//! - [`local`]: which accounts of this machine need no credentials; [`tls`]: certificates for users
 
 pub mod accept;
 pub mod deadline;
@@ -14,3 +14,4 @@ pub mod listen;
 pub mod local;
 pub mod refusals;
 pub mod route;
+pub mod tls;

@@ -9,6 +9,7 @@ use rainstorm_base::time::{ClockRef, SystemClock};
 use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
+use rainstorm_net::tls::ServerTls;
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -75,13 +76,15 @@ impl Config {
 }
 
 /// How clients reach a node without the cluster key.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ClientAccess {
     /// The local accounts that need no credentials.
     pub local: LocalAccess,
-    /// The loopback address at which a master serves the PostgreSQL protocol.
+    /// The address at which a master serves the PostgreSQL protocol.
     pub postgres: Option<SocketAddr>,
+    /// The certificate for that address. Only a loopback address may lack one.
+    pub tls: Option<ServerTls>,
 }
 
 impl ClientAccess {
@@ -95,6 +98,12 @@ impl ClientAccess {
     #[must_use]
     pub fn with_postgres(self, postgres: Option<SocketAddr>) -> Self {
         Self { postgres, ..self }
+    }
+
+    /// Sets the certificate.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<ServerTls>) -> Self {
+        Self { tls, ..self }
     }
 }
 

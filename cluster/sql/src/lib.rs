@@ -42,7 +42,8 @@ mod testing;
 mod users;
 
 pub use self::grpc::{
-    Current, alignment_service, client_service, session_service, statement_service, user_service, worker_service,
+    Current, alignment_service, client_service, session_service, statement_service, user_service,
+    worker_service,
 };
 pub use self::inference::FileInference;
 pub use self::master::Master;

@@ -13,6 +13,7 @@ pub(crate) const INVALID_ENCODING: &str = "22021";
 pub(crate) const INVALID_PARAMETER_VALUE: &str = "22023";
 pub(crate) const INVALID_STATEMENT_NAME: &str = "26000";
 pub(crate) const INVALID_AUTHORIZATION: &str = "28000";
+pub(crate) const INVALID_PASSWORD: &str = "28P01";
 pub(crate) const INVALID_CURSOR_NAME: &str = "34000";
 pub(crate) const PERMISSION_DENIED: &str = "42501";
 pub(crate) const SYNTAX_ERROR: &str = "42601";

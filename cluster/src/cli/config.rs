@@ -62,6 +62,7 @@ const ALL: &[&str] = &[
 /// The only setting that is a boolean.
 const TRUST_LOCAL: &str = "trust-local";
 const NODES: &[&str] = &["master", "worker"];
+const MASTERS: &[&str] = &["master", "local"];
 const SETTINGS: &[Setting] = &[
     Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
     Setting { name: "cluster-key-file", variable: "RAINSTORM_CLUSTER_KEY_FILE", commands: ALL },
@@ -83,13 +84,15 @@ const SETTINGS: &[Setting] = &[
     },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
-    Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: &["master", "local"] },
+    Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: MASTERS },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting {
         name: "statement-timeout",
         variable: "RAINSTORM_STATEMENT_TIMEOUT",
         commands: &["sql", "run"],
     },
+    Setting { name: "tls-cert-file", variable: "RAINSTORM_TLS_CERT_FILE", commands: MASTERS },
+    Setting { name: "tls-key-file", variable: "RAINSTORM_TLS_KEY_FILE", commands: MASTERS },
     Setting { name: TRUST_LOCAL, variable: "RAINSTORM_TRUST_LOCAL", commands: ALL },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },
     Setting { name: "weight", variable: "RAINSTORM_WEIGHT", commands: NODES },
@@ -188,7 +191,8 @@ impl ConfigFile {
     /// Gives the flags of `command` their environment variables, and the file's values as defaults.
     pub(crate) fn apply(&self, command: Command) -> Command {
         // Each command gets its own copy, or it would inherit the value of the section `[sql]`.
-        let trust = command.get_arguments().find(|arg| arg.get_long() == Some(TRUST_LOCAL)).cloned();
+        let trust =
+            command.get_arguments().find(|arg| arg.get_long() == Some(TRUST_LOCAL)).cloned();
         let of_prompt = command.mut_args(|arg| self.for_arg(arg, "sql"));
         of_prompt.mut_subcommands(|command| {
             let name = command.get_name().to_owned();

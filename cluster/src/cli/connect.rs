@@ -98,7 +98,7 @@ async fn try_connect_or_start(
     let key = context.key.clone();
     let config =
         embedded::Config { standard_input, key, ..embedded::Config::new(target.data.clone()) };
-    let cluster = Cluster::start_with(config, context.access).await;
+    let cluster = Cluster::start_with(config, context.access.clone()).await;
     let cluster = cluster.map_err(|error| CliError::from_error(&error))?;
     let connection = connect_client(cluster.address(), context).await?;
     Ok(ClusterClient { embedded: Some(cluster), ..connection })

@@ -61,7 +61,8 @@ impl<'a> Rights<'a> {
             return Err(only_admins(Span::empty(), "hide a built-in function"));
         }
         self.shared().try_for_each(|catalog| {
-            let is_alike = |it: &(Namespace, &str)| it.0 == space && it.1.eq_ignore_ascii_case(name);
+            let is_alike =
+                |it: &(Namespace, &str)| it.0 == space && it.1.eq_ignore_ascii_case(name);
             let mut alike = catalog.names().filter(is_alike);
             alike.try_for_each(|(_, other)| self.check_owner(catalog, space, other))
         })
@@ -70,7 +71,11 @@ impl<'a> Rights<'a> {
 
 /// Returns the statement that a new leader would load for an object. Expressions are stored as they
 /// print, so this refuses one whose text would add a statement, an option or a table.
-pub(super) fn stored(catalog: &Catalog, space: Namespace, name: &str) -> Result<Statement, SqlError> {
+pub(super) fn stored(
+    catalog: &Catalog,
+    space: Namespace,
+    name: &str,
+) -> Result<Statement, SqlError> {
     let relation = catalog.relation(name).filter(|_| space == Namespace::Relation);
     let sql = relation.map(Relation::to_sql).or_else(|| Some(catalog.function(name)?.to_sql()));
     // The last statement shows that the text leaves no string or comment open.
@@ -91,7 +96,10 @@ pub(super) fn stored(catalog: &Catalog, space: Namespace, name: &str) -> Result<
         [one, last] if last.statement == Statement::Reset(None) && is_faithful(&one.statement) => {
             Ok(one.statement.clone())
         }
-        _ => Err(denied(Span::empty(), &format!("the definition of '{name}' cannot be stored as SQL"))),
+        _ => Err(denied(
+            Span::empty(),
+            &format!("the definition of '{name}' cannot be stored as SQL"),
+        )),
     }
 }
 
@@ -102,7 +110,8 @@ pub(crate) fn record_owners(
     user: Option<&User>,
     statement: &Statement,
 ) {
-    let alters = matches!(statement, Statement::Table(it) if matches!(**it, TableCommand::Alter(..)));
+    let alters =
+        matches!(statement, Statement::Table(it) if matches!(**it, TableCommand::Alter(..)));
     let changes = after.changes_since(before);
     // A table that is renamed is dropped under its old name.
     let altered = changes.iter().find(|(.., change)| alters && *change != Change::Created);

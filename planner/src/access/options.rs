@@ -12,6 +12,8 @@ use super::{Checked, only_admins};
 use crate::settings::{LATE_ROWS_TABLE, Settings};
 use crate::statement::TableOption;
 
+/// The option that holds a table's data, in which no reference is resolved.
+const ROWS: &str = "rows";
 /// Begins the options that are passed to the client library of another system.
 const PROPERTIES: &str = "properties.";
 /// The properties that name no file, command or library. A JAAS configuration can hide a reference
@@ -63,7 +65,7 @@ pub(super) fn check_option(key: &str, value: &str, span: Span) -> Checked {
     let property = key.split_once(PROPERTIES).map(|(_, property)| property);
     let action = if is_path(key) || key.ends_with("file.name") {
         "name a path"
-    } else if has_reference(value) {
+    } else if key != ROWS && has_reference(value) {
         "refer to a secret, a variable or a file"
     } else if key.starts_with("s3.") || key.ends_with("url") {
         "make the nodes send HTTP requests"
@@ -105,7 +107,8 @@ pub(super) fn check_settings(settings: &Settings, span: Span) -> Checked {
 
 /// Returns whether any connector or format declares an option as a path.
 fn is_path(key: &str) -> bool {
-    let declares = |option: &OptionSpec, key: &str| option.kind == OptionType::Path && option.matches(key);
+    let declares =
+        |option: &OptionSpec, key: &str| option.kind == OptionType::Path && option.matches(key);
     let of_format = message_formats().any(|format| {
         let own = key.split_once(&format!("{}.", format.name())).map_or("", |(_, own)| own);
         format.options().iter().any(|option| declares(option, own))

@@ -44,9 +44,9 @@ impl Rights<'_> {
         match statement {
             Statement::Query(query) => check_tables(&**query),
             Statement::Describe(name) => check_name(&[name]),
-            Statement::Explain(inner) | Statement::Analyze(inner) | Statement::Filtered(inner, _) => {
-                self.check_statement(inner)
-            }
+            Statement::Explain(inner)
+            | Statement::Analyze(inner)
+            | Statement::Filtered(inner, _) => self.check_statement(inner),
             Statement::Set { key, value } => {
                 // The planner reports an invalid setting.
                 let mut settings = Settings::default();
@@ -55,7 +55,10 @@ impl Rights<'_> {
                 check_settings(&settings, key.span)
             }
             Statement::Show(what) => check_show(*what),
-            Statement::Reset(_) | Statement::ShowCreate(_) | Statement::Use | Statement::AnalyzeJob(_) => Ok(()),
+            Statement::Reset(_)
+            | Statement::ShowCreate(_)
+            | Statement::Use
+            | Statement::AnalyzeJob(_) => Ok(()),
             Statement::CreateTable(_) | Statement::CreateView(_) | Statement::CreateFunction(_) => {
                 self.check_writer()?;
                 self.check_definition(statement)
@@ -95,7 +98,10 @@ impl Rights<'_> {
         }
         // The session's copy of the table would name the directory that is chosen for it.
         if create.mode.temporary && create.with_options().all(|it| it.key != "connector") {
-            return Err(only_admins(create.name.span, "create a temporary table without a connector"));
+            return Err(only_admins(
+                create.name.span,
+                "create a temporary table without a connector",
+            ));
         }
         Ok(())
     }

@@ -69,8 +69,11 @@ impl Catalog {
             };
             Some((space, name.to_owned(), change))
         });
-        let dropped = before.names().filter(|(space, name)| self.definition(*space, name).is_none());
-        changed.chain(dropped.map(|(space, name)| (space, name.to_owned(), Change::Dropped))).collect()
+        let dropped =
+            before.names().filter(|(space, name)| self.definition(*space, name).is_none());
+        changed
+            .chain(dropped.map(|(space, name)| (space, name.to_owned(), Change::Dropped)))
+            .collect()
     }
 
     pub(crate) fn has_owners(&self) -> bool {

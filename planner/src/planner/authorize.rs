@@ -24,7 +24,8 @@ impl ScriptPlanner<'_> {
         parsed: &ParsedStatement,
     ) -> Result<(), SqlErrors> {
         self.authorize(user, &parsed.statement)?;
-        let has_owners = user.and_then(User::as_owner).is_some() || self.session.catalog.has_owners();
+        let has_owners =
+            user.and_then(User::as_owner).is_some() || self.session.catalog.has_owners();
         if !has_owners || matches!(parsed.statement, Statement::Query(_) | Statement::Insert(_)) {
             return self.statement(parsed);
         }

@@ -211,7 +211,9 @@ impl<'a> ScriptPlanner<'a> {
                 self.push(Step::Secret(command.clone()));
                 Ok(())
             }
-            Statement::User(command) => self.after_inserts(Step::User(command.clone()), parsed.span),
+            Statement::User(command) => {
+                self.after_inserts(Step::User(command.clone()), parsed.span)
+            }
             Statement::Show(what) => {
                 let rows = show::show(&self.session, &self.planner.functions, *what);
                 self.push(Step::Rows(rows));

@@ -47,7 +47,14 @@ pub struct JobRecord {
 impl Default for JobRecord {
     fn default() -> Self {
         let (format, definitions) = (json::first_format(), Definitions::default());
-        Self { format, submission: None, last_run: None, jobs: BTreeMap::new(), definitions, owner: None }
+        Self {
+            format,
+            submission: None,
+            last_run: None,
+            jobs: BTreeMap::new(),
+            definitions,
+            owner: None,
+        }
     }
 }
 

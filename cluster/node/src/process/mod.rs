@@ -84,10 +84,11 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
-        let listener = bind_postgres(access).await?;
-        let mut node = Box::pin(Self::start_roles(config, access)).await?;
+        let listener = bind_postgres(&access).await?;
+        let mut node = Box::pin(Self::start_roles(config, &access)).await?;
         let Context { leader, clock, .. } = node.context.clone();
-        let start = |listener| PostgresServer::start(listener, access.local, leader, clock);
+        let start =
+            |listener| PostgresServer::start(listener, access.local, access.tls, leader, clock);
         match listener.map(start).transpose() {
             Ok(postgres) => node.postgres = postgres,
             Err(error) => {
@@ -98,7 +99,7 @@ impl Node {
         Ok(node)
     }
 
-    async fn start_roles(config: Config, access: ClientAccess) -> Result<Self, StartError> {
+    async fn start_roles(config: Config, access: &ClientAccess) -> Result<Self, StartError> {
         register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;

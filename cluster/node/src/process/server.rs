@@ -13,7 +13,8 @@ use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql::{
-    alignment_service, client_service, session_service, statement_service, user_service, worker_service,
+    alignment_service, client_service, session_service, statement_service, user_service,
+    worker_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
@@ -41,7 +42,7 @@ impl Listeners {
     /// Binds the listeners and the gossip socket.
     pub(super) async fn bind(
         config: &Config,
-        access: ClientAccess,
+        access: &ClientAccess,
     ) -> Result<(Self, UdpSocket), Error> {
         let (services, socket) = bind(config.listen).await?;
         let metrics = match config.metrics_listen {
@@ -73,12 +74,12 @@ impl Listeners {
 }
 
 /// Binds the listener for the PostgreSQL protocol, if there is to be one.
-pub(super) async fn bind_postgres(access: ClientAccess) -> Result<Option<TcpListener>, Error> {
+pub(super) async fn bind_postgres(access: &ClientAccess) -> Result<Option<TcpListener>, Error> {
     let Some(at) = access.postgres else { return Ok(None) };
-    if !at.ip().is_loopback() {
+    if !at.ip().is_loopback() && access.tls.is_none() {
         return Err(Error::Invalid(format!(
-            "refusing to serve the PostgreSQL protocol on {at}: it has no TLS and no passwords, so \
-             only loopback addresses such as 127.0.0.1:{} are allowed",
+            "refusing to serve the PostgreSQL protocol on {at} without TLS: add --tls-cert-file \
+             and --tls-key-file, or use a loopback address such as 127.0.0.1:{}",
             at.port()
         )));
     }

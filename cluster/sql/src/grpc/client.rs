@@ -88,7 +88,9 @@ impl ClientService for ClientApi {
         let scripts = Arc::clone(&leader(&self.0)?.scripts);
         let request = request.into_inner();
         let stream: Self::ExecuteStream = match request.variables.get(USER).cloned() {
-            Some(user) => Box::pin(until_revoked(receiver, Arc::clone(&scripts.planner.users), user)),
+            Some(user) => {
+                Box::pin(until_revoked(receiver, Arc::clone(&scripts.planner.users), user))
+            }
             None => Box::pin(ReceiverStream::new(receiver)),
         };
         tokio::spawn(scripts.execute(request, None, events));

@@ -18,7 +18,10 @@ pub struct UserApi(pub(crate) Current);
 
 #[tonic::async_trait]
 impl UsersService for UserApi {
-    async fn get_login(&self, request: Request<GetLoginRequest>) -> Result<Response<Login>, Status> {
+    async fn get_login(
+        &self,
+        request: Request<GetLoginRequest>,
+    ) -> Result<Response<Login>, Status> {
         let users = Arc::clone(&leader(&self.0)?.scripts.planner.users);
         let login = users.login(&request.into_inner().user).await;
         Ok(Response::new(login.unwrap_or_else(|error| {

@@ -10,12 +10,12 @@ use arrow::datatypes::DataType;
 use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
+use rainstorm_engine::ErrorKind;
 use rainstorm_engine::connector::filesystem::infer::InferredTables;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::Zone;
-use rainstorm_engine::ErrorKind;
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::location::Locations;
 use rainstorm_jobs::record::Definitions;
@@ -98,7 +98,8 @@ impl ReplanInputs {
 impl Planned {
     /// Returns what it changes in the shared catalog.
     pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
-        let since = |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
+        let since =
+            |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
         self.base.as_ref().map(since).unwrap_or_default()
     }
 

@@ -308,7 +308,7 @@ fn tag_of(sql: &StatementText, rows_written: u64) -> String {
     let words = sql.tokens().take(6).map(|token| token.to_string().to_uppercase());
     let words: Vec<_> = words.collect();
     let is_kind =
-        |word: &&String| ["TABLE", "VIEW", "FUNCTION", "SECRET", "JOB"].contains(&&***word);
+        |word: &&String| ["TABLE", "VIEW", "FUNCTION", "SECRET", "JOB", "USER"].contains(&&***word);
     let first = words.first().cloned().unwrap_or_default();
     match (sql.keyword(0), words.iter().find(is_kind)) {
         (INSERT | EXECUTE | BEGIN, _) => format!("INSERT 0 {rows_written}"),

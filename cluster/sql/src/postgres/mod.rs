@@ -3,7 +3,7 @@
 //! `pgwire` encodes and decodes the messages. The loop around them is ours, because it must bound
 //! what a client can hold, and must notice a disconnect while a statement runs.
 //!
-//! - `startup`: admits a client
+//! - `startup`: admits a client; `handshake`: TLS; `login`: its password
 //! - `connection`, `extended`: the simple and the extended query protocol
 //! - `client`: runs a `command` in the client's session
 //! - `settings`: the settings of PostgreSQL that drivers send
@@ -18,6 +18,8 @@ mod connection;
 mod copy;
 mod cursor;
 mod extended;
+mod handshake;
+mod login;
 mod settings;
 mod startup;
 mod value;
@@ -33,6 +35,7 @@ use rainstorm_engine::Error;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::refusals::Refusals;
 use rainstorm_net::route::Route;
+use rainstorm_net::tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
@@ -41,6 +44,7 @@ use tokio::sync::Semaphore;
 use self::backends::Backends;
 use self::startup::Admission;
 use crate::service::leader::Leaders;
+use crate::users::throttle::Throttle;
 
 /// The most sessions of one master. They also get at most half of its file descriptors.
 const SESSIONS_MAX: u64 = 4096;
@@ -58,13 +62,15 @@ pub struct PostgresServer {
 }
 
 impl PostgresServer {
-    /// Starts serving the local accounts that `access` admits, as administrators.
+    /// Starts serving users. At a loopback address, a cluster without users serves the accounts that
+    /// `access` admits, as admins. At any other address, clients must use `tls`.
     ///
     /// # Errors
     /// `Io` if the threads cannot be started.
     pub fn start(
         listener: TcpListener,
         access: LocalAccess,
+        tls: Option<ServerTls>,
         leader: Route,
         clock: ClockRef,
     ) -> Result<Self, Error> {
@@ -74,7 +80,9 @@ impl PostgresServer {
         let runtime = Builder::new_multi_thread().thread_name("postgres").enable_all().build();
         let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let admission = Admission {
-            access,
+            local: address.ip().is_loopback().then_some(access),
+            tls,
+            throttle: Throttle::new(Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
             refusals: Refusals::new(Arc::clone(&clock)),
             leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock))),
@@ -115,7 +123,7 @@ async fn accept(
             Ok((socket, _)) => {
                 let admission = Arc::clone(&admission);
                 tokio::spawn(async move {
-                    if let Some(connection) = admission.admit(socket).await {
+                    if let Some(connection) = Box::pin(admission.admit(socket)).await {
                         Box::pin(connection.serve()).await;
                     }
                     drop(permit);

@@ -1,35 +1,41 @@
 //! The start of a connection: admits the client and applies its settings.
 
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
+use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
-use pgwire::messages::{
-    PgWireFrontendMessage as Frontend, SslNegotiationMetaMessage as Encryption,
-};
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::refusals::Refusals;
+use rainstorm_net::tls::ServerTls;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::backends::{Backend, Backends};
 use super::client::Client;
 use super::connection::Connection;
-use super::wire::{self, Reader, Writer, violation};
+use super::handshake::Handshake;
+use super::login::authenticate;
+use super::wire;
 use crate::service::error::{Result, StatementError};
 use crate::service::leader::Leaders;
+use crate::service::login::login_of;
 use crate::sql_state;
+use crate::users::throttle::Throttle;
 
-/// How long a client may take to send its startup message.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The prefix of the options that extend the protocol.
 const PROTOCOL_OPTION: &str = "_pq_.";
+/// A longer name is no user's, and is cut before it is logged.
+const USER_BYTES_MAX: usize = 64;
 
 /// Decides who gets a session.
 pub(super) struct Admission {
-    pub(super) access: LocalAccess,
+    /// The accounts that need no password while the cluster has no users. It is `None` unless the
+    /// listener has a loopback address, and then TLS is required too.
+    pub(super) local: Option<LocalAccess>,
+    pub(super) tls: Option<ServerTls>,
+    pub(super) throttle: Throttle,
     pub(super) backends: Backends,
     pub(super) refusals: Refusals,
     pub(super) leaders: Arc<Leaders>,
@@ -38,24 +44,21 @@ pub(super) struct Admission {
 impl Admission {
     /// Returns the connection once it takes queries. A client that is refused is told why.
     pub(super) async fn admit(&self, socket: TcpStream) -> Option<Connection> {
-        let peer = socket.peer_addr().ok()?.ip().to_string();
-        let account = self.access.check(&socket);
-        let (mut reader, writer) = wire::split(socket);
-        let mut client = Client::new(&self.leaders, writer);
-        let admitted = async {
-            let startup =
-                timeout(STARTUP_TIMEOUT, self.startup(&mut reader, &mut client.out)).await;
-            let late = |_| violation(format!("no startup message came within {STARTUP_TIMEOUT:?}"));
-            let Some(startup) = startup.map_err(late)?? else { return Ok(None) };
-            if let Err(reason) = account {
-                self.refusals.record("", &peer, &reason);
-                let state = sql_state::INVALID_AUTHORIZATION;
-                return Err(StatementError::new(state, LocalAccess::REFUSAL));
+        let peer = socket.peer_addr().ok()?.ip();
+        let account = self.local.map(|access| access.check(&socket));
+        let mut handshake = Handshake::begin(socket, self.tls.as_ref()).await?;
+        let identified = self.identify(&mut handshake, peer, account).await;
+        let (reader, mut out) = wire::open(handshake.input, handshake.output);
+        let (startup, leaders) = match identified {
+            Ok(identified) => identified?,
+            Err(error) => {
+                out.fatal(&error).await;
+                return None;
             }
-            self.open(&mut client, &startup).await.map(Some)
         };
-        match admitted.await {
-            Ok(backend) => Some(Connection::new(reader, client, backend?)),
+        let mut client = Client::new(&leaders, out);
+        match self.open(&mut client, &startup).await {
+            Ok(backend) => Some(Connection::new(reader, client, backend)),
             Err(error) => {
                 client.out.fatal(&error).await;
                 None
@@ -63,31 +66,48 @@ impl Admission {
         }
     }
 
-    /// Reads up to the startup message. Returns `None` if the client only cancels a statement, or
-    /// disconnects.
-    async fn startup(&self, reader: &mut Reader, out: &mut Writer) -> Result<Option<Startup>> {
-        loop {
-            match reader.next().await? {
-                Some(Frontend::SslNegotiation(Encryption::None)) => {
-                    reader.context.awaiting_frontend_ssl = false;
+    /// Returns the startup message, and the way to the leader that carries the client's rights.
+    /// Returns `None` if the client only cancels a statement.
+    async fn identify(
+        &self,
+        handshake: &mut Handshake,
+        peer: IpAddr,
+        account: Option<Result<(), String>>,
+    ) -> Result<Option<(Startup, Arc<Leaders>)>> {
+        let startup = match handshake.first_message().await? {
+            Some(Frontend::Startup(startup)) => startup,
+            // Most drivers send it without TLS.
+            Some(Frontend::CancelRequest(request)) => {
+                if let SecretKey::I32(secret) = request.secret_key {
+                    self.backends.cancel((request.pid, secret));
                 }
-                Some(Frontend::SslNegotiation(_)) => {
-                    out.decline();
-                    out.flush().await?;
-                }
-                Some(Frontend::Startup(startup)) => {
-                    reader.context.awaiting_frontend_startup = false;
-                    return Ok(Some(startup));
-                }
-                Some(Frontend::CancelRequest(request)) => {
-                    if let SecretKey::I32(secret) = request.secret_key {
-                        self.backends.cancel((request.pid, secret));
-                    }
-                    return Ok(None);
-                }
-                _ => return Ok(None),
+                return Ok(None);
             }
+            _ => return Ok(None),
+        };
+        let refuse = |reason: &str, message: &str| {
+            self.refusals.record("", &peer.to_string(), reason);
+            Err(StatementError::new(sql_state::INVALID_AUTHORIZATION, message))
+        };
+        if self.local.is_none() && !handshake.is_encrypted {
+            return refuse(
+                "it uses no TLS",
+                "this port requires TLS; connect with sslmode=require",
+            );
         }
+        negotiate_version(handshake, &startup).await?;
+        let user = startup.parameters.get("user").map_or("", String::as_str);
+        let user = &user[..user.floor_char_boundary(USER_BYTES_MAX)];
+        let login = login_of(&self.leaders, user).await?;
+        let leaders = match account.filter(|_| !login.has_users) {
+            Some(Ok(())) => Arc::clone(&self.leaders),
+            Some(Err(reason)) => return refuse(&reason, LocalAccess::REFUSAL),
+            None => {
+                let identity = authenticate(handshake, (user, peer), login, &self.throttle).await?;
+                Arc::new(self.leaders.for_user(identity))
+            }
+        };
+        Ok(Some((startup, leaders)))
     }
 
     async fn open(&self, client: &mut Client, startup: &Startup) -> Result<Backend> {
@@ -96,13 +116,6 @@ impl Admission {
                 format!("too many connections: the limit is {}", self.backends.capacity());
             StatementError::new(sql_state::TOO_MANY_CONNECTIONS, message)
         })?;
-        let names = startup.parameters.keys();
-        let extensions: Vec<_> =
-            names.filter(|it| it.starts_with(PROTOCOL_OPTION)).cloned().collect();
-        if startup.protocol_number_minor > 0 || !extensions.is_empty() {
-            let version = Startup::PROTOCOL_VERSION_3_0;
-            client.out.send(&NegotiateProtocolVersion::new(version, extensions))?;
-        }
         for (name, value) in &startup.parameters {
             match name.as_str() {
                 "user" | "database" => {}
@@ -120,6 +133,16 @@ impl Admission {
         client.ready().await?;
         Ok(backend)
     }
+}
+
+/// Tells a client that asks for a newer protocol, or for extensions, that it gets neither.
+async fn negotiate_version(handshake: &mut Handshake, startup: &Startup) -> Result<()> {
+    let names = startup.parameters.keys();
+    let extensions: Vec<_> = names.filter(|it| it.starts_with(PROTOCOL_OPTION)).cloned().collect();
+    if startup.protocol_number_minor == 0 && extensions.is_empty() {
+        return Ok(());
+    }
+    handshake.send(&NegotiateProtocolVersion::new(Startup::PROTOCOL_VERSION_3_0, extensions)).await
 }
 
 /// Parses `-c name=value --name=value …`, in which a backslash escapes a space.

@@ -7,9 +7,7 @@ use pgwire::messages::response::{CommandComplete, ErrorResponse, NoticeResponse}
 use pgwire::messages::{
     DecodeContext, Message, PgWireFrontendMessage as Frontend, ProtocolVersion,
 };
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::service::error::{Result, StatementError};
@@ -26,11 +24,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 /// Drivers refuse long notices, so each text of an error is cut to this size.
 const FIELD_BYTES_MAX: usize = 8 << 10;
 
-pub(super) fn split(socket: TcpStream) -> (Reader, Writer) {
-    // Small replies must not be delayed. A failure only costs time.
-    let _ = socket.set_nodelay(true);
-    let (read, write) = socket.into_split();
-    let context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
+/// The two directions of a socket, with or without TLS.
+pub(super) type Input = Box<dyn AsyncRead + Send + Sync + Unpin>;
+pub(super) type Output = Box<dyn AsyncWrite + Send + Sync + Unpin>;
+
+/// Takes over a socket after its startup message and its login.
+pub(super) fn open(read: Input, write: Output) -> (Reader, Writer) {
+    let mut context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
+    (context.awaiting_frontend_ssl, context.awaiting_frontend_startup) = (false, false);
     (
         Reader { socket: read, buffer: BytesMut::new(), context },
         Writer { socket: write, buffer: BytesMut::new(), is_broken: false },
@@ -42,9 +43,9 @@ pub(super) fn violation(message: impl Into<String>) -> StatementError {
 }
 
 pub(super) struct Reader {
-    socket: OwnedReadHalf,
+    socket: Input,
     buffer: BytesMut,
-    pub(super) context: DecodeContext,
+    context: DecodeContext,
 }
 
 impl Reader {
@@ -52,9 +53,7 @@ impl Reader {
     /// connection must be closed.
     pub(super) async fn next(&mut self) -> Result<Option<Frontend>> {
         loop {
-            if !self.context.awaiting_frontend_startup {
-                check(&self.buffer)?;
-            }
+            check(&self.buffer)?;
             let decoded = Frontend::decode(&mut self.buffer, &self.context);
             if let Some(message) =
                 decoded.map_err(|it| violation(format!("invalid message: {it}")))?
@@ -109,7 +108,7 @@ fn check(buffer: &[u8]) -> Result<()> {
 }
 
 pub(super) struct Writer {
-    socket: OwnedWriteHalf,
+    socket: Output,
     /// Only whole messages are added, so a write may be abandoned and continued.
     buffer: BytesMut,
     /// Whether a write has failed. The connection must then be closed.
@@ -130,11 +129,6 @@ impl Writer {
     pub(super) fn send_with(&mut self, kind: u8, write: impl FnOnce(&mut BytesMut)) {
         self.buffer.put_u8(kind);
         with_length(&mut self.buffer, 4, write);
-    }
-
-    /// Declines a request for encryption.
-    pub(super) fn decline(&mut self) {
-        self.buffer.put_u8(b'N');
     }
 
     pub(super) fn complete(&mut self, tag: impl Into<String>) -> Result<()> {
@@ -173,6 +167,9 @@ impl Writer {
             }
             self.is_broken = !matches!(written, Ok(Ok(1..)));
         }
+        // TLS may still hold the end of them.
+        self.is_broken = self.is_broken
+            || !matches!(timeout(WRITE_TIMEOUT, self.socket.flush()).await, Ok(Ok(())));
         if self.is_broken {
             return Err(StatementError::new(sql_state::CONNECTION_FAILURE, "lost the client"));
         }

@@ -391,7 +391,9 @@ impl ScriptRun {
             Step::Secret(command) => {
                 secrets::execute(&self.scripts.node.connectors.storage, command, events).await
             }
-            Step::User(it) => self.scripts.planner.users.execute(it, self.user.as_ref(), events).await,
+            Step::User(it) => {
+                self.scripts.planner.users.execute(it, self.user.as_ref(), events).await
+            }
             Step::ShowMembers => {
                 let rows = table_of_members(&self.scripts.admin.members())
                     .map_err(|error| Error::compute("list members", error))?;

@@ -16,7 +16,9 @@ use crate::sql_state;
 pub(crate) struct Leaders {
     route: Route,
     pub(super) clock: ClockRef,
-    last: Mutex<Option<Leader>>,
+    last: Arc<Mutex<Option<Leader>>>,
+    /// The identity of the user for whom its sessions run, unless they run for the owner.
+    pub(super) user: Option<String>,
 }
 
 /// The master that was the leader when a statement began.
@@ -29,7 +31,13 @@ pub(super) struct Leader {
 
 impl Leaders {
     pub(crate) fn new(route: Route, clock: ClockRef) -> Self {
-        Self { route, clock, last: Mutex::default() }
+        Self { route, clock, last: Arc::default(), user: None }
+    }
+
+    /// Returns a copy whose sessions have the rights of a user.
+    pub(crate) fn for_user(&self, identity: String) -> Self {
+        let (route, clock) = (self.route.clone(), Arc::clone(&self.clock));
+        Self { route, clock, last: Arc::clone(&self.last), user: Some(identity) }
     }
 
     /// Returns the master that is thought to lead.

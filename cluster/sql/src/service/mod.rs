@@ -5,6 +5,7 @@
 //!
 //! - `session`: prepares and executes statements
 //! - `rows`, [`fold`], [`dropped_rows`]: turn the leader's events into an answer and its warnings
+//! - `login`: gets the verifier of a user's password
 //! - `leader`: the connection to the leader
 //! - `error`: errors with their SQLSTATE
 
@@ -12,5 +13,6 @@ pub(crate) mod dropped_rows;
 pub(crate) mod error;
 pub(crate) mod fold;
 pub(crate) mod leader;
+pub(crate) mod login;
 pub(crate) mod rows;
 pub(crate) mod session;

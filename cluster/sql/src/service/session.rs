@@ -11,6 +11,7 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
+use rainstorm_planner::user::USER;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::session::sessions_client::SessionsClient;
@@ -28,9 +29,9 @@ use crate::planning::JOB_NAME;
 use crate::{job_names, sql_state};
 
 /// How long a statement waits for a leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause between two attempts to reach one.
-const LEADER_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const LEADER_INTERVAL: Duration = Duration::from_millis(100);
 /// The column in which an unbounded INSERT returns the id of its job.
 const JOB_ID: &str = "job_id";
 
@@ -163,13 +164,15 @@ impl Session {
         }
     }
 
+    /// Every request must come from here, because one without its user has the rights of an admin.
     fn request(&self, text: &str) -> ExecuteRequest {
+        let user = self.leaders.user.clone().map(|identity| (USER.to_owned(), identity));
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
         ExecuteRequest {
             text: text.to_owned(),
             session: self.name.clone(),
             base_directory: directory.display().to_string(),
-            variables: literal_variables(text).into_iter().collect(),
+            variables: literal_variables(text).into_iter().chain(user).collect(),
             ..ExecuteRequest::default()
         }
     }

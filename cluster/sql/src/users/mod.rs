@@ -3,6 +3,7 @@
 //! - `statements`: runs CREATE USER, ALTER USER, DROP USER and SHOW USERS
 //! - `store`: the object in SDFS, and the leader's copy of it
 //! - [`scram`]: verifiers of passwords, and the server's side of a login
+//! - [`throttle`]: limits failed logins
 //!
 //! The master that admits a client names the user in each request. The leader looks up the role for
 //! each statement, and the planner enforces it.
@@ -10,6 +11,7 @@
 pub(crate) mod scram;
 mod statements;
 mod store;
+pub(crate) mod throttle;
 
 use rainstorm_planner::user::User;
 

@@ -70,7 +70,8 @@ impl Verifier {
     /// Parses `SCRAM-SHA-256$ITERATIONS:SALT$STORED_KEY:SERVER_KEY`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (costs, keys) = text.strip_prefix(MECHANISM)?.strip_prefix('$')?.split_once('$')?;
-        let ((iterations, salt), (stored, server)) = costs.split_once(':').zip(keys.split_once(':'))?;
+        let ((iterations, salt), (stored, server)) =
+            costs.split_once(':').zip(keys.split_once(':'))?;
         Some(Self {
             iterations: iterations.parse().ok()?,
             salt: BASE64.decode(salt).ok()?,

@@ -106,7 +106,9 @@ impl Users {
 }
 
 /// Returns the result of SHOW USERS for these names and roles.
-pub(crate) fn rows_of<'a>(users: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<RecordBatch> {
+pub(crate) fn rows_of<'a>(
+    users: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Result<RecordBatch> {
     let (names, roles): (Vec<_>, Vec<_>) = users.into_iter().unzip();
     let column = |values: Vec<&str>| Arc::new(StringArray::from(values)) as ArrayRef;
     RecordBatch::try_from_iter([("name", column(names)), ("role", column(roles))])

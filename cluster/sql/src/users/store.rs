@@ -134,7 +134,8 @@ impl Users {
         // A write that fails or is abandoned may have taken effect.
         self.cached.send_replace(None);
         let written = self.store.put_opts(&Path::from(PATH), body.into(), mode.into()).await;
-        file.stored = Some(written.map_err(|error| Error::storage("store the users", error))?.into());
+        file.stored =
+            Some(written.map_err(|error| Error::storage("store the users", error))?.into());
         self.cached.send_replace(Some(Arc::new(file)));
         Ok(result)
     }
@@ -171,12 +172,15 @@ impl Users {
 
 /// No error quotes the file, which has the verifiers.
 fn decode(bytes: &[u8]) -> Result<File> {
-    let refused = |reason| Error::Invalid(format!("cannot read the users (sdfs:///{PATH}): {reason}"));
+    let refused =
+        |reason| Error::Invalid(format!("cannot read the users (sdfs:///{PATH}): {reason}"));
     let file: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
     let version = u32::try_from(file["version"].as_u64().unwrap_or(1)).unwrap_or(u32::MAX);
     FORMAT.check(version).map_err(|newer| refused(newer.to_string()))?;
     serde_json::from_value(file).map_err(|_| {
-        refused("it is damaged; remove it with `rainstorm fs rm --force`, and create them again".into())
+        refused(
+            "it is damaged; remove it with `rainstorm fs rm --force`, and create them again".into(),
+        )
     })
 }
 

@@ -22,7 +22,7 @@ pub(crate) use self::memory::MemoryLimit;
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
-    Ring, Worker,
+    PublicListener, Ring, Worker,
 };
 use super::config::ConfigFile;
 use super::output::Format;

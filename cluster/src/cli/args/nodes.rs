@@ -214,9 +214,8 @@ pub(crate) struct Master {
     /// Address to listen on; port 0 picks a free port. Non-loopback addresses require a cluster key
     #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:4600")]
     pub(crate) listen: SocketAddr,
-    /// Also serve the PostgreSQL protocol at this loopback address; port 0 picks a free port
-    #[arg(long, value_name = "ADDR:PORT")]
-    pub(crate) pg_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    pub(crate) public: PublicListener,
     /// Address at which other nodes reach this node (default: the --listen address)
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise: Option<String>,
@@ -308,14 +307,28 @@ pub(crate) struct Local {
     /// require a cluster key
     #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
-    /// Also serve the PostgreSQL protocol at this loopback address; port 0 picks a free port
-    #[arg(long, value_name = "ADDR:PORT")]
-    pub(crate) pg_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    pub(crate) public: PublicListener,
     /// Data directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
     #[command(flatten)]
     pub(crate) memory: MemoryLimit,
+}
+
+/// The listener for clients that do not have the cluster key.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct PublicListener {
+    /// Also serve the PostgreSQL protocol at this address; port 0 picks a free port. Non-loopback
+    /// addresses require TLS and passwords
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) pg_listen: Option<SocketAddr>,
+    /// PEM file with the TLS certificate of --pg-listen, followed by its chain
+    #[arg(long, value_name = "FILE")]
+    pub(crate) tls_cert_file: Option<PathBuf>,
+    /// PEM file with the private key of that certificate
+    #[arg(long, value_name = "FILE")]
+    pub(crate) tls_key_file: Option<PathBuf>,
 }
 
 /// Parses a node or zone name, which must be safe to use in a path.

@@ -14,7 +14,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 
-use super::serve::{check_listen, num_cores, start_master};
+use super::serve::{access_of, check_listen, num_cores, start_master};
 use crate::cli::args::Local;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
@@ -36,6 +36,7 @@ const WORKER_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 /// run as child processes.
 pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     check_listen(local.listen, None, context)?;
+    let access = access_of(&local.public, context)?;
     local.memory.apply();
     let mut operation = context.interrupt.begin();
     let stdout = Arc::new(Mutex::new(tokio::io::stdout()));
@@ -57,7 +58,7 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     }
     let key = context.key.clone();
     let config = Config { key, ..Config::new(local.data.clone(), local.listen) };
-    let node = start_master(config, context.access.with_postgres(local.pg_listen)).await?;
+    let node = start_master(config, access).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];
     let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
@@ -101,8 +102,13 @@ async fn start_masters(
         // The first master gets the ports that were given, and the others get free ones.
         let own = |at: SocketAddr| if number == 1 { at } else { SocketAddr::new(at.ip(), 0) };
         arguments.extend(["--listen".into(), own(local.listen).to_string().into()]);
-        if let Some(address) = local.pg_listen {
+        if let Some(address) = local.public.pg_listen {
             arguments.extend(["--pg-listen".into(), own(address).to_string().into()]);
+        }
+        if let (Some(chain), Some(key)) = (&local.public.tls_cert_file, &local.public.tls_key_file)
+        {
+            arguments.extend(["--tls-cert-file".into(), chain.into()]);
+            arguments.extend(["--tls-key-file".into(), key.into()]);
         }
         let (master, address) = spawn(context, &arguments, stdout)?;
         masters.push(master);

@@ -6,10 +6,11 @@ use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
 use rainstorm_net::key::ClusterKey;
+use rainstorm_net::tls::ServerTls;
 use rainstorm_node::{ClientAccess, Config, Node, StartError};
 use tokio::sync::oneshot;
 
-use crate::cli::args::{Master, Worker};
+use crate::cli::args::{Master, PublicListener, Worker};
 use crate::cli::connect::check_address;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
@@ -24,7 +25,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         name,
         join,
         listen,
-        pg_listen,
+        public,
         advertise,
         zone,
         weight,
@@ -49,7 +50,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..Config::new(data, listen)
     };
-    let node = start_master(config, context.access.with_postgres(pg_listen)).await?;
+    let node = start_master(config, access_of(&public, context)?).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
@@ -64,6 +65,21 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
     };
     node.stop().await;
     refused.map_or(Ok(()), |refused| Err(CliError::from_error(&refused)))
+}
+
+/// Returns how clients without the cluster key reach a master.
+///
+/// # Errors
+/// If the files for TLS cannot be used.
+pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<ClientAccess> {
+    let tls = match (&public.tls_cert_file, &public.tls_key_file) {
+        (Some(certificate), Some(key)) => {
+            Some(ServerTls::read(certificate, key).map_err(|error| CliError::from_error(&error))?)
+        }
+        (None, None) => None,
+        _ => return Err(CliError::new("--tls-cert-file and --tls-key-file require each other")),
+    };
+    Ok(context.access.clone().with_postgres(public.pg_listen).with_tls(tls))
 }
 
 /// Starts a master that resumes submitted jobs whenever it becomes the leader.
@@ -126,7 +142,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             logs: arguments.logs.config(),
             ..Config::new(data, arguments.listen)
         };
-        match Node::start_with(config, context.access).await {
+        match Node::start_with(config, context.access.clone()).await {
             Err(StartError::Identity(IdentityError::InUse { .. })) if arguments.data.is_none() => {}
             started => return started,
         }

@@ -1,0 +1,53 @@
+//! Checks the password of a client with SCRAM.
+
+use std::net::IpAddr;
+
+use pgwire::messages::startup::Authentication;
+use rainstorm_engine::Error;
+use rainstorm_proto::session::Login;
+
+use super::handshake::Handshake;
+use super::wire::violation;
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+use crate::users::scram::{Exchange, MECHANISM, Verifier, random};
+use crate::users::throttle::{Refused, Throttle};
+
+/// Returns the identity of the user once the client has proved the password. An unknown user and a
+/// wrong password get the same messages.
+pub(super) async fn authenticate(
+    handshake: &mut Handshake,
+    (user, address): (&str, IpAddr),
+    Login { identity, verifier, .. }: Login,
+    throttle: &Throttle,
+) -> Result<String> {
+    let damaged = || Error::Invalid("the password cannot be checked; set it again".to_owned());
+    let verifier = Verifier::parse(&verifier).ok_or_else(damaged)?;
+    handshake.send(&Authentication::SASL(vec![MECHANISM.to_owned()])).await?;
+    let (first, nonce) = (handshake.password_message().await?, random()?);
+    let exchange = initial_response(&first).and_then(|it| Exchange::begin(verifier, it, &nonce));
+    let malformed = || violation(format!("expected {MECHANISM} without channel binding"));
+    let exchange = exchange.ok_or_else(malformed)?;
+    handshake.send(&Authentication::SASLContinue(exchange.challenge.clone().into())).await?;
+    let last = handshake.password_message().await?;
+    let verify = || exchange.finish(str::from_utf8(&last).ok()?).filter(|_| !identity.is_empty());
+    let signature = throttle.attempt(address, user, verify).map_err(|refused| match refused {
+        Refused::WrongPassword => {
+            let message = format!("password authentication failed for user \"{user}\"");
+            StatementError::new(sql_state::INVALID_PASSWORD, message)
+        }
+        Refused::TooManyFailures(pause) => {
+            let message = format!("too many failed logins; try again in {} s", pause.as_secs() + 1);
+            StatementError::new(sql_state::INVALID_AUTHORIZATION, message)
+        }
+    })?;
+    handshake.send(&Authentication::SASLFinal(signature.into())).await?;
+    Ok(identity)
+}
+
+/// Returns the text in the body of a SASLInitialResponse, which follows the mechanism and a length.
+fn initial_response(body: &[u8]) -> Option<&str> {
+    let rest = body.strip_prefix(MECHANISM.as_bytes())?.strip_prefix(b"\0")?;
+    let (length, text) = rest.split_first_chunk()?;
+    str::from_utf8(text).ok().filter(|_| u32::from_be_bytes(*length) as usize == text.len())
+}

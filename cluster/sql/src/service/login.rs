@@ -1,0 +1,34 @@
+//! Asks the leader how a client logs in.
+
+use rainstorm_proto::session::users_client::UsersClient;
+use rainstorm_proto::session::{GetLoginRequest, Login};
+
+use super::error::{Result, StatementError};
+use super::leader::Leaders;
+use super::session::{LEADER_INTERVAL, LEADER_TIMEOUT};
+use crate::sql_state;
+
+/// Waits for a leader, and returns the login of a user.
+pub(crate) async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
+    let attempts = async {
+        loop {
+            let leader = leaders.current()?;
+            let mut client = UsersClient::new(leader.connection.clone());
+            match leader.call(client.get_login(GetLoginRequest { user: user.to_owned() })).await {
+                Ok(reply) => return Ok::<_, StatementError>(reply.into_inner()),
+                Err(_) => leaders.clock.sleep(LEADER_INTERVAL).await,
+            }
+        }
+    };
+    let reason = tokio::select! {
+        biased;
+        login = attempts => match login? {
+            login if login.is_unreadable => "the users cannot be read; see the log".to_owned(),
+            login => return Ok(login),
+        },
+        () = leaders.clock.sleep(LEADER_TIMEOUT) => {
+            format!("no leader answered within {LEADER_TIMEOUT:?}")
+        }
+    };
+    Err(StatementError::new(sql_state::CANNOT_CONNECT_NOW, format!("cannot log in: {reason}")))
+}

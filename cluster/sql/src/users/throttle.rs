@@ -1,0 +1,81 @@
+//! Limits and logs failed logins.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use rainstorm_base::time::{ClockRef, Instant};
+
+/// The time, from a first failure, in which failures are counted.
+const WINDOW: Duration = Duration::from_mins(1);
+/// How many logins from one address may fail in that time: as one user, and in all.
+const FAILURES_MAX: [u32; 2] = [5, 50];
+/// The most counts that are kept. Beyond it, the oldest is forgotten.
+const TRACKED_MAX: usize = 10_000;
+
+/// An address, with a user or for all users.
+type Key = (IpAddr, Option<String>);
+
+/// Why a login has failed.
+pub(crate) enum Refused {
+    WrongPassword,
+    /// The password was not checked, and none is for this long.
+    TooManyFailures(Duration),
+}
+
+/// The recent failures of one master's clients.
+pub(crate) struct Throttle {
+    clock: ClockRef,
+    failures: Mutex<BTreeMap<Key, (Instant, u32)>>,
+}
+
+impl Throttle {
+    pub(crate) fn new(clock: ClockRef) -> Self {
+        Self { clock, failures: Mutex::default() }
+    }
+
+    /// Checks a password with `verify`, unless too many have been wrong. The lock is held meanwhile,
+    /// so parallel connections get no more attempts.
+    pub(crate) fn attempt<T>(
+        &self,
+        address: IpAddr,
+        user: &str,
+        verify: impl FnOnce() -> Option<T>,
+    ) -> Result<T, Refused> {
+        let (now, network) = (self.clock.instant(), network_of(address));
+        let keys = [(network, Some(user.to_ascii_lowercase())), (network, None)];
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.retain(|_, (first, _)| now.since(*first) < WINDOW);
+        for (key, limit) in keys.iter().zip(FAILURES_MAX) {
+            if let Some((first, _)) = failures.get(key).filter(|(_, count)| *count >= limit) {
+                return Err(Refused::TooManyFailures(WINDOW.saturating_sub(now.since(*first))));
+            }
+        }
+        if let Some(verified) = verify() {
+            return Ok(verified);
+        }
+        let mut is_blocked = false;
+        for (key, limit) in keys.into_iter().zip(FAILURES_MAX) {
+            let (_, count) = failures.entry(key).or_insert((now, 0));
+            *count += 1;
+            is_blocked |= *count >= limit;
+        }
+        while failures.len() > TRACKED_MAX {
+            let oldest =
+                failures.iter().min_by_key(|(_, (first, _))| *first).map(|it| it.0.clone());
+            failures.retain(|key, _| Some(key) != oldest.as_ref());
+        }
+        drop(failures);
+        tracing::warn!(user, %address, is_blocked, "a login failed");
+        Err(Refused::WrongPassword)
+    }
+}
+
+/// An IPv6 host can choose the lower half of its address.
+fn network_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address @ IpAddr::V4(_) => address,
+    }
+}
