@@ -35,6 +35,7 @@ mod scripts;
 mod statements;
 mod tables;
 mod terminal;
+mod users;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

@@ -1,0 +1,126 @@
+//! Users, as PostgreSQL clients and the command line see them.
+
+mod logins;
+mod owners;
+mod rights;
+
+use std::path::Path;
+
+use tempfile::TempDir;
+use tokio::process::Child;
+use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
+
+use crate::accounts::Served;
+use crate::clusters::serving;
+use crate::quorum::eventually;
+use crate::{Ran, rainstorm, run};
+
+/// The users of [`Cluster::with_users`]. Each password is the name followed by `-hunter2`.
+const USERS: &str = "CREATE USER ada PASSWORD 'ada-hunter2' ROLE admin;
+    CREATE USER wes WITH ROLE writer PASSWORD 'wes-hunter2';
+    CREATE USER win PASSWORD 'win-hunter2' ROLE writer;
+    CREATE USER rae PASSWORD 'rae-hunter2';";
+/// An unbounded table of the admins.
+const TICKS: &str =
+    "CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '50');";
+
+/// A master that serves PostgreSQL clients, and a worker.
+struct Cluster {
+    master: Served,
+    worker: Child,
+    directory: TempDir,
+}
+
+impl Cluster {
+    async fn start(directory: TempDir, flags: &[&str]) -> Self {
+        let here = directory.path();
+        let mut master = rainstorm(here, &["master", "--listen", "127.0.0.1:0"]);
+        master.env("RAINSTORM_PG_LISTEN", "127.0.0.1:0").args(flags);
+        let master = Served::start(&mut master, 1).await;
+        let (worker, _) =
+            serving(here, &["worker", "--slots", "2", "--master", &master.address]).await;
+        Self { master, worker, directory }
+    }
+
+    /// Starts a cluster with [`USERS`], in which the owner has run `sql`.
+    async fn with_users(sql: &str) -> Self {
+        let cluster = Self::start(tempfile::tempdir().unwrap(), &[]).await;
+        std::fs::write(cluster.path().join("staff.csv"), "name,salary\nann,7\n").unwrap();
+        cluster.as_owner(&format!("{USERS}{sql}")).await;
+        cluster
+    }
+
+    async fn restart(mut self) -> Self {
+        self.master.child.kill().await.unwrap();
+        self.worker.kill().await.unwrap();
+        Self::start(self.directory, &[]).await
+    }
+
+    fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    async fn command(&self, arguments: &[&str]) -> Ran {
+        run(self.path(), &[arguments, &["--master", &self.master.address]].concat()).await
+    }
+
+    async fn as_owner(&self, sql: &str) -> String {
+        let ran = self.command(&["sql", "--format", "csv", "-c", sql]).await;
+        assert_eq!(ran.code, Some(0), "{sql}: {}", ran.stderr);
+        ran.stdout
+    }
+
+    /// Waits until a line of the log has all of these words, and returns the whole log.
+    async fn logged(&self, words: &[&str]) -> String {
+        eventually(&format!("a line with {words:?}"), async || {
+            let log = self.command(&["logs"]).await.stdout;
+            let is_there = log.lines().any(|line| words.iter().all(|word| line.contains(word)));
+            is_there.then_some(log)
+        })
+        .await
+    }
+
+    fn config(&self, user: &str) -> Config {
+        let mut config = Config::new();
+        config.host("127.0.0.1").port(self.master.ports[0]).user(user);
+        config.password(format!("{user}-hunter2"));
+        config
+    }
+
+    async fn login(&self, user: &str) -> Client {
+        connect(&self.config(user)).await.unwrap()
+    }
+}
+
+async fn connect(config: &Config) -> Result<Client, Error> {
+    let (client, connection) = config.connect(NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+/// Runs statements that must succeed, and returns their rows as lines of values.
+async fn rows(client: &Client, sql: &str) -> Vec<String> {
+    let messages = client.simple_query(sql).await.unwrap_or_else(|it| panic!("{sql}: {it:?}"));
+    let line = |message: &SimpleQueryMessage| {
+        let SimpleQueryMessage::Row(row) = message else { return None };
+        let values: Vec<_> = (0..row.len()).map(|it| row.get(it).unwrap_or("NULL")).collect();
+        Some(values.join(","))
+    };
+    messages.iter().filter_map(line).collect()
+}
+
+#[track_caller]
+fn error_of<T>(result: Result<T, Error>, what: &str) -> DbError {
+    let Err(error) = result else { panic!("{what} succeeded") };
+    error.as_db_error().unwrap_or_else(|| panic!("{what}: {error:?}")).clone()
+}
+
+/// Checks that each statement is refused for lack of rights, with a message that has these words.
+async fn denied(client: &Client, words: &str, statements: &[&str]) {
+    for sql in statements {
+        let error = error_of(client.batch_execute(sql).await, sql);
+        assert_eq!(*error.code(), SqlState::INSUFFICIENT_PRIVILEGE, "{sql}: {error}");
+        assert!(error.message().contains(words), "{sql}: {error}");
+    }
+}

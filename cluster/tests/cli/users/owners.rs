@@ -1,0 +1,89 @@
+//! The objects and jobs that writers own.
+
+use super::{Cluster, TICKS, denied, rows};
+use crate::quorum::eventually;
+
+#[tokio::test]
+async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
+    let cluster = Cluster::with_users("CREATE TABLE theirs AS SELECT 1 AS n").await;
+    let catalog = cluster.command(&["fs", "cat", "/catalog/default"]).await.stdout;
+    assert!(catalog.starts_with("CREATE TABLE"), "{catalog}");
+    let created = "CREATE TABLE first AS SELECT 1 AS n; ALTER TABLE first RENAME TO own;
+        CREATE VIEW seen AS SELECT * FROM own; CREATE VIEW taken AS SELECT 1 AS n;
+        CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x";
+    rows(&cluster.login("wes").await, created).await;
+    cluster.logged(&["DDL", "user=wes", "relation own created"]).await;
+    cluster
+        .as_owner("ALTER TABLE own ADD m INT; CREATE OR REPLACE VIEW taken AS SELECT 2 AS n")
+        .await;
+
+    let cluster = cluster.restart().await;
+    let (wes, win) = (cluster.login("wes").await, cluster.login("win").await);
+    let changes = [
+        "INSERT INTO own (n) VALUES (2)",
+        "INSERT OVERWRITE OWN (n) VALUES (3)",
+        "ALTER TABLE own SET ('retention' = '1 d')",
+        "ALTER TABLE own COMPACT",
+        "TRUNCATE TABLE own",
+        "CREATE OR REPLACE VIEW seen AS SELECT 2 AS n",
+        "CREATE OR REPLACE FUNCTION twice(x INT) RETURNS INT RETURN x + x",
+        "CREATE VIEW `SEEN` AS SELECT 2 AS n",
+        "CREATE TEMPORARY VIEW own AS SELECT 2 AS n; DROP VIEW own",
+        "CREATE OR REPLACE TABLE own AS SELECT 4 AS n",
+        "DROP FUNCTION twice",
+        "DROP VIEW seen",
+        "DROP TABLE own",
+    ];
+    denied(&win, "user 'win' does not own", &changes).await;
+    assert_eq!(rows(&win, "SELECT twice(n) FROM seen").await, ["2"]);
+    let of_admins = ["INSERT INTO theirs VALUES (2)", "DROP TABLE theirs", "DROP VIEW taken"];
+    denied(&wes, "user 'wes' does not own", &of_admins).await;
+    rows(&wes, &changes.join(";")).await;
+    // The name is free again.
+    rows(&win, "CREATE TABLE own AS SELECT 5 AS n").await;
+    denied(&wes, "does not own", &["DROP TABLE own"]).await;
+
+    cluster.as_owner("DROP USER win; CREATE USER win PASSWORD 'win-hunter2' ROLE writer").await;
+    denied(&cluster.login("win").await, "does not own", &["DROP TABLE own"]).await;
+    rows(&cluster.login("ada").await, "DROP TABLE own").await;
+}
+
+#[tokio::test]
+async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
+    let cluster = Cluster::with_users(TICKS).await;
+    let start = |name: &str| {
+        format!(
+            "CREATE TABLE {name}_out (n INT) WITH ('connector' = 'blackhole');
+             CREATE TEMPORARY VIEW numbers AS SELECT n FROM ticks;
+             SET 'pipeline.name' = '{name}'; INSERT INTO {name}_out SELECT n FROM numbers"
+        )
+    };
+    for name in ["ada", "wes"] {
+        assert_eq!(rows(&cluster.login(name).await, &start(name)).await, [name]);
+    }
+    let cluster = cluster.restart().await;
+    let (wes, win) = (cluster.login("wes").await, cluster.login("win").await);
+    eventually("both jobs have resumed", async || {
+        let jobs =
+            "SELECT name FROM rainstorm.jobs WHERE state = 'running' AND name IN ('ada', 'wes')";
+        let is_running = rows(&win, jobs).await.len() == 2;
+        (is_running && cluster.command(&["savepoint", "wes"]).await.code == Some(0)).then_some(())
+    })
+    .await;
+    denied(&wes, "does not own job ada", &["STOP JOB 'ada'"]).await;
+    let changes = ["ALTER JOB wes SET PARALLELISM = 1", "STOP JOB 'wes'"];
+    denied(&win, "user 'win' does not own job wes", &changes).await;
+    rows(&wes, &changes.join(";")).await;
+
+    // The name of a stopped job still has its checkpoints.
+    rows(&win, "CREATE TABLE hole (n INT) WITH ('connector' = 'blackhole')").await;
+    denied(
+        &win,
+        "does not own job wes",
+        &["SET 'pipeline.name' = 'wes'; INSERT INTO hole VALUES (1)"],
+    )
+    .await;
+    let twice =
+        "SET 'pipeline.name' = 'win'; INSERT INTO hole VALUES (1); INSERT INTO hole VALUES (2)";
+    rows(&win, twice).await;
+}
