@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -37,6 +37,7 @@ impl ServerTls {
     ///
     /// # Errors
     /// If a file cannot be read, or the two do not belong together.
+    #[expect(deprecated, reason = "the program has only this provider")]
     pub fn read(certificate_file: &Path, key_file: &Path) -> Result<Self, TlsError> {
         let failed = |file: &Path, expected, reason: &dyn fmt::Display| TlsError {
             file: file.to_owned(),
@@ -53,7 +54,7 @@ impl ServerTls {
             return Err(bad_chain(&"it has no certificate in the PEM format"));
         }
         let key = PrivateKeyDer::from_pem_file(key_file).map_err(|error| bad_key(&error))?;
-        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));
         Ok(Self(Arc::new(config.map_err(|error| bad_key(&error))?).into()))

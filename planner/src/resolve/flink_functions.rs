@@ -20,7 +20,11 @@ const FAMILIES: &[(&str, &[&str], &str)] = &[
     ("process table function", &["TO_CHANGELOG", "FROM_CHANGELOG"], "use a changelog table"),
     ("function", &["OBJECT_OF", "OBJECT_UPDATE"], "there is no type STRUCTURED; use ROW"),
     ("function", &["SOURCE_WATERMARK"], "compute the watermark from a column"),
-    ("function", &["CURRENT_USER", "SESSION_USER", "SYSTEM_USER", "USER"], "a query cannot see its user"),
+    (
+        "function",
+        &["CURRENT_USER", "SESSION_USER", "SYSTEM_USER", "USER"],
+        "a query cannot see its user",
+    ),
     ("function", &["CURRENT_CATALOG", "CURRENT_SCHEMA"], "use SHOW CURRENT CATALOG or DATABASE"),
     ("function", &["DESCRIPTOR"], "it only names the time column of a window function"),
     (

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error, NoTls};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
@@ -164,6 +164,7 @@ async fn nobody_logs_in_while_the_users_have_a_newer_format() {
 }
 
 /// Logs in over TLS, trusting only this certificate.
+#[expect(deprecated, reason = "the program has only this provider")]
 async fn login_with_tls(
     cluster: &Cluster,
     certificate: &CertificateDer<'static>,
@@ -175,7 +176,7 @@ async fn login_with_tls(
     assert_eq!(socket.read_u8().await.unwrap(), b'S');
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).unwrap();
-    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
     let tls = TlsConnector::from(Arc::new(tls.with_no_client_auth()));
     let stream = tls.connect("localhost".try_into().unwrap(), socket).await.unwrap();
