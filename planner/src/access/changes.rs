@@ -4,7 +4,7 @@
 
 use sqlparser::tokenizer::Span;
 
-use super::queries::check_tables;
+use super::queries::{check_columns, check_tables};
 use super::{Checked, Rights, denied, only_admins};
 use crate::catalog::{Catalog, Change, Namespace, Relation};
 use crate::error::SqlError;
@@ -87,6 +87,7 @@ pub(super) fn stored(
             options.eq([("connector", &table.connector)].into_iter().chain(own))
                 && create.columns.len() == table.columns.len()
                 && create.like.is_none()
+                && check_columns(&create.columns, create.watermark.as_ref()).is_ok()
         }
         (Statement::CreateView(view), Some(Relation::View(own))) => view.query_sql == own.query_sql,
         (Statement::CreateFunction(function), None) => check_tables(&function.body).is_ok(),

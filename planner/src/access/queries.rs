@@ -15,6 +15,7 @@ use super::{Checked, only_admins};
 use crate::catalog::{Relation, system_tables};
 use crate::error::SqlError;
 use crate::hint;
+use crate::statement::{ColumnClause, ColumnClauseKind};
 use crate::visit::visit;
 
 /// The tables about the cluster that everyone may read. The others show files and logs.
@@ -29,6 +30,18 @@ const PUBLIC_TABLES: [&str; 6] = [
 
 pub(super) fn check_tables(node: &impl Visit) -> Checked {
     visit(node, &mut Tables { open_calls: 0 }).break_value().map_or(Ok(()), Err)
+}
+
+/// Checks the expressions in the definition of a table.
+pub(super) fn check_columns(
+    columns: &[ColumnClause],
+    watermark: Option<&(Ident, Expr)>,
+) -> Checked {
+    let computed = columns.iter().filter_map(|column| match &column.kind {
+        ColumnClauseKind::Computed(expr) => Some(expr),
+        ColumnClauseKind::Physical { .. } | ColumnClauseKind::Metadata { .. } => None,
+    });
+    computed.chain(watermark.map(|(_, expr)| expr)).try_for_each(check_tables)
 }
 
 /// Checks the parts of a name that may refer to a table.

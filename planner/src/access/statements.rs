@@ -6,14 +6,14 @@ use sqlparser::tokenizer::Span;
 
 use super::changes::stored;
 use super::options::{check_hint, check_option, check_options, check_settings};
-use super::queries::{check_name, check_tables};
+use super::queries::{check_columns, check_name, check_tables};
 use super::{Checked, Rights, denied, only_admins};
 use crate::catalog::{Catalog, Namespace, Relation};
 use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
-    Alteration, ColumnClause, ColumnClauseKind, CreateTable, Insert, LikeFeature, LikeStrategy,
-    MaintenanceClause, Show, Statement, TableCommand,
+    Alteration, CreateTable, Insert, LikeFeature, LikeStrategy, MaintenanceClause, Show, Statement,
+    TableCommand,
 };
 use crate::user::{Role, UserCommand};
 
@@ -34,6 +34,7 @@ impl Rights<'_> {
         let temporary = &self.session.temporary;
         check_settings(&self.session.settings, Span::empty())?;
         temporary.names().try_for_each(|(space, name)| {
+            self.check_writer()?;
             self.check_free(space, name)?;
             self.check_definition(&stored(temporary, space, name)?)
         })
@@ -197,14 +198,6 @@ fn check_show(what: Show) -> Checked {
         | Show::CurrentCatalog
         | Show::CurrentDatabase => Ok(()),
     }
-}
-
-fn check_columns(columns: &[ColumnClause], watermark: Option<&(Ident, Expr)>) -> Checked {
-    let computed = columns.iter().filter_map(|column| match &column.kind {
-        ColumnClauseKind::Computed(expr) => Some(expr),
-        ColumnClauseKind::Physical { .. } | ColumnClauseKind::Metadata { .. } => None,
-    });
-    computed.chain(watermark.map(|(_, expr)| expr)).try_for_each(check_tables)
 }
 
 fn check_values(values: &[(Ident, Expr)]) -> Checked {

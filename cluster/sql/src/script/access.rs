@@ -1,18 +1,20 @@
 //! Checks the owners of jobs, which the planner does not know, and logs DDL with its user.
 
+use std::collections::BTreeSet;
+
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_planner::catalog::{Change, Namespace};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
-use rainstorm_planner::user::{User, UserCommand};
-use rainstorm_proto::client::{ExecuteRequest, Failed};
+use rainstorm_planner::user::UserCommand;
+use rainstorm_proto::client::ExecuteRequest;
 
 use super::Scripts;
 use crate::events::Stop;
+use crate::job_names;
 use crate::planning::Planned;
-use crate::users::logged_name;
-use crate::{job_names, sql_state};
+use crate::users::{check_owner, logged_name};
 
 impl Scripts {
     /// Refuses a script that would change the job of another user, or store a password.
@@ -30,38 +32,39 @@ impl Scripts {
         let Some(user) = planned.user.as_ref().filter(|it| it.as_owner().is_some()) else {
             return Ok(());
         };
+        let records = self.node.job_records();
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
+        let mut names = BTreeSet::new();
         for step in &planned.steps {
             match step {
                 Step::StopJob { name } | Step::AlterJob { name, .. } => {
-                    let jobs = self.jobs.list().into_iter();
-                    for job in jobs.filter(|job| job.id == *name || job.name == *name) {
-                        self.check_owner(user, &job.name, false).await?;
+                    let mut jobs = self.jobs.list();
+                    jobs.retain(|job| job.id == *name || job.name == *name);
+                    if jobs.is_empty() {
+                        // By the time that the step runs, the name could be another's.
+                        return Err(Error::Invalid(format!("there is no job {name}")).into());
+                    }
+                    for job in jobs {
+                        check_owner(user, &job.name, &records.read(&job.name).await?)?;
                     }
                 }
                 Step::Job(job) => {
-                    for name in [given, planned.job_name.as_ref(), job.name.as_ref()] {
-                        let Some(name) = name else { continue };
-                        job_names::check(name)?;
-                        self.check_owner(user, name, true).await?;
-                    }
+                    names.extend([given, planned.job_name.as_ref(), job.name.as_ref()])
+                }
+                Step::Batch { .. } | Step::Maintain(..) => {
+                    names.extend([given, planned.job_name.as_ref()])
                 }
                 _ => {}
             }
         }
-        Ok(())
-    }
-
-    /// Checks that the user owns the script of this name, or that it `may_be_new` and is.
-    async fn check_owner(&self, user: &User, name: &str, may_be_new: bool) -> Result<(), Stop> {
-        let record = self.node.job_records().read(name).await?;
-        let is_new = record.submission.is_none() && record.last_run.is_none();
-        if record.owner() == user.as_owner() || (may_be_new && is_new) {
-            return Ok(());
+        for name in names.into_iter().flatten() {
+            job_names::check(name)?;
+            let record = records.read(name).await?;
+            if record.submission.is_some() || record.last_run.is_some() {
+                check_owner(user, name, &record)?;
+            }
         }
-        let message = format!("permission denied: user '{}' does not own job {name}", user.name());
-        let sql_state = sql_state::PERMISSION_DENIED.to_owned();
-        Err(Stop::Failed(Failed { message, sql_state, ..Failed::default() }))
+        Ok(())
     }
 }
 

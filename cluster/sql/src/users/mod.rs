@@ -13,10 +13,28 @@ mod statements;
 mod store;
 pub(crate) mod throttle;
 
+use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::user::User;
+use rainstorm_proto::client::Failed;
 
 pub(crate) use self::statements::rows_of;
 pub(crate) use self::store::Users;
+use crate::events::Stop;
+use crate::sql_state;
+
+pub(crate) fn denied(reason: &str) -> Stop {
+    let message = format!("permission denied: {reason}");
+    let sql_state = sql_state::PERMISSION_DENIED.to_owned();
+    Stop::Failed(Failed { message, sql_state, ..Failed::default() })
+}
+
+/// Checks that a user is an admin, or owns the script that has this name and record.
+pub(crate) fn check_owner(user: &User, name: &str, record: &JobRecord) -> Result<(), Stop> {
+    if user.as_owner().is_none_or(|owner| record.owner() == Some(owner)) {
+        return Ok(());
+    }
+    Err(denied(&format!("user '{}' does not own job {name}", user.name())))
+}
 
 /// Returns the name under which the log shows the user of a statement.
 pub(crate) fn logged_name(user: Option<&User>) -> &str {

@@ -13,6 +13,8 @@ pub(crate) const MECHANISM: &str = "SCRAM-SHA-256";
 /// The number of iterations and the length of a salt are PostgreSQL's.
 const ITERATIONS: NonZero<u32> = NonZero::new(4096).expect("not zero");
 const SALT_BYTES: usize = 16;
+/// The most iterations of a verifier that a client has made. A master may have to compute them.
+pub(super) const ITERATIONS_MAX: u32 = 100_000;
 
 type Key = [u8; digest::SHA256_OUTPUT_LEN];
 
@@ -73,7 +75,10 @@ impl Verifier {
         let ((iterations, salt), (stored, server)) =
             costs.split_once(':').zip(keys.split_once(':'))?;
         Some(Self {
-            iterations: iterations.parse().ok()?,
+            iterations: iterations
+                .parse()
+                .ok()
+                .filter(|it: &NonZero<u32>| it.get() <= ITERATIONS_MAX)?,
             salt: BASE64.decode(salt).ok()?,
             stored_key: decode_key(stored)?,
             server_key: decode_key(server)?,

@@ -9,7 +9,7 @@ use rainstorm_planner::user::{Password, Role, User, UserCommand};
 use rainstorm_proto::client::execute_event::Event;
 
 use super::logged_name;
-use super::scram::{Verifier, random};
+use super::scram::{ITERATIONS_MAX, MECHANISM, Verifier, random};
 use super::store::{Account, Accounts, Users};
 use crate::events::{Events, Stop, send, show};
 use crate::planning_threads::on_thread;
@@ -117,9 +117,12 @@ pub(crate) fn rows_of<'a>(
 
 /// Hashes a password, unless the client has done so.
 async fn verifier_of(Password(text): Password) -> Result<String> {
+    if text.starts_with(&format!("{MECHANISM}$")) {
+        let message = format!("the verifier is malformed, or has over {ITERATIONS_MAX} iterations");
+        return Verifier::parse(&text).map(|it| it.to_string()).ok_or(Error::Invalid(message));
+    }
     let salt = random()?;
-    let hash = move || Verifier::parse(&text).unwrap_or_else(|| Verifier::of(&text, &salt));
-    Ok(on_thread(hash).await?.to_string())
+    Ok(on_thread(move || Verifier::of(&text, &salt)).await?.to_string())
 }
 
 fn unknown(name: &str) -> Error {

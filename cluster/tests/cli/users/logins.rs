@@ -39,6 +39,7 @@ async fn the_first_user_makes_passwords_necessary() {
         ("CREATE USER Rae PASSWORD 'other'", "user 'rae' already exists"),
         ("CREATE USER bo PASSWORD ''", "the password is empty"),
         ("CREATE USER bo PASSWORD 'other' ROLE king", "expected CREATE USER name PASSWORD"),
+        ("CREATE USER bo PASSWORD 'SCRAM-SHA-256$1:a'", "the verifier is malformed"),
         ("CREATE USER bo", "expected CREATE USER name PASSWORD"),
         ("ALTER USER bo ROLE admin", "there is no user 'bo'"),
         ("DROP USER bo", "there is no user 'bo'"),
@@ -99,6 +100,8 @@ async fn dropped_and_demoted_users_lose_their_rights_in_open_sessions() {
         }
     };
     assert_eq!(error.code(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:?}");
+    denied(&ada, "user 'ada' is a reader", &["SELECT * FROM pay"]).await;
+    cluster.as_owner("ALTER USER ada ROLE writer").await;
     denied(&ada, "only admins may name a path", &["SELECT * FROM pay"]).await;
     assert_eq!(rows(&ada, "DROP VIEW pay; SELECT 1").await, ["1"]);
     let error = error_of(ada.query(&prepared, &[]).await, "the prepared query");
