@@ -16,11 +16,12 @@ use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
 use rainstorm_planner::session::Session;
+use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 
-use super::{Planned, ScriptPlanner};
+use super::{Planned, ScriptPlanner, script_of};
 use crate::events::Stop;
-use crate::job_names;
+use crate::{job_names, users};
 
 const SEMANTICS: Format = Format::new("SQL semantics", SemanticsVersion::CURRENT.0);
 
@@ -103,6 +104,10 @@ impl ScriptPlanner {
         resumed: Option<&str>,
     ) -> Result<Started, Stop> {
         let storage = first.map(|it| it.checkpoint_storage.clone()).unwrap_or_default();
+        let user = User::of(&script_of(request).variables).filter(|it| it.as_owner().is_some());
+        if user.is_some() && (!request.from.is_empty() || !storage.is_empty()) {
+            return Err(users::denied("only admins may name the place of a checkpoint"));
+        }
         let Some(restore) = request.restore else {
             self.locations.connect(&request.from, &storage).await?;
             return match read_savepoint(&*self.files, &request.from).await {
@@ -124,6 +129,7 @@ impl ScriptPlanner {
         job_names::check(&name)?;
         let records = JobRecords::new(&self.files);
         let record = records.read(&name).await?;
+        user.map_or(Ok(()), |user| users::check_owner(&user, &name, &record))?;
         let definitions = record.definitions().clone();
         let settings = record.last_run.unwrap_or_default().settings;
         // A checkpoint with an older version than another is left from an abandoned run.

@@ -49,10 +49,10 @@ impl Scripts {
                     }
                 }
                 Step::Job(job) => {
-                    names.extend([given, planned.job_name.as_ref(), job.name.as_ref()])
+                    names.extend([given, planned.job_name.as_ref(), job.name.as_ref()]);
                 }
                 Step::Batch { .. } | Step::Maintain(..) => {
-                    names.extend([given, planned.job_name.as_ref()])
+                    names.extend([given, planned.job_name.as_ref()]);
                 }
                 _ => {}
             }
