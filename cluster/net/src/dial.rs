@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::deadline::{Connection, with_deadlines};
 use crate::key::ClusterKey;
+use crate::tls;
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -137,6 +138,24 @@ pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
             .tls_config(key.tls_client_config().timeout(CONNECT_TIMEOUT))?,
         None => Endpoint::from_shared(format!("http://{address}"))?,
     };
+    tuned(endpoint, caller)
+}
+
+/// Returns the endpoint of a listener for users at `HOST:PORT`, with or without ordinary TLS.
+///
+/// # Errors
+/// If the address is invalid.
+pub fn public_endpoint(address: &str, has_tls: bool) -> Result<Endpoint, Error> {
+    let endpoint = if has_tls {
+        Endpoint::from_shared(format!("https://{address}"))?
+            .tls_config(tls::client_config().timeout(CONNECT_TIMEOUT))?
+    } else {
+        Endpoint::from_shared(format!("http://{address}"))?
+    };
+    tuned(endpoint, &Caller::default())
+}
+
+fn tuned(endpoint: Endpoint, caller: &Caller) -> Result<Endpoint, Error> {
     Ok(endpoint
         .user_agent(caller.user_agent())?
         .tcp_nodelay(true)

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{RootCertStore, ServerConfig};
+use tonic::transport::ClientTlsConfig;
 
 /// A file that does not hold a usable certificate or key.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +61,14 @@ impl ServerTls {
         Ok(Self(Arc::new(config.map_err(|error| bad_key(&error))?).into()))
     }
 
+    /// Returns a copy that offers HTTP/2, as gRPC requires.
+    #[must_use]
+    pub fn for_http2(&self) -> Self {
+        let mut config = ServerConfig::clone(self.0.config());
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Self(Arc::new(config).into())
+    }
+
     /// Performs the server's side of the handshake.
     ///
     /// # Errors
@@ -70,4 +79,13 @@ impl ServerTls {
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Sync + Unpin + use<>> {
         self.0.accept(socket).await
     }
+}
+
+/// Returns the client's side. It trusts the certificates of the system, or else those in the file
+/// that `SSL_CERT_FILE` names.
+#[must_use]
+pub fn client_config() -> ClientTlsConfig {
+    let mut trusted = RootCertStore::empty();
+    trusted.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    ClientTlsConfig::new().trust_anchors(trusted.roots)
 }

@@ -83,7 +83,9 @@ pub struct ClientAccess {
     pub local: LocalAccess,
     /// The address at which a master serves the PostgreSQL protocol.
     pub postgres: Option<SocketAddr>,
-    /// The certificate for that address. Only a loopback address may lack one.
+    /// The address at which a master serves gRPC to users.
+    pub http: Option<SocketAddr>,
+    /// The certificate for both addresses. Only loopback addresses may lack one.
     pub tls: Option<ServerTls>,
 }
 
@@ -98,6 +100,12 @@ impl ClientAccess {
     #[must_use]
     pub fn with_postgres(self, postgres: Option<SocketAddr>) -> Self {
         Self { postgres, ..self }
+    }
+
+    /// Sets the address for gRPC.
+    #[must_use]
+    pub fn with_http(self, http: Option<SocketAddr>) -> Self {
+        Self { http, ..self }
     }
 
     /// Sets the certificate.

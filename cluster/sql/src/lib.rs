@@ -4,6 +4,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `postgres`: the PostgreSQL protocol
+//! - `http`: passes the gRPC calls of users on to the leader
 //! - `service`: sessions that return final answers, by calling the leader
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
@@ -23,6 +24,7 @@ mod batch;
 mod compat;
 mod events;
 mod grpc;
+mod http;
 mod inference;
 mod job_names;
 mod master;
@@ -45,6 +47,7 @@ pub use self::grpc::{
     Current, alignment_service, client_service, session_service, statement_service, user_service,
     worker_service,
 };
+pub use self::http::HttpServer;
 pub use self::inference::FileInference;
 pub use self::master::Master;
 pub use self::postgres::PostgresServer;

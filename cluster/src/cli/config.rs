@@ -67,6 +67,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
     Setting { name: "cluster-key-file", variable: "RAINSTORM_CLUSTER_KEY_FILE", commands: ALL },
     Setting { name: "data", variable: "RAINSTORM_DATA", commands: ALL },
+    Setting { name: "http-listen", variable: "RAINSTORM_HTTP_LISTEN", commands: MASTERS },
     Setting {
         name: "listen",
         variable: "RAINSTORM_LISTEN",

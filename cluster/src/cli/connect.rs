@@ -23,6 +23,7 @@ use tonic::Code;
 use super::args::{MemoryLimit, Target};
 use super::context::Context;
 use super::error::{CliError, Result, is_connection_closed};
+use super::login::{ClientConnection, is_url, log_in, without_login};
 
 /// How many times to look for the leader before giving up.
 const LEADER_TRIES: usize = 20;
@@ -33,8 +34,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection to a cluster's leader.
 pub(crate) struct ClusterClient {
-    pub(crate) client: ClientClient<Connection>,
-    pub(crate) sessions: SessionsClient<Connection>,
+    pub(crate) client: ClientClient<ClientConnection>,
+    pub(crate) sessions: SessionsClient<ClientConnection>,
     /// The leader's address.
     pub(crate) address: String,
     /// The nodes to ask for the next leader.
@@ -167,8 +168,14 @@ pub(crate) async fn connect_leader(
 
 async fn connect_client(address: String, context: &Context) -> Result<ClusterClient> {
     let mut contacts: Vec<_> = address.split(',').map(|it| it.trim().to_owned()).collect();
-    let (channel, leader, members) = find_leader(address, context).await?;
-    contacts.extend(masters(&members).map(|master| master.address.clone()));
+    // Any master passes the calls of a user on to the leader.
+    let (channel, leader) = if is_url(&address) {
+        log_in(&contacts).await?
+    } else {
+        let (channel, leader, members) = find_leader(address, context).await?;
+        contacts.extend(masters(&members).map(|master| master.address.clone()));
+        (without_login(channel), leader)
+    };
     contacts.sort_unstable();
     contacts.dedup();
     let sessions =
@@ -283,6 +290,11 @@ pub(crate) fn owner(data: &Path) -> Result<Option<Owner>> {
 /// # Errors
 /// If it is not HOST:PORT.
 pub(crate) fn check_address(address: &str) -> Result<()> {
+    if is_url(address) {
+        let text =
+            "this command has no login: give it the HOST:PORT of a node, and the cluster key";
+        return Err(CliError::new(text));
+    }
     let invalid = || CliError::new(format!("invalid address '{address}': expected HOST:PORT"));
     let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
     if host.is_empty() {

@@ -8,7 +8,6 @@ use arrow::array::{AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use rainstorm_engine::connector::print;
-use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
@@ -21,6 +20,7 @@ use tonic::{Status, Streaming};
 use super::connect::ClusterClient;
 use super::error::{CliError, describe_failure};
 use super::interrupt::Interrupt;
+use super::login::ClientConnection;
 use super::output::{Destination, Expanded, Format, RowWriter};
 use super::progress::ProgressLine;
 use super::sql_errors;
@@ -230,7 +230,7 @@ pub(crate) async fn execute(
 }
 
 /// Cancels `jobs`, then lists all jobs. A job that cannot be cancelled has already ended.
-async fn cancel_jobs(client: &mut ClientClient<Connection>, jobs: &[String]) -> Vec<Job> {
+async fn cancel_jobs(client: &mut ClientClient<ClientConnection>, jobs: &[String]) -> Vec<Job> {
     for job_id in jobs {
         let _ = client.cancel_job(CancelJobRequest { job_id: job_id.clone() }).await;
     }

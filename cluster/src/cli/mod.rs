@@ -9,6 +9,7 @@
 //! | `session` | runs statements and backslash commands in order, across changes of leader |
 //! | `execute` | sends one request and displays its events |
 //! | `connect`, `request` | finds or starts the cluster; builds requests from flags |
+//! | `login` | connects as a user, with a password |
 //! | `args` | commands, flags and their help |
 //! | `config` | default flag values from the environment and `rainstorm.toml` |
 //! | `output`, `progress`, `sql_errors` | formats results, progress lines and SQL errors |
@@ -27,6 +28,7 @@ mod execute;
 mod input_buffer;
 mod interrupt;
 mod logging;
+mod login;
 mod output;
 mod progress;
 mod repl;

@@ -27,7 +27,7 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_sdfs as fs;
 use rainstorm_sdfs::{Chunks, Sdfs};
-use rainstorm_sql::{Master, PostgresServer};
+use rainstorm_sql::{HttpServer, Master, PostgresServer};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -36,7 +36,7 @@ use uuid::Uuid;
 use self::logging::Logging;
 use self::master_role::MasterRole;
 use self::seeds::contact_seeds;
-use self::server::{Listeners, bind_postgres, serve};
+use self::server::{Listeners, bind_public, serve};
 pub use self::storage::found_cluster;
 use self::storage::{leave_raft_group, open_files, open_raft_log, remove_former_ids, store};
 use self::worker_role::WorkerRole;
@@ -58,7 +58,7 @@ pub struct Node {
     gossiping: JoinHandle<()>,
     stop: CancellationToken,
     serving: JoinHandle<()>,
-    postgres: Option<PostgresServer>,
+    public: PublicServers,
     /// Contacts the seeds that are not members.
     seed_task: Option<AbortOnDropHandle<()>>,
     files: Option<Sdfs>,
@@ -67,6 +67,13 @@ pub struct Node {
     _repair_task: Option<AbortOnDropHandle<()>>,
     log: Logging,
     data: DataDirectory,
+}
+
+/// The servers for clients without the cluster key.
+#[derive(Default)]
+struct PublicServers {
+    postgres: Option<PostgresServer>,
+    http: Option<HttpServer>,
 }
 
 impl Node {
@@ -84,13 +91,16 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
-        let listener = bind_postgres(&access).await?;
+        let postgres = bind_public(access.postgres, &access).await?;
+        let http = bind_public(access.http, &access).await?;
         let mut node = Box::pin(Self::start_roles(config, &access)).await?;
-        let Context { leader, clock, .. } = node.context.clone();
-        let start =
-            |listener| PostgresServer::start(listener, access.local, access.tls, leader, clock);
-        match listener.map(start).transpose() {
-            Ok(postgres) => node.postgres = postgres,
+        let (ClientAccess { local, tls, .. }, Context { leader, clock, .. }) =
+            (access, node.context.clone());
+        let http =
+            http.map(|it| HttpServer::start(it, tls.as_ref(), leader.clone(), Arc::clone(&clock)));
+        let postgres = postgres.map(|it| PostgresServer::start(it, local, tls, leader, clock));
+        match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
+            Ok((postgres, http)) => node.public = PublicServers { postgres, http },
             Err(error) => {
                 node.stop().await;
                 return Err(error.into());
@@ -112,7 +122,7 @@ impl Node {
         let mut log = Logging::start(&data, (&name, &address), &config.logs)?;
         let (identity, clock) = (data.identity(), Arc::clone(&config.clock));
         let caller = Caller::new(&name, identity.cluster_id, config.key.clone());
-        let known = identity.cluster_id.filter(|_| belongs);
+        let (known, seeds) = (identity.cluster_id.filter(|_| belongs), &config.join);
         let search = Box::pin(contact(known, &address, &config, (identity, &caller, &clock)));
         let Contact { cluster_id, master: first } = listeners.while_joining(search).await?;
         caller.join(cluster_id);
@@ -138,7 +148,6 @@ impl Node {
         let master_role =
             start_master_role(files.as_ref(), &context, &gossip, config.takes_up).await?;
         let worker = config.slots.map(|slots| WorkerRole::new(&context, slots)).transpose()?;
-        let stop = CancellationToken::new();
         log.start_archiving(&context);
         let parts = Monitor {
             node: context.clone(),
@@ -148,6 +157,7 @@ impl Node {
             current: master_role.as_ref().map(MasterRole::current),
             worker: worker.as_ref().map(WorkerRole::worker),
         };
+        let stop = CancellationToken::new();
         let serving = serve(parts, &log, listeners, stop.clone())?;
         let node = Self {
             context,
@@ -157,7 +167,7 @@ impl Node {
             gossip,
             stop,
             serving,
-            postgres: None,
+            public: PublicServers::default(),
             seed_task: None,
             files,
             chunks,
@@ -166,8 +176,7 @@ impl Node {
             data,
         };
         let node = node.published()?;
-        let node =
-            if belongs { node } else { node.joined(cluster_id, &first, &config.join).await? };
+        let node = if belongs { node } else { node.joined(cluster_id, &first, seeds).await? };
         Ok(node.contacting_seeds(config.join))
     }
 
@@ -219,7 +228,13 @@ impl Node {
     /// Returns the address at which the node serves the PostgreSQL protocol, if it does.
     #[must_use]
     pub fn postgres_address(&self) -> Option<SocketAddr> {
-        self.postgres.as_ref().map(PostgresServer::address)
+        self.public.postgres.as_ref().map(PostgresServer::address)
+    }
+
+    /// Returns the address at which the node serves gRPC to users, if it does.
+    #[must_use]
+    pub fn http_address(&self) -> Option<SocketAddr> {
+        self.public.http.as_ref().map(HttpServer::address)
     }
 
     /// Returns the node's name.
@@ -272,7 +287,7 @@ impl Node {
     /// Stops the jobs that this node leads, leaves the cluster, stops its tasks and releases the
     /// data directory.
     pub async fn stop(self) {
-        drop((self.seed_task, self.postgres));
+        drop((self.seed_task, self.public));
         if let Some(master_role) = self.master_role {
             master_role.stop(&self.context).await;
         }

@@ -73,13 +73,16 @@ impl Listeners {
     }
 }
 
-/// Binds the listener for the PostgreSQL protocol, if there is to be one.
-pub(super) async fn bind_postgres(access: &ClientAccess) -> Result<Option<TcpListener>, Error> {
-    let Some(at) = access.postgres else { return Ok(None) };
+/// Binds a listener for users, if there is to be one.
+pub(super) async fn bind_public(
+    at: Option<SocketAddr>,
+    access: &ClientAccess,
+) -> Result<Option<TcpListener>, Error> {
+    let Some(at) = at else { return Ok(None) };
     if !at.ip().is_loopback() && access.tls.is_none() {
         return Err(Error::Invalid(format!(
-            "refusing to serve the PostgreSQL protocol on {at} without TLS: add --tls-cert-file \
-             and --tls-key-file, or use a loopback address such as 127.0.0.1:{}",
+            "refusing to serve users on {at} without TLS: add --tls-cert-file and --tls-key-file, \
+             or use a loopback address such as 127.0.0.1:{}",
             at.port()
         )));
     }

@@ -31,15 +31,12 @@ pub(super) async fn authenticate(
     handshake.send(&Authentication::SASLContinue(exchange.challenge.clone().into())).await?;
     let last = handshake.password_message().await?;
     let verify = || exchange.finish(str::from_utf8(&last).ok()?).filter(|_| !identity.is_empty());
-    let signature = throttle.attempt(address, user, verify).map_err(|refused| match refused {
-        Refused::WrongPassword => {
-            let message = format!("password authentication failed for user \"{user}\"");
-            StatementError::new(sql_state::INVALID_PASSWORD, message)
-        }
-        Refused::TooManyFailures(pause) => {
-            let message = format!("too many failed logins; try again in {} s", pause.as_secs() + 1);
-            StatementError::new(sql_state::INVALID_AUTHORIZATION, message)
-        }
+    let signature = throttle.attempt(address, user, verify).map_err(|refused| {
+        let state = match refused {
+            Refused::WrongPassword => sql_state::INVALID_PASSWORD,
+            Refused::TooManyFailures(_) => sql_state::INVALID_AUTHORIZATION,
+        };
+        StatementError::new(state, refused.message(user))
     })?;
     handshake.send(&Authentication::SASLFinal(signature.into())).await?;
     Ok(identity)

@@ -26,8 +26,6 @@ use crate::users::throttle::Throttle;
 
 /// The prefix of the options that extend the protocol.
 const PROTOCOL_OPTION: &str = "_pq_.";
-/// A longer name is no user's, and is cut before it is logged.
-const USER_BYTES_MAX: usize = 64;
 
 /// Decides who gets a session.
 pub(super) struct Admission {
@@ -97,7 +95,6 @@ impl Admission {
         }
         negotiate_version(handshake, &startup).await?;
         let user = startup.parameters.get("user").map_or("", String::as_str);
-        let user = &user[..user.floor_char_boundary(USER_BYTES_MAX)];
         let login = login_of(&self.leaders, user).await?;
         let leaders = match account.filter(|_| !login.has_users) {
             Some(Ok(())) => Arc::clone(&self.leaders),

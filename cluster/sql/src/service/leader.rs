@@ -40,6 +40,11 @@ impl Leaders {
         Self { route, clock, last: Arc::clone(&self.last), user: Some(identity) }
     }
 
+    /// Returns the connection to the master that is thought to lead, for calls that are passed on.
+    pub(crate) fn connection(&self) -> Result<Connection> {
+        Ok(self.current()?.connection)
+    }
+
     /// Returns the master that is thought to lead.
     pub(super) fn current(&self) -> Result<Leader> {
         let (address, _) = self.route.get();

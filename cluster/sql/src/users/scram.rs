@@ -34,6 +34,11 @@ fn hash(key: &Key) -> Key {
     std::array::from_fn(|index| hash.as_ref()[index])
 }
 
+/// Compares all bytes, so that the time reveals nothing.
+fn are_equal(one: &Key, other: &Key) -> bool {
+    one.iter().zip(other).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
+}
+
 fn decode_key(text: &str) -> Option<Key> {
     BASE64.decode(text).ok()?.try_into().ok()
 }
@@ -49,12 +54,22 @@ pub(crate) struct Verifier {
 impl Verifier {
     /// Hashes a password, which takes milliseconds.
     pub(crate) fn of(password: &str, salt: &[u8]) -> Self {
+        Self::with_iterations(password, salt, ITERATIONS)
+    }
+
+    /// Returns whether this is the verifier of a password, which takes milliseconds.
+    pub(crate) fn matches(&self, password: &str) -> bool {
+        let claimed = Self::with_iterations(password, &self.salt, self.iterations);
+        are_equal(&claimed.stored_key, &self.stored_key)
+    }
+
+    fn with_iterations(password: &str, salt: &[u8], iterations: NonZero<u32>) -> Self {
         // As in PostgreSQL, a password that SASLprep refuses is used as it is.
         let password = stringprep::saslprep(password).unwrap_or(password.into());
         let (algorithm, mut salted) = (pbkdf2::PBKDF2_HMAC_SHA256, Key::default());
-        pbkdf2::derive(algorithm, ITERATIONS, salt, password.as_bytes(), &mut salted);
+        pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut salted);
         Self {
-            iterations: ITERATIONS,
+            iterations,
             salt: salt.to_vec(),
             stored_key: hash(&sign(&salted, "Client Key")),
             server_key: sign(&salted, "Server Key"),
@@ -130,8 +145,7 @@ impl Exchange {
         let transcript = format!("{},{},{echo}", self.greeting, self.challenge);
         let (proof, signature) = (decode_key(proof)?, sign(stored_key, &transcript));
         let claimed = hash(&std::array::from_fn(|index| proof[index] ^ signature[index]));
-        // All bytes are compared, so that the time reveals nothing.
-        let difference = claimed.iter().zip(stored_key).fold(0, |all, (a, b)| all | (a ^ b));
-        (difference == 0).then(|| format!("v={}", BASE64.encode(sign(server_key, &transcript))))
+        are_equal(&claimed, stored_key)
+            .then(|| format!("v={}", BASE64.encode(sign(server_key, &transcript))))
     }
 }

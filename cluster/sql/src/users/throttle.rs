@@ -14,6 +14,9 @@ const FAILURES_MAX: [u32; 2] = [5, 50];
 /// The most counts that are kept. Beyond it, the oldest is forgotten.
 const TRACKED_MAX: usize = 10_000;
 
+/// A longer name is no user's, and is cut before it is counted or logged.
+const USER_BYTES_MAX: usize = 64;
+
 /// An address, with a user or for all users.
 type Key = (IpAddr, Option<String>);
 
@@ -24,7 +27,19 @@ pub(crate) enum Refused {
     TooManyFailures(Duration),
 }
 
-/// The recent failures of one master's clients.
+impl Refused {
+    /// Returns what the client is told.
+    pub(crate) fn message(&self, user: &str) -> String {
+        match self {
+            Self::WrongPassword => format!("password authentication failed for user \"{user}\""),
+            Self::TooManyFailures(pause) => {
+                format!("too many failed logins; try again in {} s", pause.as_secs() + 1)
+            }
+        }
+    }
+}
+
+/// The recent failures of one listener's clients.
 pub(crate) struct Throttle {
     clock: ClockRef,
     failures: Mutex<BTreeMap<Key, (Instant, u32)>>,
@@ -43,6 +58,7 @@ impl Throttle {
         user: &str,
         verify: impl FnOnce() -> Option<T>,
     ) -> Result<T, Refused> {
+        let user = &user[..user.floor_char_boundary(USER_BYTES_MAX)];
         let (now, network) = (self.clock.instant(), network_of(address));
         let keys = [(network, Some(user.to_ascii_lowercase())), (network, None)];
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);

@@ -316,14 +316,18 @@ pub(crate) struct Local {
     pub(crate) memory: MemoryLimit,
 }
 
-/// The listener for clients that do not have the cluster key.
+/// The listeners for clients that do not have the cluster key.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PublicListener {
     /// Also serve the PostgreSQL protocol at this address; port 0 picks a free port. Non-loopback
     /// addresses require TLS and passwords
     #[arg(long, value_name = "ADDR:PORT")]
     pub(crate) pg_listen: Option<SocketAddr>,
-    /// PEM file with the TLS certificate of --pg-listen, followed by its chain
+    /// Also serve the command line of users at this address; port 0 picks a free port. Non-loopback
+    /// addresses require TLS
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) http_listen: Option<SocketAddr>,
+    /// PEM file with the TLS certificate of --pg-listen and --http-listen, followed by its chain
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of that certificate

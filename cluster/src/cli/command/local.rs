@@ -102,8 +102,12 @@ async fn start_masters(
         // The first master gets the ports that were given, and the others get free ones.
         let own = |at: SocketAddr| if number == 1 { at } else { SocketAddr::new(at.ip(), 0) };
         arguments.extend(["--listen".into(), own(local.listen).to_string().into()]);
-        if let Some(address) = local.public.pg_listen {
-            arguments.extend(["--pg-listen".into(), own(address).to_string().into()]);
+        let public =
+            [("--pg-listen", local.public.pg_listen), ("--http-listen", local.public.http_listen)];
+        for (flag, address) in public {
+            arguments.extend(
+                address.into_iter().flat_map(|at| [flag.into(), own(at).to_string().into()]),
+            );
         }
         if let (Some(chain), Some(key)) = (&local.public.tls_cert_file, &local.public.tls_key_file)
         {

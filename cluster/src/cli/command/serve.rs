@@ -79,7 +79,12 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
         (None, None) => None,
         _ => return Err(CliError::new("--tls-cert-file and --tls-key-file require each other")),
     };
-    Ok(context.access.clone().with_postgres(public.pg_listen).with_tls(tls))
+    Ok(context
+        .access
+        .clone()
+        .with_postgres(public.pg_listen)
+        .with_http(public.http_listen)
+        .with_tls(tls))
 }
 
 /// Starts a master that resumes submitted jobs whenever it becomes the leader.
@@ -88,8 +93,12 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
 /// If the node fails to start.
 pub(crate) async fn start_master(config: Config, access: ClientAccess) -> Result<Node> {
     let config = Config { takes_up: true, ..config };
+    let scheme = if access.tls.is_some() { "https" } else { "http" };
     let node = Node::start_with(config, access).await;
     let node = node.map_err(|error| CliError::from_error(&error))?;
+    if let Some(address) = node.http_address() {
+        write_stderr(&format!("connect with: rainstorm --master {scheme}://USER@{address}\n"));
+    }
     if let Some(address) = node.postgres_address() {
         write_stderr(&format!("connect with: psql -h {} -p {}\n", address.ip(), address.port()));
     }

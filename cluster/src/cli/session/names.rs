@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrow::ipc::reader::StreamReader;
 use arrow::util::display::array_value_to_string;
-use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
+
+use crate::cli::login::ClientConnection;
 
 /// The maximum number of tables whose columns are fetched.
 const TABLES_MAX: usize = 200;
@@ -44,7 +45,7 @@ impl NameCache {
     /// Fetches the names from the leader. The old names stay if it does not respond.
     pub(crate) async fn refresh(
         &self,
-        client: &mut ClientClient<Connection>,
+        client: &mut ClientClient<ClientConnection>,
         request: ExecuteRequest,
     ) {
         let mut master = Master { client, request };
@@ -80,7 +81,7 @@ impl NameCache {
 }
 
 struct Master<'a> {
-    client: &'a mut ClientClient<Connection>,
+    client: &'a mut ClientClient<ClientConnection>,
     request: ExecuteRequest,
 }
 

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_planner::passwords::Passwords;
 use rainstorm_proto::session::{
     CloseSessionRequest, GetSessionRequest, OpenSessionReply, OpenSessionRequest, SessionState,
 };
@@ -80,6 +81,10 @@ impl SavedSession {
             Err(status) if status.code() == Code::Unimplemented => {
                 Some(OpenSessionReply::default())
             }
+            // The statement reports it. Reconnecting would only add failed logins.
+            Err(status) if status.code() == Code::Unauthenticated => {
+                Some(OpenSessionReply::default())
+            }
             Err(_) => None,
         }
     }
@@ -120,7 +125,7 @@ impl SavedSession {
     pub(super) async fn save(&mut self, connection: &mut ClusterClient, statement: &str) -> bool {
         let lowercase = statement.to_lowercase();
         if CHANGING_WORDS.iter().any(|word| lowercase.contains(word)) {
-            self.unsaved.push(statement.to_owned());
+            self.unsaved.push(Passwords::find(statement).masked());
         }
         let request = GetSessionRequest { session: self.name.clone() };
         match timeout(ANSWER_TIMEOUT, connection.sessions.get_session(request)).await {

@@ -1,0 +1,175 @@
+//! Passes the calls of a user on to the leader.
+//!
+//! The leader trusts this master. So each request is built anew: it names the user, and a session
+//! that only this user can name. Whatever changes something goes as SQL, which the leader authorizes.
+
+use std::sync::Arc;
+
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_planner::prepared::literal_variables;
+use rainstorm_planner::user::USER;
+use rainstorm_proto::client::client_client::ClientClient;
+use rainstorm_proto::client::client_server::Client;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{
+    CancelJobReply, CancelJobRequest, DrainMemberReply, DrainMemberRequest, ExecuteEvent,
+    ExecuteRequest, ListAdminStatesReply, ListAdminStatesRequest, ListJobsReply, ListJobsRequest,
+    MaintainMemberReply, MaintainMemberRequest, RemoveJobsReply, RemoveJobsRequest,
+    RemoveSavepointReply, RemoveSavepointRequest, SavepointReply, SavepointRequest,
+};
+use rainstorm_proto::session::sessions_client::SessionsClient;
+use rainstorm_proto::session::sessions_server::Sessions;
+use rainstorm_proto::session::{
+    CloseSessionReply, CloseSessionRequest, GetSessionRequest, OpenSessionReply,
+    OpenSessionRequest, SessionState,
+};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::login::Identity;
+use crate::service::leader::Leaders;
+use crate::sql_state;
+
+type Reply<T> = Result<Response<T>, Status>;
+
+pub(super) fn needs_key() -> Status {
+    Status::permission_denied("permission denied: this needs the cluster key, at the --listen port")
+}
+
+#[derive(Clone)]
+pub(super) struct Calls(pub(super) Arc<Leaders>);
+
+impl Calls {
+    fn leader(&self) -> Result<Connection, Status> {
+        self.0.connection().map_err(|error| Status::unavailable(error.message))
+    }
+
+    fn client(&self) -> Result<ClientClient<Connection>, Status> {
+        Ok(ClientClient::new(self.leader()?).max_decoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    fn sessions(&self) -> Result<SessionsClient<Connection>, Status> {
+        Ok(SessionsClient::new(self.leader()?).max_decoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    async fn run(
+        &self,
+        user: Identity,
+        mut script: ExecuteRequest,
+    ) -> Reply<Streaming<ExecuteEvent>> {
+        // SQL cannot name the variables that have a space. They are the cluster's own.
+        script.variables.retain(|name, _| !name.contains(' '));
+        if !script.session.is_empty() {
+            script.session = session_of(&user, &script.session);
+        }
+        script.variables.insert(USER.to_owned(), user.0);
+        self.client()?.execute(script).await.map(anew)
+    }
+}
+
+/// Separates a request into its user and its message, and drops its headers.
+fn parts<T>(request: Request<T>) -> Result<(Identity, T), Status> {
+    let user = request.extensions().get::<Identity>().cloned();
+    Ok((user.ok_or_else(|| Status::unauthenticated("there is no user"))?, request.into_inner()))
+}
+
+fn anew<T>(response: Response<T>) -> Response<T> {
+    Response::new(response.into_inner())
+}
+
+fn session_of(Identity(user): &Identity, name: &str) -> String {
+    format!("{user}/{name}")
+}
+
+#[tonic::async_trait]
+impl Client for Calls {
+    type ExecuteStream = Streaming<ExecuteEvent>;
+
+    async fn execute(&self, request: Request<ExecuteRequest>) -> Reply<Self::ExecuteStream> {
+        let (user, script) = parts(request)?;
+        self.run(user, script).await
+    }
+
+    async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
+        self.client()?.list_jobs(request.into_inner()).await.map(anew)
+    }
+
+    async fn cancel_job(&self, request: Request<CancelJobRequest>) -> Reply<CancelJobReply> {
+        let (user, CancelJobRequest { job_id }) = parts(request)?;
+        let text = format!("STOP JOB '{}'", job_id.replace('\'', "''"));
+        let variables = literal_variables(&text).into_iter().collect();
+        let script = ExecuteRequest { text, variables, ..ExecuteRequest::default() };
+        let mut events = self.run(user, script).await?.into_inner();
+        while let Some(ExecuteEvent { event }) = events.message().await? {
+            match event {
+                Some(Event::Finished(_)) => return Ok(Response::new(CancelJobReply {})),
+                Some(Event::Failed(mut failed)) => {
+                    let message = failed.sql_errors.pop().map_or(failed.message, |it| it.message);
+                    return Err(match failed.sql_state.as_str() {
+                        sql_state::PERMISSION_DENIED => Status::permission_denied(message),
+                        _ => Status::failed_precondition(message),
+                    });
+                }
+                _ => {}
+            }
+        }
+        Err(Status::unavailable("the leader did not report whether the job has stopped"))
+    }
+
+    async fn savepoint(&self, _: Request<SavepointRequest>) -> Reply<SavepointReply> {
+        Err(needs_key())
+    }
+
+    async fn remove_savepoint(
+        &self,
+        _: Request<RemoveSavepointRequest>,
+    ) -> Reply<RemoveSavepointReply> {
+        Err(needs_key())
+    }
+
+    async fn remove_jobs(&self, _: Request<RemoveJobsRequest>) -> Reply<RemoveJobsReply> {
+        Err(needs_key())
+    }
+
+    async fn drain_member(&self, _: Request<DrainMemberRequest>) -> Reply<DrainMemberReply> {
+        Err(needs_key())
+    }
+
+    async fn maintain_member(
+        &self,
+        _: Request<MaintainMemberRequest>,
+    ) -> Reply<MaintainMemberReply> {
+        Err(needs_key())
+    }
+
+    async fn list_admin_states(
+        &self,
+        _: Request<ListAdminStatesRequest>,
+    ) -> Reply<ListAdminStatesReply> {
+        Err(needs_key())
+    }
+}
+
+#[tonic::async_trait]
+impl Sessions for Calls {
+    async fn open_session(&self, request: Request<OpenSessionRequest>) -> Reply<OpenSessionReply> {
+        let (user, OpenSessionRequest { session, state }) = parts(request)?;
+        let session = session_of(&user, &session);
+        self.sessions()?.open_session(OpenSessionRequest { session, state }).await.map(anew)
+    }
+
+    async fn get_session(&self, request: Request<GetSessionRequest>) -> Reply<SessionState> {
+        let (user, GetSessionRequest { session }) = parts(request)?;
+        let session = session_of(&user, &session);
+        self.sessions()?.get_session(GetSessionRequest { session }).await.map(anew)
+    }
+
+    async fn close_session(
+        &self,
+        request: Request<CloseSessionRequest>,
+    ) -> Reply<CloseSessionReply> {
+        let (user, CloseSessionRequest { session }) = parts(request)?;
+        let session = session_of(&user, &session);
+        self.sessions()?.close_session(CloseSessionRequest { session }).await.map(anew)
+    }
+}

@@ -1,0 +1,144 @@
+//! Accepts connections. Their number is bounded, and one without a login is soon closed, so that
+//! strangers cannot use up the file descriptors of a master.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, Stream, StreamExt as _};
+use rainstorm_base::time::ClockRef;
+use rainstorm_net::tls::ServerTls;
+use rustix::process::{Resource, getrlimit};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::server::Connected;
+
+/// The most connections. They also get at most an eighth of the file descriptors.
+const CONNECTIONS_MAX: u64 = 1024;
+/// How long a connection may go without a login. It includes the wait for a leader.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause after a failed `accept`.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
+/// What a request knows about its connection.
+#[derive(Clone)]
+pub(super) struct Peer {
+    pub(super) address: IpAddr,
+    pub(super) has_logged_in: Arc<AtomicBool>,
+}
+
+pub(super) struct Socket {
+    io: Box<dyn Io>,
+    peer: Peer,
+    /// Ends when the time for the login is over. `None` from then on.
+    expiry: Option<BoxFuture<'static, ()>>,
+    _permit: OwnedSemaphorePermit,
+}
+
+pub(super) fn accept(
+    listener: TcpListener,
+    tls: Option<ServerTls>,
+    clock: ClockRef,
+) -> impl Stream<Item = Result<Socket, Infallible>> {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptors / 8) as usize));
+    let (sender, sockets) = mpsc::channel(1);
+    tokio::spawn(async move {
+        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+            match listener.accept().await {
+                Ok((stream, _)) => {
+                    let (tls, clock, sender) = (tls.clone(), Arc::clone(&clock), sender.clone());
+                    tokio::spawn(async move {
+                        if let Some(socket) = Socket::open(stream, tls, clock, permit).await {
+                            drop(sender.send(socket).await);
+                        }
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
+                    clock.sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    });
+    ReceiverStream::new(sockets).map(Ok)
+}
+
+impl Socket {
+    async fn open(
+        stream: TcpStream,
+        tls: Option<ServerTls>,
+        clock: ClockRef,
+        permit: OwnedSemaphorePermit,
+    ) -> Option<Self> {
+        // Small replies must not be delayed. A failure only costs time.
+        let _ = stream.set_nodelay(true);
+        let peer = Peer { address: stream.peer_addr().ok()?.ip(), has_logged_in: Arc::default() };
+        let deadline = clock.instant() + LOGIN_TIMEOUT;
+        let mut expiry = async move { clock.sleep_until(deadline).await }.boxed();
+        let io: Box<dyn Io> = match tls {
+            Some(tls) => tokio::select! {
+                stream = Box::pin(tls.accept(stream)) => Box::new(stream.ok()?),
+                () = &mut expiry => return None,
+            },
+            None => Box::new(stream),
+        };
+        Some(Self { io, peer, expiry: Some(expiry), _permit: permit })
+    }
+
+    /// Returns the socket, unless the time for its login has passed without one.
+    fn io(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut dyn Io>> {
+        self.expiry.take_if(|expiry| expiry.poll_unpin(context).is_ready());
+        if self.expiry.is_none() && !self.peer.has_logged_in.load(Ordering::Relaxed) {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        Ok(Pin::new(&mut *self.io))
+    }
+}
+
+impl Connected for Socket {
+    type ConnectInfo = Peer;
+
+    fn connect_info(&self) -> Peer {
+        self.peer.clone()
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.get_mut().io(context)?.poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.get_mut().io(context)?.poll_write(context, bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.get_mut().io(context)?.poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.get_mut().io(context)?.poll_shutdown(context)
+    }
+}
