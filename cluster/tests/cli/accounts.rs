@@ -9,9 +9,9 @@ use std::path::Path;
 
 use rainstorm_net::local::LocalAccess;
 use rustix::process::geteuid;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines, copy_bidirectional};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::process::{Child, Command};
+use tokio::process::{Child, ChildStdout, Command};
 use tokio_postgres::NoTls;
 use tokio_postgres::error::SqlState;
 use tokio_util::task::AbortOnDropHandle;
@@ -31,6 +31,10 @@ pub(crate) struct Served {
     pub(crate) address: String,
     /// The port of each master for PostgreSQL clients.
     pub(crate) ports: Vec<u16>,
+    /// The URL of each master for users, if it has one, with `USER` in place of the name.
+    pub(crate) urls: Vec<String>,
+    /// `local` stops if its output is closed before it has written all addresses.
+    _stdout: Lines<BufReader<ChildStdout>>,
     _stderr: AbortOnDropHandle<()>,
 }
 
@@ -38,18 +42,19 @@ impl Served {
     pub(crate) async fn start(command: &mut Command, masters: usize) -> Self {
         let mut child = command.spawn().unwrap();
         let mut stderr = BufReader::new(child.stderr.take().unwrap()).lines();
-        let (mut ports, mut said) = (Vec::new(), String::new());
+        let (mut ports, mut urls, mut said) = (Vec::new(), Vec::new(), String::new());
         while ports.len() < masters {
             let line = stderr.next_line().await.unwrap().expect(&said);
             let port = line.split_once(" -p ").and_then(|(_, rest)| rest.split(' ').next());
             ports.extend(port.map(|port| port.parse::<u16>().unwrap()));
+            urls.extend(line.split_once(" --master ").map(|(_, url)| url.to_owned()));
             said += &line;
         }
         let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
         let line = stdout.next_line().await.unwrap().unwrap();
         let rest = tokio::spawn(async move { while let Ok(Some(_)) = stderr.next_line().await {} });
         let address = line.strip_prefix("master ").unwrap().to_owned();
-        Self { child, address, ports, _stderr: AbortOnDropHandle::new(rest) }
+        Self { child, address, ports, urls, _stdout: stdout, _stderr: AbortOnDropHandle::new(rest) }
     }
 }
 
@@ -74,7 +79,7 @@ async fn through_other_account(target: &str) -> String {
 
 /// Returns the addresses of a node for gRPC and PostgreSQL as another account reaches them. Without
 /// root, checks what `access` decides for a node of another account instead.
-async fn as_other_account(node: &Served, access: LocalAccess) -> Option<[String; 2]> {
+pub(crate) async fn as_other_account(node: &Served, access: LocalAccess) -> Option<[String; 2]> {
     if geteuid().is_root() {
         let postgres = through_other_account(&format!("127.0.0.1:{}", node.ports[0])).await;
         return Some([through_other_account(&node.address).await, postgres]);

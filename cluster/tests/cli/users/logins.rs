@@ -202,6 +202,7 @@ async fn off_loopback_tls_and_passwords_are_required() {
         |chain, key| [&public[..], &["--tls-cert-file", chain, "--tls-key-file", key]].concat();
     for (flags, words) in [
         (public.to_vec(), "without TLS: add --tls-cert-file"),
+        (vec!["--http-listen", "0.0.0.0:0"], "without TLS: add --tls-cert-file"),
         (vec!["--tls-cert-file", "own.crt"], "require each other"),
         (with("own.key", "own.key"), "cannot use own.key as a TLS certificate"),
         (with("own.crt", "other.key"), "cannot use other.key as the key"),

@@ -1,13 +1,15 @@
 //! Users, as PostgreSQL clients and the command line see them.
 
+mod command_line;
 mod logins;
 mod owners;
 mod rights;
+mod routes;
 
 use std::path::Path;
 
 use tempfile::TempDir;
-use tokio::process::Child;
+use tokio::process::{Child, Command};
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
 
@@ -37,6 +39,7 @@ impl Cluster {
         let here = directory.path();
         let mut master = rainstorm(here, &["master", "--listen", "127.0.0.1:0"]);
         master.env("RAINSTORM_PG_LISTEN", "127.0.0.1:0").args(flags);
+        master.env("RAINSTORM_HTTP_LISTEN", "127.0.0.1:0");
         let master = Served::start(&mut master, 1).await;
         let (worker, _) =
             serving(here, &["worker", "--slots", "2", "--master", &master.address]).await;
@@ -65,6 +68,12 @@ impl Cluster {
         run(self.path(), &[arguments, &["--master", &self.master.address]].concat()).await
     }
 
+    /// Runs the program as a user.
+    async fn command_of(&self, user: &str, arguments: &[&str]) -> Ran {
+        let url = self.master.urls[0].replace("USER", user);
+        as_user(self.path(), user, &url).args(arguments).output().await.unwrap().into()
+    }
+
     async fn as_owner(&self, sql: &str) -> String {
         let ran = self.command(&["sql", "--format", "csv", "-c", sql]).await;
         assert_eq!(ran.code, Some(0), "{sql}: {}", ran.stderr);
@@ -91,6 +100,12 @@ impl Cluster {
     async fn login(&self, user: &str) -> Client {
         connect(&self.config(user)).await.unwrap()
     }
+}
+
+fn as_user(directory: &Path, user: &str, url: &str) -> Command {
+    let mut command = rainstorm(directory, &[]);
+    command.env("RAINSTORM_MASTER", url).env("RAINSTORM_PASSWORD", format!("{user}-hunter2"));
+    command
 }
 
 async fn connect(config: &Config) -> Result<Client, Error> {
