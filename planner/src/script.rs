@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_engine::connector::TableOptions;
 use rainstorm_engine::connector::filesystem::export::ExportSpec;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
@@ -90,12 +91,54 @@ pub enum Step {
     /// COPY: the rows of the next step go into this file, and not to the client. That step is a
     /// bounded query that only appends rows.
     Copy(Box<ExportSpec>),
-    /// Confirms a CREATE TABLE AS, whose job is the previous step. If the script stops before this
-    /// step, the caller should [undo](CreatedTable::undo) the definition.
+    /// Confirms a table in a directory that the planner may have chosen. Any job that fills it is the
+    /// previous step. If the script stops before this step, the caller should [undo](CreatedTable::undo) the definition.
     Created(CreatedTable),
+    /// A change to the job of a materialized view, which the master makes.
+    View(ViewStep),
+    /// SUBSCRIBE, which the master answers.
+    Subscribe(Box<Subscription>),
 }
 
-/// A table that CREATE TABLE AS has defined.
+/// A change to the job of a materialized view.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ViewStep {
+    /// The view's name.
+    pub name: String,
+    /// The view's [id](crate::catalog::Materialization::id).
+    pub id: String,
+    /// The change.
+    pub action: ViewAction,
+}
+
+/// What a [`ViewStep`] does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ViewAction {
+    /// Starts the build with this number, and waits until readers see it.
+    Build(u64),
+    /// Stops the job, and keeps its checkpoints.
+    Suspend,
+    /// Starts the job again.
+    Resume,
+    /// Waits until the jobs and the files of a view that has left the catalog are gone.
+    Remove,
+}
+
+/// The rows and the changes of a materialized view.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Subscription {
+    /// The view.
+    pub view: Arc<TableDefinition>,
+    /// The files of its served build. If they have a primary key, their first column is the row kind.
+    /// The view's columns follow, and then any hidden key.
+    pub files: TableOptions,
+    /// The result: `op`, `checkpoint` and the view's columns.
+    pub schema: SchemaRef,
+}
+
+/// A table that has been defined, but is not yet confirmed.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct CreatedTable {

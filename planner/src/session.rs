@@ -43,6 +43,14 @@ impl Session {
         session
     }
 
+    /// Returns a session that inherits all definitions of this one, and so records which of them
+    /// are [used](Catalog::inherited_in_use).
+    pub(crate) fn recording(&self) -> Self {
+        let mut session = Self { settings: self.settings.clone(), ..Self::default() };
+        self.layers().rev().for_each(|layer| session.catalog.inherit(layer));
+        session
+    }
+
     /// Finds a table.
     pub fn table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
         match self.relation(name)? {
@@ -87,7 +95,7 @@ impl Session {
     }
 
     /// Returns the catalogs in the order of their precedence.
-    fn layers(&self) -> impl Iterator<Item = &Catalog> {
+    pub(crate) fn layers(&self) -> impl DoubleEndedIterator<Item = &Catalog> {
         [&self.temporary, &self.catalog].into_iter().chain(self.catalog.inherited().catalog())
     }
 }

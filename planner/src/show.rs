@@ -23,7 +23,7 @@ use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, Metadata, NameFilter, 
 use crate::types::{identifier_sql, type_sql};
 
 /// The newest version of the stored catalog's format. Version 2 adds dialects and time zones, and
-/// version 3 owners. The lowest version that suffices is written.
+/// version 3 owners and materialized views. The lowest version that suffices is written.
 pub(crate) const CATALOG_VERSION: u32 = 3;
 /// The prefix of a catalog's first line, which the version follows. Version 1 is written without
 /// that line.
@@ -57,6 +57,9 @@ pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> Recor
         Show::Tables => text_rows(
             ["name", "kind", "connector"],
             relations().map(|relation| match relation {
+                Relation::Table(table) if table.is_materialized_view() => {
+                    [table.name.clone(), "materialized view".to_owned(), String::new()]
+                }
                 Relation::Table(table) => {
                     [table.name.clone(), "table".to_owned(), table.connector.clone()]
                 }
@@ -149,7 +152,9 @@ impl Catalog {
         texts.extend(self.ordered_functions().map(|(order, function)| (order, function.to_sql())));
         texts.extend(self.ordered_unreadable().map(|(order, kept)| (order, kept.sql.clone())));
         texts.sort_unstable();
-        let header = self.owners_line().map(|owners| format!("{CATALOG_HEADER}3\n{owners}"));
+        let owners = self.owners_line();
+        let owners = owners.or_else(|| self.materialized_views().next().map(|_| String::new()));
+        let header = owners.map(|owners| format!("{CATALOG_HEADER}3\n{owners}"));
         let header = header.or_else(|| self.has_pins().then(|| format!("{CATALOG_HEADER}2\n")));
         texts
             .into_iter()
@@ -181,6 +186,7 @@ impl Relation {
     /// Returns a CREATE statement that has the object's meaning in a session with these semantics.
     pub(crate) fn to_sql_in(&self, session: Semantics) -> String {
         match self {
+            Self::Table(table) if table.is_materialized_view() => table.to_view_sql(),
             Self::Table(table) if table.dialect() != session.dialect => {
                 let mut table = (**table).clone();
                 table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
@@ -197,6 +203,20 @@ impl Relation {
 }
 
 impl TableDefinition {
+    /// Returns the CREATE statement of a materialized view.
+    fn to_view_sql(&self) -> String {
+        let names: Vec<_> = self.columns.iter().map(|column| column.name.clone()).collect();
+        let (name, names) = (identifier_sql(&self.name), names_sql(&names));
+        let comment = self.comment.as_deref().map(text_sql);
+        let comment = comment.map_or_else(String::new, |it| format!(" COMMENT {it}"));
+        let seconds = self.materialization().map_or(0.0, |it| it.freshness().as_secs_f64());
+        format!(
+            "CREATE MATERIALIZED VIEW {name} ({names}){comment}\n\
+             FRESHNESS = INTERVAL '{seconds}' SECOND AS\n{}",
+            self.materialized_query().unwrap_or_default()
+        )
+    }
+
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::feed::is_written_by_jobs;
 use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::{Error, Result};
@@ -64,9 +66,25 @@ impl Inference for Blocking {
             )));
         }
         let inferred = self.cancelled.run_until_cancelled(infer(&self.inference.storage, options));
-        let cancelled = || Error::Invalid("planning was cancelled".to_owned());
         let table = self.runtime.block_on(inferred).ok_or_else(cancelled)??;
         self.inference.lock().insert(options, &table);
         Ok(table)
     }
+
+    fn is_written_by_jobs(&self, options: &BTreeMap<String, String>) -> Result<bool> {
+        let storage = self.inference.storage.clone();
+        if options.get("path").is_some_and(|it| it.starts_with(SDFS))
+            && storage.resolve(SDFS).is_err()
+        {
+            // The script is checked without its cluster.
+            return Ok(true);
+        }
+        let context = ConnectorContext { storage, ..ConnectorContext::for_planning() };
+        let found = self.cancelled.run_until_cancelled(is_written_by_jobs(options, &context));
+        self.runtime.block_on(found).ok_or_else(cancelled)?
+    }
+}
+
+fn cancelled() -> Error {
+    Error::Invalid("planning was cancelled".to_owned())
 }

@@ -9,7 +9,7 @@
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
-//! - `batch`, [`show`], `rescale`: steps that need no new job
+//! - `batch`, [`show`], `rescale`, `subscription`: steps that need no new job
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
 //! - `users`: users, their passwords and their roles
@@ -39,6 +39,7 @@ mod session;
 pub mod show;
 mod sql_state;
 mod statements;
+mod subscription;
 #[cfg(test)]
 mod testing;
 mod users;
@@ -51,6 +52,7 @@ pub use self::http::HttpServer;
 pub use self::inference::FileInference;
 pub use self::master::Master;
 pub use self::postgres::PostgresServer;
+pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::service::fold::Fold;
 pub use self::session::catalog::read_catalog;

@@ -11,6 +11,8 @@ use tokio_util::sync::CancellationToken;
 use crate::batch::BatchQueries;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
+use crate::script::views::Views;
+use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
 use crate::statements::Statements;
 
@@ -20,6 +22,12 @@ pub struct Master {
     pub(crate) scripts: Arc<Scripts>,
     /// Cancelled when this master steps down and must resume no more scripts.
     is_leader: CancellationToken,
+}
+
+impl Drop for Master {
+    fn drop(&mut self) {
+        self.is_leader.cancel();
+    }
 }
 
 impl Master {
@@ -38,11 +46,12 @@ impl Master {
             runner,
             rescaler: Rescaler::new(&node.clock, &workers, &jobs),
             planner,
+            views: Views::default(),
             admin,
             jobs,
             node,
         });
-        Ok(Self { coordinator, scripts, is_leader: CancellationToken::new() })
+        Ok(Self { coordinator, is_leader: scripts.views.stopped.clone(), scripts })
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
@@ -55,6 +64,14 @@ impl Master {
     /// Lists all jobs with their tasks, newest first.
     pub fn jobs(&self) -> Vec<rainstorm_proto::client::Job> {
         self.coordinator.jobs.list_with_tasks()
+    }
+
+    /// Describes the materialized views, sorted by name.
+    ///
+    /// # Errors
+    /// If the catalog cannot be read.
+    pub async fn materialized_views(&self) -> Result<Vec<ViewStatus>, Error> {
+        self.scripts.view_statuses().await
     }
 
     /// Lists all nodes with their administrative states.

@@ -36,6 +36,7 @@ mod statements;
 mod tables;
 mod terminal;
 mod users;
+mod views;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

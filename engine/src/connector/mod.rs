@@ -75,8 +75,8 @@ pub use layout::{PRIMARY_KEY, TableLayout};
 pub(crate) use options::WatermarkOptions;
 pub use options::{
     ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, DIALECT, EMIT_STRATEGY,
-    IDLE_TIMEOUT, POSITIONS, SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS,
-    dialect_of, parallelism_of,
+    IDLE_TIMEOUT, LAST_REMOVAL, NULLABLE_KEY, POSITIONS, SCAN_PARALLELISM, SINK_OPTIONS,
+    SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
 };
 pub use registry::{
     AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,

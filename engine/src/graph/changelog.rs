@@ -39,9 +39,12 @@ pub enum Emit {
     /// Immediately at the first row of each key, without buffering or retractions. Only for
     /// `DISTINCT`: append-only input with keys and no aggregates.
     First,
+    /// Like `Changes`, for an aggregation without keys. If no row has arrived by the first
+    /// checkpoint, the result of empty input is emitted.
+    Always,
 }
 
-variants!(Emit { Changes, Final, First });
+variants!(Emit { Changes, Final, First, Always });
 
 impl Emit {
     pub(super) fn explain(self, input: ChangelogMode) -> &'static str {
@@ -53,6 +56,7 @@ impl Emit {
             Self::Changes => "changes",
             Self::Final => "final",
             Self::First => "first",
+            Self::Always => "always",
         };
         format!("{} {emit}", input.signature())
     }

@@ -3,6 +3,7 @@
 use super::aggregate::group_aggregate::GroupAggregate;
 use super::changelog::drop_update_before::DropUpdateBefore;
 use super::changelog::normalize::ChangelogNormalize;
+use super::changelog::time_filter::TimeFilter;
 use super::join::changelog_join::ChangelogJoin;
 use super::join::interval_join::IntervalJoin;
 use super::join::lookup_join::LookupJoin;
@@ -69,6 +70,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::RunningAggregate(spec) => {
             Box::new(RunningAggregate::new(spec, node, context)?)
         }
+        OperatorSpec::TimeFilter(spec) => Box::new(TimeFilter::new(spec, node, context)?),
         OperatorSpec::Materialize(spec) => Box::new(Materialize::new(spec, node, context)?),
         OperatorSpec::TopN(spec) => Box::new(TopN::new(spec, node, context)?),
         OperatorSpec::Limit(spec) => Box::new(Limit::new(*spec)),

@@ -8,7 +8,7 @@
 //! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
 //! | `rank` | TopN, Sort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, DropUpdateBefore |
+//! | `changelog` | ChangelogNormalize, DropUpdateBefore, TimeFilter |
 //!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
@@ -210,6 +210,14 @@ pub trait Operator: Send {
     /// `Compute` if an aggregate or expression fails.
     fn flush(&mut self, _out: &mut Output) -> Result<()> {
         Ok(())
+    }
+
+    /// The [`flush`](Self::flush) that precedes a barrier. The default is that method.
+    ///
+    /// # Errors
+    /// Those of `flush`.
+    fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
+        self.flush(out)
     }
 
     /// Reports that all channels of `port` have ended. The end of the last port is preceded by

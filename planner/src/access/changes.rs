@@ -11,7 +11,7 @@ use crate::error::SqlError;
 use crate::parse::parse_script;
 use crate::resolve::is_built_in;
 use crate::session::Session;
-use crate::statement::{Statement, TableCommand};
+use crate::statement::{Statement, TableCommand, ViewCommand};
 use crate::user::User;
 
 impl<'a> Rights<'a> {
@@ -111,8 +111,11 @@ pub(crate) fn record_owners(
     user: Option<&User>,
     statement: &Statement,
 ) {
-    let alters =
-        matches!(statement, Statement::Table(it) if matches!(**it, TableCommand::Alter(..)));
+    let alters = match statement {
+        Statement::Table(it) => matches!(**it, TableCommand::Alter(..)),
+        Statement::Materialized(it) => matches!(**it, ViewCommand::Alter(..)),
+        _ => false,
+    };
     let changes = after.changes_since(before);
     // A table that is renamed is dropped under its old name.
     let altered = changes.iter().find(|(.., change)| alters && *change != Change::Created);

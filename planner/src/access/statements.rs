@@ -13,7 +13,7 @@ use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
     Alteration, CreateTable, Insert, LikeFeature, LikeStrategy, MaintenanceClause, Show, Statement,
-    TableCommand,
+    TableCommand, ViewCommand,
 };
 use crate::user::{Role, UserCommand};
 
@@ -68,6 +68,7 @@ impl Rights<'_> {
             Statement::Drop(_) => Ok(()),
             Statement::Insert(inserts) => inserts.iter().try_for_each(|it| self.check_insert(it)),
             Statement::Table(command) => self.check_table_command(command),
+            Statement::Materialized(command) => self.check_view_command(command),
             Statement::AlterJob { .. } | Statement::StopJob(_) => self.check_writer(),
             Statement::Secret(_) => Err(only_admins(here, "manage secrets")),
             Statement::User(UserCommand::Alter { name, role: None, .. })
@@ -137,6 +138,18 @@ impl Rights<'_> {
                 | MaintenanceClause::Repair => self.check_owns(&table.name),
             },
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
+        }
+    }
+
+    fn check_view_command(self, command: &ViewCommand) -> Checked {
+        match command {
+            ViewCommand::Create(view, _) => {
+                self.check_writer().and_then(|()| check_tables(&*view.query))
+            }
+            ViewCommand::Alter(view, _) => self.check_owns(&view.name),
+            // The changes to the catalog are checked afterwards.
+            ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
+            ViewCommand::Show | ViewCommand::Subscribe(_) => Ok(()),
         }
     }
 

@@ -13,6 +13,7 @@ mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
+mod materialized;
 mod metadata;
 mod pinned;
 mod probe;
@@ -395,6 +396,9 @@ fn physical(name: &str) -> Expr {
 impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.context.session.relation(name.table()) {
+            Some(Relation::Table(table)) if table.is_materialized_view() => {
+                self.materialized(table)
+            }
             Some(Relation::Table(table)) => self.table_in_dialect(
                 followed(table).filter(|_| self.follows).as_ref().unwrap_or(table),
             ),

@@ -1,7 +1,9 @@
 //! The catalog: definitions of tables, views and SQL functions.
 
 mod inherited;
+mod materialized;
 mod metadata;
+mod objects;
 mod owners;
 mod source;
 mod system;
@@ -13,19 +15,22 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{
-    Connector, DEAD_LETTER_TABLE, ErrorPolicy, POSITIONS, SourceMode, TableOptions, capabilities,
-    dialect_of, supplies_positions,
+    Connector, DEAD_LETTER_TABLE, ErrorPolicy, NULLABLE_KEY, POSITIONS, SourceMode, TableOptions,
+    capabilities, dialect_of, supplies_positions,
 };
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
+pub use self::materialized::Materialization;
+pub(crate) use self::materialized::ROW_ID;
+pub use self::objects::{Catalog, Unreadable};
 pub use self::owners::{Change, Namespace};
 pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::parse::pin::Pin;
-use crate::statement::{Metadata, ObjectKind, TableOption};
+use crate::statement::{Metadata, TableOption};
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]
@@ -169,7 +174,8 @@ impl TableDefinition {
         lines.options.remove(CHANGELOG_COLUMN);
         for column in lines.columns.iter_mut().filter(|_| self.has_upserts()) {
             // A deletion needs nothing but its key.
-            column.nullable = !self.primary_key.contains(&column.name);
+            column.nullable =
+                !self.primary_key.contains(&column.name) || self.options.contains_key(NULLABLE_KEY);
         }
         Some(lines)
     }
@@ -354,147 +360,4 @@ impl Relation {
             Self::View(view) => &view.name,
         }
     }
-}
-
-/// A stored definition that could not be loaded. Its text is kept, so that loading a catalog and
-/// saving it again loses nothing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unreadable {
-    /// The kind of object.
-    pub kind: ObjectKind,
-    /// The name as declared, or empty if it could not be found in the text.
-    pub name: String,
-    /// The CREATE statement.
-    pub sql: String,
-    /// The error that loading it gave.
-    pub reason: String,
-}
-
-impl Unreadable {
-    /// Returns whether it has this name in the namespace of `kind`.
-    pub(crate) fn is_named(&self, kind: ObjectKind, name: &str) -> bool {
-        let functions = [kind, self.kind].map(|kind| kind == ObjectKind::Function);
-        functions[0] == functions[1] && self.name == name
-    }
-}
-
-/// A set of tables, views and functions. A script is planned on a clone, which is cheap.
-///
-/// A lookup prefers an exact match of the name, and else accepts a sole case-insensitive one.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Catalog {
-    relations: BTreeMap<String, (u64, Relation)>,
-    functions: BTreeMap<String, (u64, Arc<FunctionDefinition>)>,
-    unreadable: Vec<(u64, Unreadable)>,
-    next: u64,
-    inherited: inherited::Inherited,
-    owners: owners::Owners,
-}
-
-impl Catalog {
-    /// Finds a table or view.
-    pub fn relation(&self, name: &str) -> Option<&Relation> {
-        find(&self.relations, name).map(|(_, relation)| relation)
-    }
-
-    /// Finds a function.
-    pub fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
-        find(&self.functions, name).map(|(_, function)| function)
-    }
-
-    /// Returns tables and views, sorted by name.
-    pub fn relations(&self) -> impl Iterator<Item = &Relation> {
-        self.relations.values().map(|(_, relation)| relation)
-    }
-
-    /// Returns the functions, sorted by name.
-    pub fn functions(&self) -> impl Iterator<Item = &Arc<FunctionDefinition>> {
-        self.functions.values().map(|(_, function)| function)
-    }
-
-    /// Returns the tables and views, each with its rank in creation order.
-    pub(crate) fn ordered_relations(&self) -> impl Iterator<Item = (u64, &Relation)> {
-        self.relations.values().map(|(order, relation)| (*order, relation))
-    }
-
-    /// Returns the functions, each with its rank in creation order.
-    pub(crate) fn ordered_functions(
-        &self,
-    ) -> impl Iterator<Item = (u64, &Arc<FunctionDefinition>)> {
-        self.functions.values().map(|(order, function)| (*order, function))
-    }
-
-    /// Returns the definitions that could not be loaded, oldest first.
-    pub fn unreadable(&self) -> impl Iterator<Item = &Unreadable> {
-        self.unreadable.iter().map(|(_, unreadable)| unreadable)
-    }
-
-    /// Returns the definitions that could not be loaded, each with its rank in creation order.
-    pub(crate) fn ordered_unreadable(&self) -> impl Iterator<Item = (u64, &Unreadable)> {
-        self.unreadable.iter().map(|(order, unreadable)| (*order, unreadable))
-    }
-
-    /// Keeps a definition that could not be loaded.
-    pub(crate) fn put_unreadable(&mut self, unreadable: Unreadable) {
-        self.unreadable.push((self.next, unreadable));
-        self.next += 1;
-    }
-
-    /// Removes the unreadable definitions with exactly this name. Returns whether there were any.
-    pub(crate) fn remove_unreadable(&mut self, kind: ObjectKind, name: &str) -> bool {
-        let before = self.unreadable.len();
-        self.unreadable.retain(|(_, unreadable)| !unreadable.is_named(kind, name));
-        self.unreadable.len() < before
-    }
-
-    /// Adds a table or view, replacing any that has exactly the same name.
-    pub fn put_relation(&mut self, relation: Relation) {
-        self.remove_unreadable(ObjectKind::Table, relation.name());
-        put(&mut self.relations, &mut self.next, relation.name().to_owned(), relation);
-    }
-
-    /// Adds a function, replacing any that has exactly the same name.
-    pub fn put_function(&mut self, function: Arc<FunctionDefinition>) {
-        self.remove_unreadable(ObjectKind::Function, &function.name);
-        put(&mut self.functions, &mut self.next, function.name.clone(), function);
-    }
-
-    /// Removes the table or view with exactly this name.
-    pub(crate) fn remove_exact_relation(&mut self, name: &str) {
-        self.relations.remove(name);
-    }
-
-    /// Removes the function with exactly this name.
-    pub(crate) fn remove_exact_function(&mut self, name: &str) {
-        self.functions.remove(name);
-    }
-
-    /// Removes the table or view that [`relation`](Self::relation) finds for `name`.
-    pub fn remove_relation(&mut self, name: &str) -> Option<Relation> {
-        let name = self.relation(name)?.name().to_owned();
-        self.relations.remove(&name).map(|(_, relation)| relation)
-    }
-
-    /// Removes the function that [`function`](Self::function) finds for `name`.
-    pub fn remove_function(&mut self, name: &str) -> Option<Arc<FunctionDefinition>> {
-        let name = self.function(name)?.name.clone();
-        self.functions.remove(&name).map(|(_, function)| function)
-    }
-}
-
-/// A replaced object keeps its rank in creation order, because others may depend on it.
-fn put<T>(map: &mut BTreeMap<String, (u64, T)>, next: &mut u64, name: String, value: T) {
-    let order = map.get(&name).map_or(*next, |(order, _)| *order);
-    *next += 1;
-    map.insert(name, (order, value));
-}
-
-fn find<'a, T>(map: &'a BTreeMap<String, T>, name: &str) -> Option<&'a T> {
-    map.get(name).or_else(|| {
-        let mut found = map.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
-        match (found.next(), found.next()) {
-            (Some((_, value)), None) => Some(value),
-            _ => None,
-        }
-    })
 }

@@ -18,7 +18,7 @@ use crate::parse::{interval, parse_declared};
 const LOGS: &str = "rainstorm.logs";
 
 /// The tables whose rows the cluster supplies when a query runs.
-const OF_CLUSTER: [(&str, &str); 10] = [
+const OF_CLUSTER: [(&str, &str); 11] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
     ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
@@ -39,6 +39,8 @@ const OF_CLUSTER: [(&str, &str); 10] = [
     ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),
     ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
+    ("rainstorm.materialized_views", "name STRING, state STRING, freshness_ms BIGINT, lag_ms BIGINT,
+         refreshed TIMESTAMP(3), checkpoint BIGINT, job_id STRING, error STRING"),
 ];
 
 /// The tables whose rows the session supplies when a query is planned.

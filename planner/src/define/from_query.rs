@@ -1,9 +1,10 @@
-//! Derives the definition of a table from the columns of a query, for CREATE TABLE AS.
+//! Defines tables whose directory the planner may choose, with declared columns or those of a query.
 
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::connector::filesystem::{ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -19,6 +20,13 @@ use crate::types::type_sql;
 const DEFAULT_DIRECTORY: &str = "sdfs:///tables";
 /// How many characters of a table's name are part of its directory's.
 const NAME_CHARACTERS_MAX: usize = 64;
+
+/// The options of such a table.
+pub(super) const PARQUET_FILES: [(&str, &str); 2] =
+    [("connector", "filesystem"), ("format", "parquet")];
+/// The further options of one that keeps a row for each key.
+pub(super) const UPSERTS: [(&str, &str); 2] =
+    [(CHANGELOG_COLUMN, "_change"), (CHANGELOG_MODE, "upsert")];
 
 /// The result of defining a table for CREATE TABLE AS.
 pub(crate) struct TableFromQuery {
@@ -57,7 +65,32 @@ impl Definer<'_> {
         }
         let columns = selected.iter().map(|column| column.name.clone()).collect();
         create.columns.extend(ordered(selected, order)?);
-        let chosen_path = choose_place(&mut create, run_id)?;
+        let created = self.create_placed(session, create, run_id)?;
+        Ok(TableFromQuery { columns, ..created })
+    }
+
+    /// Defines a table that names no connector, in a new directory. With a primary key, it is an
+    /// upsert table.
+    pub(crate) fn create_managed(
+        &self,
+        session: &mut Session,
+        create: &CreateTable,
+        run_id: Option<&str>,
+    ) -> Result<TableFromQuery, SqlErrors> {
+        let mut create = create.clone();
+        let upserts = UPSERTS.into_iter().filter(|_| !create.primary_key.is_empty());
+        let defaults: Vec<_> = upserts.chain([(ALLOW_EMPTY, "true")]).collect();
+        add_missing(&mut create, &defaults);
+        self.create_placed(session, create, run_id)
+    }
+
+    fn create_placed(
+        &self,
+        session: &mut Session,
+        mut create: CreateTable,
+        run_id: Option<&str>,
+    ) -> Result<TableFromQuery, SqlErrors> {
+        let (chosen_path, span) = (choose_place(&mut create, run_id)?, create.name.span);
         let (name, temporary) = (&create.name.value, create.mode.temporary);
         let exact = |session: &mut Session| {
             layer(session, temporary).relation(name).filter(|it| it.name() == name).cloned()
@@ -68,7 +101,7 @@ impl Definer<'_> {
             let message = format!("table '{name}' was not created");
             return Err(SqlError::at(SqlErrorCode::Internal, span, message).into());
         };
-        Ok(TableFromQuery { table, replaced, columns, chosen_path })
+        Ok(TableFromQuery { table, replaced, columns: Vec::new(), chosen_path })
     }
 }
 
@@ -142,20 +175,36 @@ fn choose_place(
         ));
     }
     let run = run_id.map_or_else(|| unique_id().simple().to_string(), str::to_owned);
-    let is_plain = |it: &char| it.is_ascii_alphanumeric() || *it == '_';
-    let plain: String = name.chars().filter(is_plain).take(NAME_CHARACTERS_MAX).collect();
+    let plain = plain_name(name);
     // The position tells apart the statements of one script.
     let path =
         format!("{DEFAULT_DIRECTORY}/{plain}-{run}-{}-{}", span.start.line, span.start.column);
-    let defaults = [("connector", "filesystem"), ("path", &path), ("format", "parquet")];
-    let missing =
-        defaults.into_iter().filter(|(key, _)| !has(key)).map(|(key, value)| TableOption {
-            key: key.to_owned(),
-            value: value.to_owned(),
-            key_span: *span,
-            value_span: *span,
-        });
-    let missing: Vec<_> = missing.collect();
-    create.options.extend(missing);
+    add_missing(create, &[("path", &path)]);
+    add_missing(create, &PARQUET_FILES);
     Ok(Some(path))
+}
+
+/// Returns the part of a name that can be part of a directory's or a job's.
+pub(super) fn plain_name(name: &str) -> String {
+    let is_plain = |it: &char| it.is_ascii_alphanumeric() || *it == '_';
+    name.chars().filter(is_plain).take(NAME_CHARACTERS_MAX).collect()
+}
+
+/// Adds the options that a statement does not set.
+pub(super) fn add_missing(create: &mut CreateTable, defaults: &[(&str, &str)]) {
+    let span = create.name.span;
+    for (key, value) in defaults {
+        if create.options.iter().all(|option| option.key != *key) {
+            let (key, value) = ((*key).to_owned(), (*value).to_owned());
+            create.options.push(TableOption { key, value, key_span: span, value_span: span });
+        }
+    }
+}
+
+/// Returns whether a statement declares columns, and leaves their storage to Rainstorm.
+pub(crate) fn is_managed(create: &CreateTable) -> bool {
+    let is_physical = |it: &ColumnClause| matches!(it.kind, ColumnClauseKind::Physical { .. });
+    create.like.is_none()
+        && create.columns.iter().any(is_physical)
+        && create.options.iter().all(|option| option.key != "connector" && option.key != "path")
 }

@@ -37,6 +37,11 @@ pub(super) fn template(
         let suggestion = suggest(&like.value, context.session.relation_names());
         return Err(error.with_suggestion(suggestion).into());
     };
+    if table.is_materialized_view() {
+        let message = format!("LIKE of the materialized view '{}' is not supported", table.name);
+        let error = SqlError::at(SqlErrorCode::Unsupported, like.span, message);
+        return Err(error.with_help("use CREATE TABLE … AS SELECT").into());
+    }
     let mut copy = TableDefinition { name, temporary, comment, ..(**table).clone() };
     check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);

@@ -1,10 +1,12 @@
 //! Applies CREATE, ALTER and DROP to a session's catalogs.
 
 mod alter;
+mod dependents;
 mod file;
 mod from_query;
 mod function;
 mod like;
+mod materialized;
 mod table;
 
 use std::sync::Arc;
@@ -12,7 +14,8 @@ use std::sync::Arc;
 use rainstorm_engine::connector::DIALECT;
 use sqlparser::ast::{Ident, Query};
 
-pub(crate) use self::from_query::TableFromQuery;
+pub(crate) use self::dependents::{Dependency, check_views_intact};
+pub(crate) use self::from_query::{TableFromQuery, is_managed};
 use self::function::is_reserved;
 use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
@@ -236,7 +239,7 @@ fn layer(session: &mut Session, temporary: bool) -> &mut Catalog {
 }
 
 /// Returns whether the name is taken and IF NOT EXISTS makes the statement a no-op.
-fn relation_exists(
+pub(crate) fn relation_exists(
     session: &Session,
     name: &Ident,
     mode: CreateMode,
@@ -247,6 +250,7 @@ fn relation_exists(
         return Ok(None);
     };
     let known = match known {
+        Relation::Table(table) if table.is_materialized_view() => "materialized view",
         Relation::Table(_) => "table",
         Relation::View(_) => "view",
     };

@@ -27,6 +27,18 @@ pub trait Inference {
     /// # Errors
     /// If the files are missing, unreadable or ambiguous.
     fn infer(&self, options: &BTreeMap<String, String>) -> rainstorm_engine::Result<InferredTable>;
+
+    /// Returns whether jobs write the table of files with these options, so that a materialized view
+    /// can follow its commits. It may block.
+    ///
+    /// # Errors
+    /// If the files cannot be listed.
+    fn is_written_by_jobs(
+        &self,
+        _options: &BTreeMap<String, String>,
+    ) -> rainstorm_engine::Result<bool> {
+        Ok(true)
+    }
 }
 
 struct State {
@@ -81,9 +93,18 @@ pub(super) fn infer(options: &BTreeMap<String, String>) -> Result<InferredTable,
         let error = SqlError::at(SqlErrorCode::Unsupported, Span::empty(), message);
         return Err(error.with_help("declare the columns in CREATE TABLE"));
     };
-    let inferred = inference.infer(options);
+    answer(inference.infer(options))
+}
+
+/// See [`Inference::is_written_by_jobs`]. The error has no position.
+pub(crate) fn is_written_by_jobs(options: &BTreeMap<String, String>) -> Result<bool, SqlError> {
+    let inference = with_state(|state| Some(Rc::clone(&state.inference)));
+    inference.map_or(Ok(true), |inference| answer(inference.is_written_by_jobs(options)))
+}
+
+fn answer<T>(result: rainstorm_engine::Result<T>) -> Result<T, SqlError> {
     check_cancelled()?;
-    inferred.map_err(|error| {
+    result.map_err(|error| {
         let message = [vec![error.to_string()], error.causes()].concat().join(": ");
         SqlError::at(SqlErrorCode::UnknownTable, Span::empty(), message)
     })

@@ -37,7 +37,7 @@ use crate::error::{fail, unsupported};
 use crate::rejects::Rejects;
 use crate::stream::{
     ChangelogLines, ChangelogNormalize, Derived, Results, SessionTable, StateTtl, TemporalTable,
-    TopN, Watermark, WindowPart, WindowTable, derive, node_of, unaliased,
+    TimeFilter, TopN, Watermark, WindowPart, WindowTable, derive, node_of, unaliased,
 };
 
 /// Lowers one or more plans into a single job graph.
@@ -61,6 +61,8 @@ pub(crate) struct Lowering<'a> {
     bounded: bool,
     /// Whether a failure restarts the job from the beginning. A batch query has no checkpoints.
     restarts: bool,
+    /// Whether an aggregation without keys has a result before its first input row.
+    emits_empty_aggregates: bool,
     /// The position for errors that have none.
     span: Span,
     warnings: Vec<String>,
@@ -99,6 +101,7 @@ impl<'a> Lowering<'a> {
             share: Coverage::All,
             bounded: true,
             restarts: false,
+            emits_empty_aggregates: false,
             span: Span::empty(),
             warnings: Vec::new(),
         })
@@ -107,6 +110,11 @@ impl<'a> Lowering<'a> {
     /// Sets which bounded queries are accepted.
     pub(crate) fn taking(self, share: Coverage) -> Self {
         Self { share, ..self }
+    }
+
+    /// Sets whether an aggregation without keys has a result before its first input row.
+    pub(crate) fn with_empty_aggregates(self, emits_empty_aggregates: bool) -> Self {
+        Self { emits_empty_aggregates, ..self }
     }
 
     /// Sets the position of the next query, for errors.
@@ -199,6 +207,9 @@ impl<'a> Lowering<'a> {
         }
         if let Some(normalize) = node_of::<ChangelogNormalize>(plan) {
             return self.normalize(normalize, input);
+        }
+        if let Some(filter) = node_of::<TimeFilter>(plan) {
+            return self.time_filter(filter, node, input);
         }
         if node_of::<ChangelogLines>(plan).is_some() {
             return self.changelog_lines(node, input);

@@ -20,6 +20,8 @@ impl StatementParser<'_> {
             self.parse_create_table(mode)
         } else if self.accept("VIEW") {
             self.parse_create_view(mode)
+        } else if self.accept("MATERIALIZED") {
+            self.parse_create_materialized(mode)
         } else if self.accept("FUNCTION") {
             self.parse_create_function(mode)
         } else if self.accept("SECRET") {

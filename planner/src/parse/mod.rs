@@ -15,6 +15,7 @@ mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod json;
 mod like;
+mod materialized;
 mod paths;
 pub(crate) mod pin;
 mod query;
@@ -40,7 +41,9 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::statement::{Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement};
+use crate::statement::{
+    Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement, ViewCommand,
+};
 use crate::user::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
@@ -146,8 +149,24 @@ const UNSUPPORTED: &[&str] = &[
 
 /// Statements' first words, for suggestions.
 const FIRST_WORDS: &[&str] = &[
-    "ALTER", "BEGIN", "COPY", "CREATE", "DESCRIBE", "DROP", "EXECUTE", "EXPLAIN", "INSERT",
-    "RESET", "SELECT", "SET", "SHOW", "STOP", "TRUNCATE", "VALUES", "WITH",
+    "ALTER",
+    "BEGIN",
+    "COPY",
+    "CREATE",
+    "DESCRIBE",
+    "DROP",
+    "EXECUTE",
+    "EXPLAIN",
+    "INSERT",
+    "RESET",
+    "SELECT",
+    "SET",
+    "SHOW",
+    "STOP",
+    "SUBSCRIBE",
+    "TRUNCATE",
+    "VALUES",
+    "WITH",
 ];
 
 /// Parses one statement, and delegates its queries and expressions to sqlparser.
@@ -178,6 +197,7 @@ impl StatementParser<'_> {
             "CREATE" => self.parse_create(),
             "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
             "DROP" if self.accept("USER") => self.parse_drop_user(),
+            "DROP" if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
             "DROP" => self.parse_drop(),
             "INSERT" => Ok(Statement::Insert(vec![self.parse_insert()?])),
             "BEGIN" if !self.next_is("STATEMENT") => {
@@ -187,17 +207,7 @@ impl StatementParser<'_> {
             }
             "EXECUTE" | "BEGIN" => self.parse_statement_set(&word),
             "EXPLAIN" => self.parse_explain(),
-            "DESCRIBE" | "DESC" => {
-                let _ = self.parser.parse_keyword(Keyword::TABLE);
-                let [_, name] = self.parser.peek_tokens();
-                let how = ["EXTENDED", "FORMATTED"].into_iter().find(|how| self.next_is(how));
-                if let (Some(how), Token::Word(_)) = (how, name) {
-                    let span = self.parser.peek_token_ref().span;
-                    let message = format!("{word} {how} is not supported");
-                    return Err(SqlError::at(SqlErrorCode::Unsupported, span, message));
-                }
-                Ok(Statement::Describe(self.parse_dotted_name()?))
-            }
+            "DESCRIBE" | "DESC" => self.parse_describe(&word),
             "SHOW" if self.accept("SECRETS") => Ok(Statement::Secret(SecretCommand::Show)),
             "SHOW" if self.accept("USERS") => Ok(Statement::User(UserCommand::Show)),
             "SHOW" if self.accept("PARTITIONS") => self.parse_show_partitions(),
@@ -206,6 +216,9 @@ impl StatementParser<'_> {
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),
             "ALTER" if self.accept("USER") => self.parse_alter_user(),
+            "ALTER" if self.accept("MATERIALIZED") => self.parse_alter_materialized(),
+            "REFRESH" => self.parse_refresh(),
+            "SUBSCRIBE" => self.parse_subscribe(),
             "STOP" => self.parse_stop_job(),
             "TRUNCATE" => self.parse_truncate(),
             "COPY" => self.parse_copy(),
@@ -231,7 +244,12 @@ impl StatementParser<'_> {
         let kind = self.parse_object_kind()?;
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
         let name = self.parse_name()?;
-        Ok(Statement::Drop(Drop { kind, name, if_exists, temporary }))
+        let drop = Drop { kind, name, if_exists, temporary };
+        Ok(if self.parse_cascade() {
+            Statement::Materialized(Box::new(ViewCommand::DropWithDependents(drop)))
+        } else {
+            Statement::Drop(drop)
+        })
     }
 
     fn parse_object_kind(&mut self) -> Result<ObjectKind, SqlError> {

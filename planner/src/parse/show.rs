@@ -1,4 +1,4 @@
-//! Parsing of SHOW and USE.
+//! Parsing of SHOW, DESCRIBE and USE.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
@@ -9,7 +9,11 @@ use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, NameFilter, Show, Stat
 
 impl StatementParser<'_> {
     pub(super) fn parse_show(&mut self) -> Result<Statement, SqlError> {
+        if self.accept("MATERIALIZED") {
+            return self.parse_show_materialized();
+        }
         if self.accept("CREATE") {
+            self.accept("MATERIALIZED");
             if !self.accept("TABLE") && !self.accept("VIEW") {
                 return self.unsupported_or_expected("TABLE or VIEW");
             }
@@ -44,6 +48,19 @@ impl StatementParser<'_> {
         self.parse_name_filter(Statement::Show(show))
     }
 
+    /// Parses what follows `word`, which is DESCRIBE or DESC.
+    pub(super) fn parse_describe(&mut self, word: &str) -> Result<Statement, SqlError> {
+        let _ = self.parser.parse_keyword(Keyword::TABLE);
+        let [_, name] = self.parser.peek_tokens();
+        let how = ["EXTENDED", "FORMATTED"].into_iter().find(|how| self.next_is(how));
+        if let (Some(how), Token::Word(_)) = (how, name) {
+            let span = self.parser.peek_token_ref().span;
+            let message = format!("{word} {how} is not supported");
+            return Err(unsupported(span, message));
+        }
+        Ok(Statement::Describe(self.parse_dotted_name()?))
+    }
+
     fn parse_listed(&mut self) -> Result<Show, SqlError> {
         let functions = if self.accept("USER") { Show::UserFunctions } else { Show::Functions };
         let kinds = [
@@ -65,7 +82,10 @@ impl StatementParser<'_> {
     }
 
     /// Parses an optional `[NOT] {LIKE | ILIKE} 'pattern'`.
-    fn parse_name_filter(&mut self, statement: Statement) -> Result<Statement, SqlError> {
+    pub(super) fn parse_name_filter(
+        &mut self,
+        statement: Statement,
+    ) -> Result<Statement, SqlError> {
         if self.at_end() {
             return Ok(statement);
         }

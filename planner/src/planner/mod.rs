@@ -2,9 +2,12 @@
 
 mod authorize;
 mod check;
+mod explain;
+mod materialized;
 mod parameters;
 mod tables;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -14,7 +17,7 @@ use rainstorm_engine::time::ClockRef;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
-use crate::catalog::{Catalog, Relation};
+use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::define::{self, Definer};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::{self, Template};
@@ -26,9 +29,7 @@ use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
-use crate::statement::{
-    DEFAULT_DATABASE, Insert, NameFilter, ObjectKind, ParsedStatement, Show, Statement,
-};
+use crate::statement::{DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement};
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
 
@@ -152,14 +153,21 @@ struct ScriptPlanner<'a> {
     pending: Vec<BoundInsert>,
     /// The INSERTs of unbounded jobs, which keep running alongside later steps.
     unbounded: Vec<BoundInsert>,
+    /// Whether the catalog may have materialized views.
+    has_views: bool,
+    /// The stored definitions of the views that the script builds, by their ids.
+    unbuilt: BTreeMap<String, Arc<TableDefinition>>,
 }
 
 impl<'a> ScriptPlanner<'a> {
     fn new(planner: &'a Planner, session: Session, base_directory: &'a str) -> Self {
+        let has_views = session.catalog.materialized_views().next().is_some();
         Self {
             planner,
             base_directory,
             run_id: None,
+            has_views,
+            unbuilt: BTreeMap::new(),
             session,
             steps: Vec::new(),
             pending: Vec::new(),
@@ -169,6 +177,7 @@ impl<'a> ScriptPlanner<'a> {
 
     fn finish(mut self) -> Result<(Session, Vec<TimedStep>), SqlErrors> {
         self.flush()?;
+        self.forget_builds();
         Ok((self.session, self.steps))
     }
 
@@ -181,7 +190,22 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
+        if !self.has_views
+            || matches!(parsed.statement, Statement::Query(_) | Statement::Materialized(_))
+        {
+            return self.dispatch(parsed);
+        }
+        let before = self.session.catalog.clone();
+        self.dispatch(parsed)?;
+        Ok(define::check_views_intact(&before, &self.session.catalog)?)
+    }
+
+    fn dispatch(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         match &parsed.statement {
+            Statement::CreateTable(create) if define::is_managed(create) => {
+                self.create_managed(create)
+            }
+            Statement::Materialized(command) => self.view_command(command, parsed.span),
             Statement::CreateTable(_)
             | Statement::CreateView(_)
             | Statement::CreateFunction(_)
@@ -376,76 +400,6 @@ impl<'a> ScriptPlanner<'a> {
             let unreadable = self.session.unreadable(ObjectKind::Table, &name.value);
             error.with_suggestion(suggestion).with_better_help(unreadable).into()
         })
-    }
-
-    fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
-        if let Some(table) = crate::infer::file_table(self.context(), name, &[])? {
-            self.push(Step::Rows(show::describe_table(&table)));
-            return Ok(());
-        }
-        let rows = match self.relation(name)? {
-            Relation::Table(table) => show::describe_table(table),
-            Relation::View(view) => {
-                let schema = query::view_schema(self.context(), view, name.span)?;
-                show::describe_schema(&schema)
-            }
-        };
-        self.push(Step::Rows(rows));
-        Ok(())
-    }
-
-    fn filtered(
-        &mut self,
-        listing: &Statement,
-        by: &NameFilter,
-        span: Span,
-    ) -> Result<(), SqlErrors> {
-        self.statement(&ParsedStatement { statement: listing.clone(), span })?;
-        if let Some(TimedStep { step: Step::Rows(rows), .. }) = self.steps.last_mut() {
-            *rows = show::filtered(rows, by).map_err(|error| {
-                SqlError::at(SqlErrorCode::InvalidStatement, span, format!("invalid LIKE: {error}"))
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Plans EXPLAIN ANALYZE as a separate step.
-    fn analyze(&mut self, statement: &Statement, span: Span) -> Result<(), SqlErrors> {
-        self.flush()?;
-        self.statement(&ParsedStatement { statement: statement.clone(), span })?;
-        self.flush()?;
-        match self.steps.last_mut().map(|timed| &mut timed.step) {
-            Some(Step::Batch { analyzed, .. }) => *analyzed = true,
-            Some(Step::Job(job)) if job.bounded => job.analyzed = true,
-            _ => {
-                let message = "EXPLAIN ANALYZE requires a bounded statement";
-                let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
-                let help = "submit it, then use EXPLAIN ANALYZE JOB name";
-                return Err(error.with_help(help).into());
-            }
-        }
-        Ok(())
-    }
-
-    fn explain(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
-        let context = self.context();
-        let plans = match statement {
-            Statement::Insert(inserts) => {
-                query::explain_inserts(&self.session.settings, &self.bind(inserts)?)?
-            }
-            Statement::Query(select) => {
-                query::explain_select(context, &resolve_query(context, select)?)?
-            }
-            _ => {
-                let message = "EXPLAIN takes a SELECT or INSERTs";
-                let code = SqlErrorCode::InvalidStatement;
-                return Err(SqlError::at(code, Span::empty(), message).into());
-            }
-        };
-        let text: Vec<String> =
-            plans.into_iter().map(|(kind, text)| format!("== {kind} ==\n{text}")).collect();
-        self.push(Step::Rows(show::lines("plan", &text.join("\n\n"))));
-        Ok(())
     }
 }
 

@@ -51,6 +51,7 @@ impl ScriptPlanner<'_> {
     /// Finds the table that a statement changes.
     fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
         let kind = match self.relation(name)? {
+            Relation::Table(table) if table.is_materialized_view() => "a materialized view",
             Relation::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
             Relation::Table(_) => "a system table",
             Relation::View(_) => "a view",
@@ -121,6 +122,27 @@ impl ScriptPlanner<'_> {
         self.flush()?;
         self.session = session;
         infer::note_written(&table);
+        self.confirm(table, replaced, chosen_path);
+        Ok(())
+    }
+
+    /// Plans a CREATE TABLE without a connector.
+    pub(super) fn create_managed(&mut self, create: &CreateTable) -> Result<(), SqlErrors> {
+        if let Some(message) = define::is_taken(&self.session, create)? {
+            self.push(Step::Done { message });
+            return Ok(());
+        }
+        let created = self.definer(true).create_managed(&mut self.session, create, self.run_id)?;
+        self.confirm(created.table, created.replaced, created.chosen_path);
+        Ok(())
+    }
+
+    fn confirm(
+        &mut self,
+        table: Arc<TableDefinition>,
+        replaced: Option<Relation>,
+        chosen_path: Option<String>,
+    ) {
         let place = chosen_path.map(|path| format!(" in {path}")).unwrap_or_default();
         let message = format!("table {} created{place}", table.name);
         let warnings = define::warnings_of(&table);
@@ -128,7 +150,6 @@ impl ScriptPlanner<'_> {
         for message in warnings {
             self.push(Step::Warning { message });
         }
-        Ok(())
     }
 
     fn copy(

@@ -16,6 +16,7 @@ use super::assign;
 use super::batch::{self, BatchPlan};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
+use super::time_predicates;
 use crate::analyzer::{coerce, prepare, seal_pinned};
 use crate::catalog::TableDefinition;
 use crate::check::types::check_constants;
@@ -285,8 +286,10 @@ pub(super) fn job(
     for insert in inserts {
         rejects.extend(&insert.rejects);
     }
-    let lowering = Lowering::new(plans, &rejects, &job_settings, parallelism).map_err(of_job)?;
-    let mut lowering = lowering.taking(share);
+    let lowering =
+        Lowering::new(plans.clone(), &rejects, &job_settings, parallelism).map_err(of_job)?;
+    let mut lowering =
+        lowering.taking(share).with_empty_aggregates(settings.emits_empty_aggregates());
     for insert in inserts {
         lowering.at(insert.span);
         let clause = insert.overwrite_clause();
@@ -300,6 +303,7 @@ pub(super) fn job(
         lowered.map_err(|error| from_datafusion_in(&error, &insert.source))?;
     }
     let (mut graph, bounded, mut warnings) = lowering.finish().map_err(of_job)?;
+    warnings.extend(plans.filter(|_| !bounded).find_map(|it| time_predicates::warning(it).ok()?));
     let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
     let once = sources.filter(|source| is_read_once(&source.connector, &source.options));
     for SourceSpec { table, .. } in once {

@@ -11,6 +11,7 @@ mod mode;
 mod output;
 mod recent;
 mod system;
+mod time_predicates;
 mod written;
 
 use std::sync::Arc;
@@ -213,7 +214,8 @@ fn select_job(
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
         let mut lowering = Lowering::new([&plan], rejects, &settings, parallelism)?.taking(share);
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;
-        let (graph, bounded, warnings) = lowering.finish()?;
+        let (graph, bounded, mut warnings) = lowering.finish()?;
+        warnings.extend(time_predicates::warning(&plan)?.filter(|_| !bounded));
         // The job limits append-only rows. The client limits other rows once it has all of them.
         let is_limited = first_rows.is_some() && changelog == ChangelogMode::AppendOnly;
         let sorted = !output.order_by.is_empty() || output.limit.is_some() || output.offset > 0;

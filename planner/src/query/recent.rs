@@ -27,7 +27,8 @@ pub(super) fn with_present_bounds(mut filter: Filter) -> Filter {
     filter
 }
 
-fn reads_system(plan: &LogicalPlan) -> bool {
+/// Returns whether a plan scans a table that describes the cluster.
+pub(super) fn reads_system(plan: &LogicalPlan) -> bool {
     let LogicalPlan::TableScan(scan) = plan else {
         return plan.inputs().into_iter().any(reads_system);
     };

@@ -12,6 +12,7 @@ use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
 use super::recent::with_present_bounds;
+use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
 use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
@@ -45,6 +46,9 @@ pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> R
         scan.source = Arc::new(CatalogTable::new(Arc::new(table)));
         Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
     })?;
+    if context.session.settings.follows_clock() {
+        return make_continuous(filled.data);
+    }
     Ok(filled.data)
 }
 
@@ -107,6 +111,7 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
     match relation {
         _ if schema != SCHEMA => "SYSTEM VIEW",
         Relation::Table(table) if table.temporary => "LOCAL TEMPORARY",
+        Relation::Table(table) if table.is_materialized_view() => "MATERIALIZED VIEW",
         Relation::Table(_) => "BASE TABLE",
         Relation::View(_) => "VIEW",
     }

@@ -136,7 +136,8 @@ impl<'a> Resolver<'a> {
             return;
         };
         insert.table.value = relation.name().to_owned();
-        let Some(table) = session.table(&insert.table.value) else {
+        let table = session.table(&insert.table.value);
+        let Some(table) = table.filter(|table| !table.is_materialized_view()) else {
             let message = format!("'{}' is a view and cannot be written", insert.table.value);
             let span = insert.table.span;
             self.errors.push(SqlError::at(SqlErrorCode::InvalidStatement, span, message));

@@ -62,6 +62,8 @@ pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(crate) const LATE_ROWS_TABLE: &str = "table.exec.late-rows.table";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
+pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
+pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
 /// All settings, in the order in which SHOW SETTINGS lists them.
@@ -254,6 +256,12 @@ pub(super) const KEYS: &[Key] = &[
         description: "on integer overflow: error fails the query, wrap wraps around as in Flink",
     },
     Key {
+        name: EMPTY_AGGREGATES,
+        default: "false",
+        kind: Kind::OneOf(&["true", "false"]),
+        description: "whether an INSERT writes an aggregate without GROUP BY before its first input",
+    },
+    Key {
         name: LATE_ROWS_TABLE,
         default: "",
         kind: Kind::String,
@@ -283,6 +291,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "0 ms",
         kind: Kind::Duration,
         description: "state that is unused for this long may expire; 0: never",
+    },
+    Key {
+        name: TIME_PREDICATES,
+        default: "once",
+        kind: Kind::OneOf(&["once", "continuous"]),
+        description: "whether a comparison with NOW() is evaluated once per row, or as time passes",
     },
     Key {
         name: TIME_ZONE,

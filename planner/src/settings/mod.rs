@@ -6,6 +6,7 @@
 mod checkpoints;
 mod flink;
 mod keys;
+mod view;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -239,6 +240,16 @@ impl Settings {
     /// Returns `table.exec.source.cdc-events-duplicate`.
     pub(crate) fn repeats_changes(&self) -> bool {
         self.value(keys::CDC_DUPLICATES).eq_ignore_ascii_case("true")
+    }
+
+    /// Returns `table.exec.emit-empty-aggregates`.
+    pub(crate) fn emits_empty_aggregates(&self) -> bool {
+        self.value(keys::EMPTY_AGGREGATES).eq_ignore_ascii_case("true")
+    }
+
+    /// Returns whether `table.exec.time-predicates` is `continuous`.
+    pub(crate) fn follows_clock(&self) -> bool {
+        self.value(keys::TIME_PREDICATES).eq_ignore_ascii_case("continuous")
     }
 
     /// Returns `execution.runtime-mode`.

@@ -116,7 +116,7 @@ fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: E
     let held = input.watermark.domain().map_or(OutputWatermark::None, OutputWatermark::HeldToEnd);
     Properties {
         changes: match emit {
-            Emit::Changes => ChangelogMode::Retract,
+            Emit::Changes | Emit::Always => ChangelogMode::Retract,
             Emit::First | Emit::Final => ChangelogMode::AppendOnly,
         },
         upsert_keys: vec![(0..groups.len()).collect()],

@@ -11,6 +11,7 @@ use super::join::{JoinMethod, as_of};
 use super::nodes::{TemporalTable, WindowTable, describe_shape, node_of};
 use super::property::{OutputWatermark, Properties, TimeColumn, TimeDomain};
 use super::rules::{column_of, reads_watermark, time_in, watermarked};
+use super::time_filter::TimeFilter;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
 /// Checks a plan whose subqueries have been decorrelated.
@@ -134,11 +135,12 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
 }
 
 /// A retraction must carry the same values as its row. Only projections and filters remember
-/// volatile values.
+/// volatile values, and a time filter remembers its rows.
 fn values_of_updates(node: &Derived<'_>) -> Result<()> {
     let updated = |input: &Derived<'_>| input.properties.changes == ChangelogMode::Retract;
     if !node.inputs.iter().any(updated)
         || matches!(node.plan, LogicalPlan::Projection(_) | LogicalPlan::Filter(_))
+        || node_of::<TimeFilter>(node.plan).is_some()
     {
         return Ok(());
     }

@@ -20,6 +20,7 @@ mod property;
 mod rules;
 mod session;
 mod state_ttl;
+mod time_filter;
 mod top_n;
 
 use datafusion::common::Column;
@@ -44,6 +45,7 @@ pub(crate) use property::{
 pub(crate) use rules::{column_of, reads_watermark, time_in, unaliased};
 pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
+pub(crate) use time_filter::TimeFilter;
 pub(crate) use top_n::{TopN, rank_bound};
 
 /// A plan node with its properties and those of its inputs.

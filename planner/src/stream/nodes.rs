@@ -28,6 +28,7 @@ use super::property::{
 use super::rules::{column_of, nested_time, only};
 use super::session::SessionTable;
 use super::state_ttl::StateTtl;
+use super::time_filter::TimeFilter;
 use super::top_n::TopN;
 
 /// The columns that a windowing table function adds.
@@ -111,7 +112,8 @@ known_nodes!(
     Pinned,
     Sealed,
     ChangelogNormalize,
-    ChangelogLines
+    ChangelogLines,
+    TimeFilter
 );
 
 /// Wraps a node as a plan.

@@ -37,6 +37,7 @@ pub(crate) fn check_hint(
         let error = SqlError::at(SqlErrorCode::InvalidOption, span, message);
         Err(error.with_help(help).into())
     };
+    let table = &table.stored();
     let hinted = table.with_options(options);
     for option in options.iter_mut() {
         if ["connector", DIALECT].contains(&&*option.key) {

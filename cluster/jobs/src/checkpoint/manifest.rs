@@ -131,6 +131,14 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// Returns whether it has the state and the positions of an earlier checkpoint, and no output.
+    pub(crate) fn adds_nothing_to(&self, earlier: &Self) -> bool {
+        self.sinks.is_empty()
+            && self.state == earlier.state
+            && self.reserved == earlier.reserved
+            && self.sources == earlier.sources
+    }
+
     /// Returns the ancestors for the checkpoints of generation `next`, which either took this
     /// checkpoint or was restored from it.
     #[must_use]

@@ -43,6 +43,7 @@ impl JobManager {
         }
         let interval = self.graph.settings.checkpoint_interval?;
         let is_initial = self.takes_initial_checkpoint
+            && !self.config.is_view
             && self.failed_checkpoints == 0
             && self.start.as_ref().is_some_and(|start| start.restored.is_none());
         Some(self.last_triggered_at + if is_initial { Duration::ZERO } else { interval })
@@ -128,6 +129,16 @@ impl JobManager {
                 attempt,
                 &self.ancestors,
             );
+            let is_optional = !pending.last && pending.kept == Kept::Shortly && !self.must_move;
+            let stored = self.start.as_ref().and_then(|start| start.restored.as_ref());
+            if self.config.is_view
+                && is_optional
+                && stored.is_some_and(|stored| manifest.adds_nothing_to(stored))
+            {
+                (self.checkpoint, self.failed_checkpoints) = (None, 0);
+                effects.push(Effect::ReportUnchanged(epoch));
+                return self.finish_if_done(now, effects);
+            }
             self.store_operation = Some(StoreOperation::WritingManifest);
             effects.push(Effect::WriteManifest(manifest));
         }

@@ -49,6 +49,9 @@ pub struct JobConfig {
     pub checkpoint_timeout: Duration,
     /// How long tasks may take to stop before they are presumed gone; 10 s by default.
     pub cancel_timeout: Duration,
+    /// Whether it maintains a materialized view. Its first checkpoint then waits for its interval,
+    /// and a periodic one is not stored if nothing has changed since the last.
+    pub is_view: bool,
 }
 
 impl JobConfig {
@@ -64,6 +67,7 @@ impl JobConfig {
             scheduling_timeout: Duration::from_secs(30),
             checkpoint_timeout: Duration::from_mins(10),
             cancel_timeout: Duration::from_secs(10),
+            is_view: false,
         }
     }
 }
@@ -276,6 +280,8 @@ pub enum Effect {
     Release(WorkerId, Generation, Attempt),
     /// Announce that a checkpoint was aborted. No answer.
     ReportCheckpoint(Epoch, Failure),
+    /// A checkpoint was not stored, because it equals the last one.
+    ReportUnchanged(Epoch),
     /// Announce a change of the job's state. No answer.
     Report(JobState, Option<Failure>),
 }

@@ -219,7 +219,10 @@ impl Simulation {
                 let answer = if lost { failed } else { Message::SinksCommitted };
                 self.after("", What::Answer(run, answer));
             }
-            Effect::CollectGarbage | Effect::ReportCheckpoint(..) | Effect::Report(..) => {}
+            Effect::CollectGarbage
+            | Effect::ReportCheckpoint(..)
+            | Effect::ReportUnchanged(_)
+            | Effect::Report(..) => {}
             effect => self.command(run, effect),
         }
     }

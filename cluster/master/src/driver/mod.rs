@@ -317,6 +317,7 @@ impl Driver {
                     tracing::warn!(job_id = %self.job.id, %epoch, error, "a checkpoint failed");
                     self.job.checkpoint_failed(epoch, &error);
                 }
+                Effect::ReportUnchanged(epoch) => self.job.checkpoint_unchanged(epoch),
                 Effect::Report(state, failure) if state.is_end() => {
                     self.end = Some((state, failure));
                 }

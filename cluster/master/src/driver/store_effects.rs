@@ -147,6 +147,7 @@ impl Driver {
             if outboxes.any_table().is_some() {
                 outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
             }
+            job.checkpoint_published(id.epoch);
             for warning in tables.take_warnings(&graph).await? {
                 job.warn_of_commit(warning);
             }

@@ -10,6 +10,7 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::TaskMeasures;
+use rainstorm_sql::ViewStatus;
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
@@ -181,4 +182,21 @@ fn unless_empty(text: &str) -> Option<&str> {
 
 fn ms(ns: u64) -> f64 {
     (ns / 1000) as f64 / 1e3
+}
+
+pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> Rows {
+    let lag = |view: &ViewStatus| match view.state {
+        "complete" => Some(0),
+        _ => view.refreshed_ms.map(|refreshed| (now_ms - refreshed).max(0)),
+    };
+    Columns::of(views)
+        .text("name", |view| &view.name)
+        .text("state", |view| view.state)
+        .count("freshness_ms", |view| view.freshness_ms)
+        .number("lag_ms", &lag)
+        .number("refreshed", &|view| view.refreshed_ms)
+        .number("checkpoint", &|view| view.checkpoint.map(|number| number as i64))
+        .text("job_id", |view| &view.job_id)
+        .optional_text("error", |view| view.error.as_ref())
+        .finish()
 }

@@ -27,6 +27,12 @@ impl Monitor {
             "operators" => rows::operators(&leader()?.jobs(), self.node.clock.now_ms()),
             "sources" => rows::sources(&leader()?.jobs()),
             "checkpoints" => rows::checkpoints(&leader()?.jobs()),
+            "materialized_views" => {
+                let views = leader()?.materialized_views().await;
+                let views =
+                    views.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                rows::materialized_views(&views, self.node.clock.now_ms())
+            }
             "chunks" => self.chunk_rows(),
             "metrics" => self.metric_rows().await,
             _ => return Err(Status::not_found(format!("unknown system table '{table}'"))),

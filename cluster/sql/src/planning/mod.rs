@@ -103,6 +103,11 @@ impl Planned {
         self.base.as_ref().map(since).unwrap_or_default()
     }
 
+    /// Returns the catalog that it was planned against, if it belongs to a session.
+    pub(crate) fn shared_catalog(&self) -> Option<&Arc<Snapshot>> {
+        self.base.as_ref().map(|(shared, _)| shared)
+    }
+
     /// Returns the jobs that take checkpoints, with their semantics.
     fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         let jobs = self.steps.iter().filter_map(|step| match step {

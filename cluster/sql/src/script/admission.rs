@@ -32,6 +32,13 @@ impl ScriptRun {
                 _ => None,
             })
             .collect();
+        if self.session.is_empty() && steps.iter().any(|step| matches!(step, Step::View(_))) {
+            return Err(invalid(
+                "a materialized view belongs to the catalog, and a script changes only its own \
+                 definitions: use `rainstorm sql`"
+                    .to_owned(),
+            ));
+        }
         if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
             return Err(invalid("nothing to submit: the script has no INSERT".to_owned()));
         }

@@ -50,6 +50,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         }
         Step::Batch { analyzed: true, .. } | Step::AnalyzeJob { .. } => strings(PLAN_COLUMN),
         Step::Batch { query, .. } => Arc::clone(query.plan.schema().inner()),
+        Step::Subscribe(it) => return announcement(&it.schema, None, false).map(Some),
         Step::Rows(rows) => rows.schema(),
         Step::ShowJobs => jobs::rows(&[])?.schema(),
         Step::ShowMembers => {
@@ -66,6 +67,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::User(_)
         | Step::Maintain(..)
         | Step::Copy(_)
+        | Step::View(_)
         | Step::Created(_) => return Ok(None),
     };
     announcement(&schema, None, true).map(Some)

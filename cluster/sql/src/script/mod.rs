@@ -2,9 +2,11 @@
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`describe`]: plans a statement without running it
+//! - [`step`]: runs one step
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
 //! - [`tables`], [`copy`]: the steps that the master runs on files
+//! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
 
@@ -19,12 +21,15 @@ mod location;
 mod plan;
 pub(crate) mod resume;
 mod start;
+mod step;
 pub(crate) mod stop;
+mod subscribe;
 mod tables;
+pub(crate) mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,10 +37,9 @@ use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, with_shown_zone};
-use rainstorm_engine::{Epoch, Error, JobId};
+use rainstorm_engine::{Epoch, JobId};
 use rainstorm_jobs::record::{Definitions, DesiredState, Submission};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, JobState, RestorePoint};
 use rainstorm_master::context::Context;
@@ -43,7 +47,6 @@ use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
-use rainstorm_planner::statement::SecretCommand;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
@@ -52,14 +55,13 @@ use tokio::sync::mpsc;
 use self::background::with_background;
 use self::location::Location;
 use self::stop::CancelledWithScript;
-use crate::batch::{BatchQueries, BatchStep};
-use crate::events::{Events, Stop, cancelled, rows_started, send, show};
+use self::views::{VIEW_VARIABLE, Views};
+use crate::batch::BatchQueries;
+use crate::events::{Events, Stop, cancelled, rows_started, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
-use crate::secrets;
-use crate::show::members::table_of_members;
-use crate::show::{analyze, jobs as show_jobs};
+use crate::show::analyze;
 use crate::statements::Statements;
 
 /// The capacity of the queue of result batches.
@@ -75,6 +77,7 @@ pub(crate) struct Scripts {
     pub(crate) statements: Arc<Statements>,
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
+    pub(crate) views: Views,
 }
 
 /// Identifies a script that was submitted to an earlier leader.
@@ -112,6 +115,10 @@ impl Scripts {
         events: &Events,
     ) -> Result<(), Stop> {
         tables::identify_run(&mut request);
+        if resumed.is_none() {
+            // Only a keeper submits the job of a view.
+            request.variables.remove(VIEW_VARIABLE);
+        }
         let planned = self.plan(&request, resumed.as_ref().map(|it| &*it.name), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
@@ -150,6 +157,8 @@ pub(crate) struct ScriptRun {
     submission: Option<String>,
     /// Whether it was submitted to an earlier leader.
     pub(crate) is_resumed: bool,
+    /// Whether it is the job of a materialized view.
+    is_view: bool,
     pub(crate) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(crate) fresh: bool,
@@ -217,6 +226,7 @@ impl ScriptRun {
             detached: request.detached,
             submission: None,
             is_resumed: false,
+            is_view: request.variables.contains_key(VIEW_VARIABLE),
             restore,
             fresh: request.fresh,
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
@@ -329,95 +339,6 @@ impl ScriptRun {
             had_finished: restored.is_some_and(|checkpoint| checkpoint.last),
             kept_epoch: kept.map_or(0, |checkpoint| checkpoint.epoch),
             ..JobStarted::default()
-        }
-    }
-
-    /// Returns whether a step only returns rows, which a detached script discards.
-    fn is_skipped(&self, step: &Step) -> bool {
-        self.detached
-            && match step {
-                Step::Done { .. }
-                | Step::Warning { .. }
-                | Step::AlterJob { .. }
-                | Step::Copy(_)
-                | Step::Created(_) => false,
-                // The earlier leader has stopped it, and its name may be in use again.
-                Step::StopJob { .. } => self.is_resumed,
-                Step::Maintain(_, it) => matches!(it, Maintenance::ShowPartitions(_)),
-                // The earlier leader has applied it, and the secret may have changed since.
-                Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
-                Step::Rows(_)
-                | Step::AnalyzeJob { .. }
-                | Step::ShowJobs
-                | Step::ShowMembers
-                | Step::User(_)
-                | Step::Batch { .. } => true,
-                Step::Job(plan) => !is_durable(plan),
-            }
-    }
-
-    async fn step(
-        &self,
-        number: usize,
-        step: Step,
-        timeout: Option<Duration>,
-        zone: Zone,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        match step {
-            Step::Done { message } => send(events, Event::Message(message)).await,
-            Step::Warning { message } => send(events, Event::Warning(message)).await,
-            Step::Rows(rows) => show(events, rows.schema(), vec![rows]).await,
-            Step::Maintain(table, operation) => {
-                self.maintain(number, &table, operation, timeout, events).boxed().await
-            }
-            Step::Copy(_) => Err(Error::Internal("COPY has no query".to_owned()).into()),
-            Step::Created(created) => {
-                self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
-                send(events, Event::Message(created.message)).await
-            }
-            Step::ShowJobs => {
-                let rows = show_jobs::rows(&self.scripts.jobs.list())?;
-                show(events, rows.schema(), vec![rows]).await
-            }
-            Step::AlterJob { name, parallelism } => {
-                let message = self.scripts.rescaler.rescale(&name, parallelism).await?;
-                send(events, Event::Message(message)).await
-            }
-            Step::StopJob { name } => {
-                self.scripts.stop_job(&name).await.map_err(Error::from)?;
-                send(events, Event::Message(format!("job {name} stopped"))).await
-            }
-            Step::Secret(command) => {
-                secrets::execute(&self.scripts.node.connectors.storage, command, events).await
-            }
-            Step::User(it) => {
-                self.scripts.planner.users.execute(it, self.user.as_ref(), events).await
-            }
-            Step::ShowMembers => {
-                let rows = table_of_members(&self.scripts.admin.members())
-                    .map_err(|error| Error::compute("list members", error))?;
-                show(events, rows.schema(), vec![rows]).await
-            }
-            Step::AnalyzeJob { name } => {
-                let unknown = || Error::Invalid(format!("there is no job {name}"));
-                let job = self.scripts.jobs.find_by_name(&name).ok_or_else(unknown)?;
-                analyze::job(&job, events).await
-            }
-            Step::Batch { query, memory_budget_bytes, analyzed } => {
-                let name = self.named.then_some(self.name.as_str());
-                let query = &*query;
-                let step = BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone };
-                self.scripts.batch.run(step, events).await
-            }
-            Step::Job(plan) => {
-                let statements = &self.scripts.statements;
-                let _permit =
-                    (!is_durable(&plan)).then(|| statements.queries.admit()).transpose()?;
-                statements
-                    .with_timeout(timeout, Box::pin(self.job(number, *plan, zone, events)))
-                    .await
-            }
         }
     }
 

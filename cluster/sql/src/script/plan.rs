@@ -1,5 +1,6 @@
 //! Plans a script under supervision, and commits its definitions.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use rainstorm_engine::semantics::SemanticsVersion;
@@ -17,7 +18,7 @@ impl Scripts {
     /// Plans a script and keeps what it defines. A client's script counts towards the limit and can
     /// be cancelled while it is planned; a script that is `resumed` from an earlier master cannot.
     pub(super) async fn plan(
-        &self,
+        self: &Arc<Self>,
         request: &ExecuteRequest,
         resumed: Option<&str>,
         events: &Events,
@@ -41,6 +42,8 @@ impl Scripts {
                 if resumed.is_none() {
                     log_ddl(&planned);
                 }
+                // An embedded cluster resumes no jobs by itself, but its sessions need current views.
+                planned.shared_catalog().inspect(|snapshot| self.keep_views(snapshot));
                 return Ok(planned);
             }
         }

@@ -35,7 +35,14 @@ pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
 /// Starts a script. If it cannot be read, planned or admitted, it is suspended and tried again.
 async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
     let (mut pause, mut last_error) = (PAUSE, String::new());
-    while let Err(error) = resume(scripts, name).await {
+    let start = || async {
+        if scripts.adopt_view_job(name).await.unwrap_or(false) {
+            Ok(())
+        } else {
+            resume(scripts, name).await
+        }
+    };
+    while let Err(error) = start().await {
         let error = error.to_string();
         if error != last_error {
             tracing::error!(job_id = name, error, "a submitted script is suspended");
@@ -50,7 +57,8 @@ async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
     }
 }
 
-async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
+/// Starts the active submission of a name from its latest checkpoints.
+pub(super) async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     let clock = &scripts.node.clock;
     let deadline = clock.instant() + FILES_TIMEOUT;
     let found = loop {

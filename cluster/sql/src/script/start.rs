@@ -79,6 +79,7 @@ impl ScriptRun {
             durable,
             adoptable: durable && self.submission.is_some(),
             restore: self.restore_points.get(&number).copied().filter(|_| !is_fresh),
+            is_view: self.is_view,
             from: self.from.clone().filter(|_| durable),
             // No client waits for a detached job, so it waits for workers indefinitely.
             scheduling_timeout: if self.detached {

@@ -13,7 +13,7 @@ use super::Scripts;
 pub(crate) enum NotStopped {
     /// There is no such job.
     Unknown(String),
-    /// The job has ended already.
+    /// The job has ended already, or only its view may stop it.
     Ended(String),
     /// The record of a suspended job cannot be written.
     Failed(Error),
@@ -31,6 +31,11 @@ impl From<NotStopped> for Error {
 impl Scripts {
     /// Cancels the running or suspended jobs with a name or id, and waits until they have stopped.
     pub(crate) async fn stop_job(&self, name: &str) -> Result<(), NotStopped> {
+        if self.views.has_job(name) {
+            return Err(NotStopped::Ended(format!(
+                "job {name} belongs to a materialized view: use ALTER MATERIALIZED VIEW … SUSPEND"
+            )));
+        }
         if self.cancel_suspended(name).await.map_err(NotStopped::Failed)? {
             return Ok(());
         }

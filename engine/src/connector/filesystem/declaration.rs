@@ -7,7 +7,7 @@ use datafusion::logical_expr::Expr;
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
-use super::options::{SAMPLE_SIZE, STRICT};
+use super::options::{ALLOW_EMPTY, SAMPLE_SIZE, STRICT};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
@@ -74,6 +74,12 @@ const SPECS: &[OptionSpec] = &[
         "How often to look for new files, which makes the table unbounded. It is 1 s if the files \
          are followed.",
     ),
+    OptionSpec::new(
+        ALLOW_EMPTY,
+        Boolean,
+        "Whether a path without files is an empty table. Otherwise reading it is an error.",
+    )
+    .or("false"),
     OptionSpec::new(
         "source.follow",
         Boolean,
@@ -207,6 +213,7 @@ impl Connector for Filesystem {
 
     fn affects_rows(&self, key: &str, _options: &Values) -> bool {
         !["csv.write-header", "auto-compaction", "retention", "added-columns"].contains(&key)
+            && key != ALLOW_EMPTY
             && !["compaction.", "inference.", "s3."].iter().any(|prefix| key.starts_with(prefix))
     }
 

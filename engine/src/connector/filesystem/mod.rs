@@ -9,12 +9,14 @@
 //! - `partition` maps rows to `column=value` directories.
 //! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
 //!   which files have expired, and `horizons` which commits a restore may still undo.
+//! - [`feed`] follows the commits of a table without a job.
 //! - [`infer`] derives the columns of a table from its files.
 
 mod commit;
 mod compaction;
 mod declaration;
 pub mod export;
+pub mod feed;
 mod file_format;
 mod horizons;
 pub mod infer;
@@ -37,7 +39,10 @@ mod watch;
 pub use crate::compat::filesystem_comes_once as comes_once;
 pub use commit::overwrite::{OverwriteClause, TargetRead};
 pub(super) use declaration::Filesystem;
-pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, is_read_once};
+pub use options::{
+    ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL, OPTIONS, ORDER_COLUMNS,
+    is_read_once,
+};
 pub use overlap::overlap;
 pub use partition::commit::{PREFIXES, awaits_watermark};
 pub use partition::partitioner::partition_folder;

@@ -12,7 +12,7 @@ use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
 use super::table_root::{FILE, parts};
 use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
-use crate::connector::{ConnectorContext, ErrorPolicy};
+use crate::connector::{ConnectorContext, ErrorPolicy, LAST_REMOVAL};
 use crate::format::message::CodecSpec;
 use crate::format::{
     Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
@@ -31,6 +31,11 @@ pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
 /// the position in the file (BIGINT). Files are ranked by commit. Without a commit log they are
 /// ranked by name, or by modification time and then name if the table is monitored.
 pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
+
+/// The option that makes a path without files an empty table.
+pub const ALLOW_EMPTY: &str = "source.allow-empty";
+/// The option that makes a table unbounded, and sets how often new files are looked for.
+pub const MONITOR_INTERVAL: &str = "source.monitor-interval";
 
 /// The options of release 0.1.0. [`accepted_options`](crate::connector::accepted_options) returns
 /// all of them.
@@ -127,6 +132,10 @@ pub(super) struct Options {
     /// `source.follow`: whether data that is appended to files is read too. The polling interval
     /// then defaults to one second.
     pub(super) follow: bool,
+    /// [`ALLOW_EMPTY`].
+    pub(super) allows_empty: bool,
+    /// [`LAST_REMOVAL`].
+    pub(super) last_removal: Option<u64>,
     /// `sink.rolling-policy.file-size`: the size at which a new file is started, 128 MB by default.
     /// Smaller files are more numerous, but more tasks can read them at once.
     pub(super) file_bytes: u64,
@@ -246,6 +255,8 @@ impl Options {
             of_format: all.under(&prefix),
             monitor: monitor.or(follow.then_some(FOLLOW_INTERVAL)),
             follow,
+            allows_empty: boolean(options, ALLOW_EMPTY)?.unwrap_or(false),
+            last_removal: get(LAST_REMOVAL).and_then(|number| number.parse().ok()),
             file_bytes: file_bytes(options)?,
             rollover: rolling::rollover(options)?,
             commit: PartitionCommit::parse(options)?,

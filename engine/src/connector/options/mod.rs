@@ -42,9 +42,17 @@ pub(super) fn parse_millis(text: &str) -> Option<Duration> {
 /// columns. See [`ORDER_COLUMNS`](super::filesystem::ORDER_COLUMNS).
 pub const POSITIONS: &str = "order columns";
 
+/// The option with which a materialized view follows a table. Its value is the table's
+/// [last removal](super::filesystem::feed::History::last_removal). The source fails after another.
+pub const LAST_REMOVAL: &str = "last removal";
+
+/// The option that allows NULL in the primary key of a materialized view's table.
+pub const NULLABLE_KEY: &str = "nullable key";
+
 /// Returns whether the planner adds an option to a table's definition.
 pub(super) fn is_set_by_planner(key: &str) -> bool {
     [DIALECT, POSITIONS, PRIMARY_KEY, crate::graph::EMITS_CHANGES].contains(&key)
+        || [LAST_REMOVAL, NULLABLE_KEY].contains(&key)
 }
 
 /// Returns whether an option is for the planner or the task, so that a connector may ignore it.

@@ -36,6 +36,7 @@ impl OperatorSpec {
             Self::OverAggregate(_) | Self::RunningAggregate(_) => ("the OVER window", "definition"),
             Self::TopN(_) => ("the Top-N", "PARTITION BY, ORDER BY or limit"),
             Self::ChangelogNormalize(_) => ("the rows of a changelog", "key"),
+            Self::TimeFilter(_) => ("the comparison with the current time", "predicate"),
             Self::Limit(_) => ("the LIMIT", "row count"),
             Self::Sort(_) => ("the ORDER BY", "sort order or LIMIT"),
             _ => ("the updated rows", "key or non-deterministic functions"),

@@ -141,7 +141,7 @@ fn of_stateful(root: usize, operator: &OperatorNode, ports: &[Vec<Lineage>]) -> 
 /// Returns whether a stateful operator emits retractions.
 fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
     match spec {
-        OperatorSpec::GroupAggregate(spec) => spec.emit == Emit::Changes,
+        OperatorSpec::GroupAggregate(spec) => matches!(spec.emit, Emit::Changes | Emit::Always),
         OperatorSpec::TopN(spec) => spec.emit == Emit::Changes,
         OperatorSpec::OverAggregate(spec) => spec.emit == Emit::Changes,
         OperatorSpec::Materialize(spec) => spec.input == ChangelogMode::Retract,
@@ -151,6 +151,9 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
                 || !matches!(spec.join_type, Inner | LeftSemi | RightSemi)
         }
         OperatorSpec::ChangelogNormalize(_) => true,
+        OperatorSpec::TimeFilter(spec) => {
+            spec.expires || ports.iter().flatten().any(|it| it.retracts)
+        }
         OperatorSpec::LookupJoin(_) => ports.iter().take(1).flatten().any(|it| it.retracts),
         _ => false,
     }

@@ -19,6 +19,7 @@ use arrow::datatypes::SchemaRef;
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
 pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
 pub use self::changelog::normalize::ChangelogNormalizeSpec;
+pub use self::changelog::time_filter::TimeFilterSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, Horizon};
 pub use self::join::interval_join::IntervalJoinSpec;
 pub(crate) use self::join::lookup_join::LOOKUP_TABLE;
@@ -158,4 +159,6 @@ operators! {
     ChangelogNormalize(ChangelogNormalizeSpec),
     /// Turns a changelog into upserts, by dropping the old row of each update.
     DropUpdateBefore(DropUpdateBeforeSpec),
+    /// Retracts or inserts rows when the current time passes them.
+    TimeFilter(TimeFilterSpec),
 }

@@ -248,6 +248,7 @@ fn emission(input: ChangelogMode, emit: Emit) -> String {
         Emit::Changes => "changes",
         Emit::Final => "final",
         Emit::First => "first",
+        Emit::Always => "always",
     };
     format!("{} {emit}", mode(input))
 }

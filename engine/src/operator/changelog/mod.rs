@@ -1,4 +1,5 @@
-//! Operators that convert between changelogs and upserts, behind sources and before sinks.
+//! Operators that convert between changelogs and upserts, or turn the passing of time into changes.
 
 pub(super) mod drop_update_before;
 pub(super) mod normalize;
+pub(super) mod time_filter;

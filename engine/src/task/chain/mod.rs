@@ -40,6 +40,8 @@ pub(crate) enum Step {
     Timers,
     /// Buffered changes must be emitted.
     Flush,
+    /// Like `Flush`, directly before a snapshot.
+    Barrier,
     /// A port of the first operator has ended.
     PortEnded(usize),
     /// All ports have ended, which ends the input of the later operators.
@@ -220,7 +222,9 @@ impl Chain {
             return Ok(match step {
                 Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
                 Step::Watermark(risen) => Some(Emitted::Watermark(risen)),
-                Step::Timers | Step::Flush | Step::PortEnded(_) | Step::Ended => None,
+                Step::Timers | Step::Flush | Step::Barrier | Step::PortEnded(_) | Step::Ended => {
+                    None
+                }
             });
         };
         if let Some(next) = function::with_current_time(self.now, || link.deliver(step, self.now))?
@@ -303,6 +307,9 @@ impl Link {
             }
             Step::Timers => Ok(Some(Step::Timers)),
             Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
+            Step::Barrier => {
+                meter.time(|| operator.flush_for_barrier(output)).map(|()| Some(Step::Barrier))
+            }
             Step::PortEnded(port) => meter.time(|| operator.end(port, output)).map(|()| None),
             Step::Ended => meter.time(|| operator.end(0, output)).map(|()| Some(Step::Ended)),
         }

@@ -393,7 +393,7 @@ impl Running {
         let now = self.now();
         self.last_epoch = epoch;
         self.dirty_since = None;
-        self.step(Step::Flush, now).await?;
+        self.step(Step::Barrier, now).await?;
         let flushed = self.clock.instant();
         let mut snapshot = self.snapshot(epoch)?;
         let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;

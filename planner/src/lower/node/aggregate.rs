@@ -13,7 +13,8 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use rainstorm_engine::function::{CHANGE_WEIGHT, aggregate_name};
 use rainstorm_engine::graph::{
-    AggregateCall, ChangelogMode, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec, WindowSpec,
+    AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec,
+    WindowSpec,
 };
 use rainstorm_engine::time::{Zone, is_instant};
 use rainstorm_engine::wording::with_sql_types;
@@ -241,7 +242,10 @@ impl Lowering<'_> {
         let Prepared { input, keys, mut calls, .. } = prepared;
         let weights = take_weights(&mut calls);
         let columns = keys.len() + calls.len();
-        let emit = emission(keys.len(), calls.len(), &below.properties, self.results);
+        let emit = match emission(keys.len(), calls.len(), &below.properties, self.results) {
+            Emit::Changes if keys.is_empty() && self.emits_empty_aggregates => Emit::Always,
+            emit => emit,
+        };
         let ttl = StateTtl::of(below.plan).or(self.longer_ttl);
         if !node.properties.bounded && ttl.or(self.settings.state_ttl).is_none() && !keys.is_empty()
         {

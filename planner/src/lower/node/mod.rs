@@ -13,6 +13,7 @@ pub(super) mod session;
 pub(super) mod sink;
 pub(super) mod sort;
 pub(super) mod subquery;
+mod time_filter;
 pub(super) mod top_n;
 pub(super) mod unnest;
 pub(super) mod upsert;

@@ -8,14 +8,12 @@ use crate::error::{SqlError, SqlErrorCode, unsupported};
 
 const ONE_DATABASE: &str = "all definitions are in default_catalog.default_database";
 const SQL_FUNCTIONS: &str = "functions are built in, or written in SQL with CREATE FUNCTION";
-const THEN_INSERT: &str = "create the table, then INSERT INTO it";
 const ON_OBJECTS: &[&str] = &["CREATE", "DROP", "ALTER", "DESCRIBE", "SHOW CREATE"];
 
 /// Statements, as verbs, the objects that follow each verb, and a hint. Longer verbs come first.
 const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (ON_OBJECTS, &["CATALOG", "DATABASE", "SCHEMA"], ONE_DATABASE),
     (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE", "INDEX"], ""),
-    (ON_OBJECTS, &["MATERIALIZED TABLE", "MATERIALIZED VIEW"], THEN_INSERT),
     (&["ALTER"], &["VIEW", "FUNCTION"], "use CREATE OR REPLACE"),
     (&["REPLACE"], &["TABLE"], "use CREATE OR REPLACE TABLE"),
     (&["ANALYZE"], &["TABLE"], "the planner uses no statistics"),
@@ -24,9 +22,8 @@ const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (&["USE", "SHOW FULL", "SHOW"], &["MODULES"], SQL_FUNCTIONS),
     (&["ADD", "REMOVE"], &["JAR"], SQL_FUNCTIONS),
     (&["SHOW"], &["JARS", "PROCEDURES"], SQL_FUNCTIONS),
-    (&["SHOW"], &["MODELS", "CONNECTIONS", "MATERIALIZED TABLES"], ""),
+    (&["SHOW"], &["MODELS", "CONNECTIONS"], ""),
     (&["COMPILE AND EXECUTE", "COMPILE", "EXECUTE"], &["PLAN"], "submit the SQL itself"),
-    (&["STOP"], &["JOB"], "use rainstorm savepoint and rainstorm cancel"),
     (&["DESCRIBE"], &["JOB"], "use SHOW JOBS or EXPLAIN ANALYZE JOB"),
     (&["DESCRIBE"], &["FUNCTION"], "use SHOW FUNCTIONS"),
     (&["DESCRIBE"], &["SELECT"], "create a view and describe it"),

@@ -191,10 +191,10 @@ fn columns_are_checked_when_a_table_is_made() {
 }
 
 #[test]
-fn a_table_without_a_connector_is_refused() {
+fn a_path_without_a_connector_is_refused() {
     check_errors(
         &mut Session::default(),
-        "CREATE TABLE t (a INT)",
+        "CREATE TABLE t (a INT) WITH ('path' = '/t')",
         &[
             "invalid_option 1:14: table 't' has no connector (add WITH ('connector' = '…'), such as filesystem, datagen or print)",
         ],
@@ -322,6 +322,8 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
         Step::StopJob { .. } => "stop job".to_owned(),
+        Step::View(step) => format!("{:?} {}", step.action, step.name),
+        Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
     };
     assert_eq!(steps.iter().map(describe).collect::<Vec<_>>(), expected);
 }

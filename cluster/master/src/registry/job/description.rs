@@ -8,7 +8,8 @@ use crate::registry::late_rows;
 use crate::registry::sources::set_lags;
 
 impl Job {
-    pub(crate) fn describe(&self) -> client::Job {
+    /// Returns its status, without its tasks.
+    pub fn describe(&self) -> client::Job {
         let (progress, parallelism) = (self.progress(), self.parallelism() as u32);
         let (state, failure) = self.state.borrow().clone();
         let status = self.status();

@@ -1,6 +1,7 @@
 //! The status of one job: its state, progress, checkpoints and restarts.
 
 mod description;
+mod freshness;
 mod input_warnings;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,6 +18,7 @@ use rainstorm_proto::monitor::{SourceCounts, TaskMeasures};
 use rainstorm_proto::{client, worker as wire};
 use tokio::sync::{mpsc, watch};
 
+pub use self::freshness::Freshness;
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use super::source_counts::SourceLedger;
@@ -67,6 +69,7 @@ struct JobStatus {
     tasks: BTreeMap<(u32, u32), TaskMeasures>,
     ended_ms: TimestampMs,
     epoch: u64,
+    freshness: Freshness,
     slots: BTreeMap<WorkerId, usize>,
     /// The row counts of earlier attempts.
     counts: Counts,

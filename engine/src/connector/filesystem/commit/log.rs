@@ -135,6 +135,11 @@ impl LogEnd {
         self.sinks.get(&(job.to_owned(), sink.to_owned()))?.epochs.values().max().copied()
     }
 
+    /// Returns the highest checkpoint that any job has committed, or 0.
+    pub(crate) fn highest_epoch(&self) -> u64 {
+        self.sinks.values().flat_map(|sink| sink.epochs.values()).max().copied().unwrap_or(0)
+    }
+
     /// Returns whether a rollback by this author may undo a commit that is in the log.
     pub(crate) fn has_undone_by(&self, author: &Author) -> bool {
         let is_later = |(_, last): (&u64, &u64)| *last > author.epoch;
@@ -145,6 +150,13 @@ impl LogEnd {
     fn stamped(&self, mut commit: Commit) -> Commit {
         if let Some((own, last)) = commit.log.writer.as_mut().zip(self.state.writer.as_ref()) {
             own.follow(last, self.next);
+        }
+        let undoes = |author| commit.change == Change::RollBack && self.has_undone_by(author);
+        if commit.change.replaces()
+            || commit.change == Change::Remove
+            || commit.author.as_ref().is_some_and(undoes)
+        {
+            commit.log.last_removal = Some(self.next);
         }
         commit.log.merge(&self.state);
         commit

@@ -156,6 +156,9 @@ pub(crate) struct LogState {
     /// The last commit that has lost rows to a [`Change::Remove`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) removed_until: Option<u64>,
+    /// The last commit that took rows out of the table: an overwrite, a removal or a rollback.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_removal: Option<u64>,
     /// The last commit with a deletion that was dropped when upserts were folded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) dropped_until: Option<u64>,
@@ -170,6 +173,7 @@ impl LogState {
         self.id = other.id.clone().or(self.id.take());
         self.is_maintained |= other.is_maintained;
         self.removed_until = self.removed_until.max(other.removed_until);
+        self.last_removal = self.last_removal.max(other.last_removal);
         self.dropped_until = self.dropped_until.max(other.dropped_until);
         let order = |state: &Self| state.writer.as_ref().map(|it| (it.since, it.columns.len()));
         if order(other) > order(self) {

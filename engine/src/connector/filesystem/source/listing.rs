@@ -12,13 +12,17 @@ use crate::connector::filesystem::watch::monitor::Unread;
 use crate::{Error, Result};
 
 /// Returns the splits by name. Their ranks follow the commits, or the names if there is no log.
-pub(super) async fn splits(root: &TableRoot, has_upserts: bool) -> Result<Vec<Split>> {
+pub(super) async fn splits(
+    root: &TableRoot,
+    has_upserts: bool,
+    allows_empty: bool,
+) -> Result<Vec<Split>> {
     let mut log = CommitLog::default();
     let mut files = root.files_so_far(&mut log).await?;
     let mut splits = Vec::new();
     if log.is_empty() {
         splits = take_selected(root, &mut files).await?;
-        if files.is_empty() && splits.is_empty() {
+        if files.is_empty() && splits.is_empty() && !allows_empty {
             return Err(root.nothing());
         }
         if has_upserts && files.len() + splits.len() > 1 {

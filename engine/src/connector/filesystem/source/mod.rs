@@ -209,7 +209,8 @@ impl Source for FilesystemSource {
             let position = Position::default().print();
             return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
-        listing::splits(&self.root()?, self.order_columns.is_some()).await
+        listing::splits(&self.root()?, self.order_columns.is_some(), self.options.allows_empty)
+            .await
     }
 
     async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
@@ -293,7 +294,8 @@ impl Divisible for FilesystemSource {
         } else if self.options.follow && !monitor::tracks_commits(splits) {
             Arc::new(LogFollower::new(root, poller, self.options.clone(), splits)?)
         } else {
-            Arc::new(DirectoryMonitor::new(root, poller, splits)?)
+            let monitor = DirectoryMonitor::new(root, poller, splits)?;
+            Arc::new(monitor.until_removal(self.options.last_removal))
         }))
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn of_origin(origin: Origin, is_selected: bool) -> i64 {
 }
 
 /// Returns the commit that gives a rank its place, and whether the rank is of a selection.
-pub(super) fn place_of(rank: i64) -> (u64, bool) {
+pub(crate) fn place_of(rank: i64) -> (u64, bool) {
     let rank = rank as u64;
     ((rank & !AFTER_LISTED) >> (INDEX_BITS + 1), rank & AFTER_LISTED != 0)
 }

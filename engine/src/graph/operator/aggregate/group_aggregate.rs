@@ -51,6 +51,7 @@ impl Spec for GroupAggregateSpec {
             Emit::Changes => "",
             Emit::Final => "; at the end",
             Emit::First => "; new keys",
+            Emit::Always => "; also without input",
         };
         let groups = explain_groups(&self.keys, &self.aggregates, &inputs[0]);
         format!("{groups}{}{when}", self.input.explain())

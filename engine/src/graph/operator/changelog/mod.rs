@@ -1,4 +1,5 @@
-//! The specs of the operators that convert between changelogs and upserts.
+//! The specs of the operators that convert between changelogs and upserts, or change rows by time.
 
 pub(super) mod drop_update_before;
 pub(super) mod normalize;
+pub(super) mod time_filter;

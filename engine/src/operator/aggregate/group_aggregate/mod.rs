@@ -439,6 +439,14 @@ impl Operator for GroupAggregate {
         Ok(())
     }
 
+    fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
+        if self.emit == Emit::Always && self.owns_keyless && !self.groups.emitted[0] {
+            self.table.mark(&[0]);
+            self.groups.touch(&[0]);
+        }
+        self.flush(out)
+    }
+
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         if self.keys.is_empty() && !self.owns_keyless {
             return Ok(());

@@ -217,7 +217,9 @@ impl OverAggregate {
         let rows = RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?;
         let batch = match self.spec.emit {
             Emit::Final => Batch::insert(rows),
-            Emit::Changes | Emit::First => Batch::changes(rows, Int8Array::from(weights))?,
+            Emit::Changes | Emit::First | Emit::Always => {
+                Batch::changes(rows, Int8Array::from(weights))?
+            }
         };
         for first in (0..batch.num_rows()).step_by(TARGET_BATCH_ROWS) {
             out.push(batch.slice(first, TARGET_BATCH_ROWS.min(batch.num_rows() - first)))?;

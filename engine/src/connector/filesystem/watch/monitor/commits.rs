@@ -40,7 +40,7 @@ pub(crate) struct Unread<'a> {
 type Found = Vec<(Origin, Split)>;
 
 impl<'a> Unread<'a> {
-    pub(super) fn new(root: &'a TableRoot, known: &'a KnownFiles) -> Self {
+    pub(crate) fn new(root: &'a TableRoot, known: &'a KnownFiles) -> Self {
         Self { root, known: Cow::Borrowed(known), selection: None, listed: HashMap::new() }
     }
 
@@ -224,6 +224,15 @@ pub(crate) fn missed_deletions(root: &TableRoot) -> Error {
     ))
 }
 
+/// Fails if rows have been taken out of a table since the `known` removal.
+pub(super) fn check_removal(root: &TableRoot, log: &CommitLog, known: Option<u64>) -> Result<()> {
+    if known.is_none_or(|known| known == log.end().state().last_removal.unwrap_or(0)) {
+        return Ok(());
+    }
+    let url = root.url();
+    Err(Error::Invalid(format!("cannot follow the table at '{url}': rows were removed from it")))
+}
+
 fn hash(path: &Path) -> u64 {
     hash_bytes(path.as_ref().as_bytes())
 }
@@ -248,4 +257,10 @@ pub(crate) fn has_missed_removal(shards: Vec<(Shard, String)>, log: &CommitLog) 
     let cursors = shards.into_iter().filter_map(|(_, position)| cursor_of(&position));
     let lost_until = state.removed_until.max(state.dropped_until);
     cursors.map(|cursor| cursor.next_in(&end)).any(|next| next > 0 && Some(next) <= lost_until)
+}
+
+/// Returns the first commit that each shard has not discovered, or `None` if it has seen no log.
+pub(crate) fn next_commits(splits: &[SplitState]) -> impl Iterator<Item = Option<u64>> {
+    let shards = splits.iter().filter(|state| Shard::of_split(&state.split).is_some());
+    shards.map(|state| cursor_of(&state.split.position).map(|cursor| cursor.next))
 }

@@ -113,7 +113,7 @@ impl KnownFiles {
     }
 
     /// Returns the state of a reader that has read nothing, and that has all files to itself.
-    pub(super) fn unsharded() -> Self {
+    pub(crate) fn unsharded() -> Self {
         Self { shards: vec![(Shard { number: 0, of: 1 }, None)], ..Self::default() }
     }
 

@@ -12,8 +12,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 
-pub(crate) use self::commits::{Unread, has_missed_removal, missed_deletions, tracks_commits};
-use self::known_files::{Cursor, KnownFiles};
+use self::commits::check_removal;
+pub(crate) use self::commits::{
+    Unread, has_missed_removal, missed_deletions, next_commits, tracks_commits,
+};
+use self::known_files::Cursor;
+pub(crate) use self::known_files::KnownFiles;
 use crate::connector::filesystem::commit::log::{CommitLog, Since};
 use crate::connector::filesystem::commit::names::is_rewritten;
 use crate::connector::filesystem::selection::Selection;
@@ -148,6 +152,8 @@ impl Poller {
 pub(crate) struct DirectoryMonitor {
     root: TableRoot,
     poller: Poller,
+    /// The last removal of rows that the job knows of, if it must not read past another.
+    last_removal: Option<u64>,
     state: Mutex<State>,
 }
 
@@ -186,7 +192,12 @@ impl DirectoryMonitor {
             has_looked: false,
             reached: None,
         };
-        Ok(Self { root, poller, state: Mutex::new(state) })
+        Ok(Self { root, poller, last_removal: None, state: Mutex::new(state) })
+    }
+
+    /// Makes it fail if the table's last removal of rows is not `known`.
+    pub(crate) fn until_removal(self, known: Option<u64>) -> Self {
+        Self { last_removal: known, ..self }
     }
 
     /// Returns the splits that a new job begins with; see [`unknown`].
@@ -265,6 +276,7 @@ impl DirectoryMonitor {
     async fn committed(&self, log: &mut CommitLog) -> Result<Vec<Split>> {
         let known = self.lock().known.clone();
         let (splits, reached) = Unread::new(&self.root, &known).find(log).await?;
+        check_removal(&self.root, log, self.last_removal)?;
         let state = &mut *self.lock();
         state.reached = Some(reached);
         state.seen.clear();

@@ -1,0 +1,42 @@
+//! How current the tables are that a job writes.
+
+use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::Epoch;
+
+use super::Job;
+
+/// What the tables of a job contain.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Freshness {
+    /// The last checkpoint that this run has published, or 0.
+    pub checkpoint: u64,
+    /// The time until which they have the results of all rows that the job has read.
+    pub as_of_ms: Option<TimestampMs>,
+}
+
+impl Job {
+    /// Returns how current its tables are.
+    pub fn freshness(&self) -> Freshness {
+        self.status().freshness
+    }
+
+    /// Records that the sinks have published a checkpoint.
+    pub(crate) fn checkpoint_published(&self, epoch: Epoch) {
+        let status = &mut *self.status();
+        let published = status.checkpoints.iter().rfind(|it| it.epoch == epoch.0);
+        let as_of_ms = published.map(|it| it.triggered_ms).or(status.freshness.as_of_ms);
+        status.freshness = Freshness { checkpoint: epoch.0, as_of_ms };
+    }
+
+    /// Records that a checkpoint was not stored, because it equals the last published one.
+    pub(crate) fn checkpoint_unchanged(&self, epoch: Epoch) {
+        let status = &mut *self.status();
+        // Its counts are those of the last one, and would otherwise be kept until the next commit.
+        status.source_counts.commit(epoch.0);
+        if let Some(unchanged) = status.checkpoints.pop_back_if(|it| it.epoch == epoch.0) {
+            status.freshness =
+                Freshness { checkpoint: status.epoch, as_of_ms: Some(unchanged.triggered_ms) };
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Dispatches one step of a script to the component that runs it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use rainstorm_engine::Error;
+use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_engine::time::Zone;
+use rainstorm_planner::script::Step;
+use rainstorm_planner::statement::SecretCommand;
+use rainstorm_proto::client::execute_event::Event;
+
+use super::ScriptRun;
+use crate::batch::BatchStep;
+use crate::events::{Events, Stop, send, show};
+use crate::planning::is_durable;
+use crate::secrets;
+use crate::show::members::table_of_members;
+use crate::show::{analyze, jobs as show_jobs};
+
+impl ScriptRun {
+    /// Returns whether a step only returns rows, which a detached script discards.
+    pub(super) fn is_skipped(&self, step: &Step) -> bool {
+        self.detached
+            && match step {
+                Step::Done { .. }
+                | Step::Warning { .. }
+                | Step::AlterJob { .. }
+                | Step::Copy(_)
+                | Step::View(_)
+                | Step::Created(_) => false,
+                // The earlier leader has stopped it, and its name may be in use again.
+                Step::StopJob { .. } => self.is_resumed,
+                Step::Maintain(_, it) => matches!(it, Maintenance::ShowPartitions(_)),
+                // The earlier leader has applied it, and the secret may have changed since.
+                Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
+                Step::Rows(_)
+                | Step::AnalyzeJob { .. }
+                | Step::ShowJobs
+                | Step::Subscribe(_)
+                | Step::ShowMembers
+                | Step::User(_)
+                | Step::Batch { .. } => true,
+                Step::Job(plan) => !is_durable(plan),
+            }
+    }
+
+    pub(super) async fn step(
+        &self,
+        number: usize,
+        step: Step,
+        timeout: Option<Duration>,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        match step {
+            Step::Done { message } => send(events, Event::Message(message)).await,
+            Step::Warning { message } => send(events, Event::Warning(message)).await,
+            Step::Rows(rows) => show(events, rows.schema(), vec![rows]).await,
+            Step::Maintain(table, operation) => {
+                self.maintain(number, &table, operation, timeout, events).boxed().await
+            }
+            Step::Copy(_) => Err(Error::Internal("COPY has no query".to_owned()).into()),
+            Step::Created(created) => {
+                self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
+                send(events, Event::Message(created.message)).await
+            }
+            Step::View(step) => self.view_step(&step, timeout, events).boxed().await,
+            Step::Subscribe(it) => self.subscribe(*it, timeout, zone, events).boxed().await,
+            Step::ShowJobs => {
+                let rows = show_jobs::rows(&self.scripts.jobs.list())?;
+                show(events, rows.schema(), vec![rows]).await
+            }
+            Step::AlterJob { name, parallelism } => {
+                let message = self.scripts.rescaler.rescale(&name, parallelism).await?;
+                send(events, Event::Message(message)).await
+            }
+            Step::StopJob { name } => {
+                self.scripts.stop_job(&name).await.map_err(Error::from)?;
+                send(events, Event::Message(format!("job {name} stopped"))).await
+            }
+            Step::Secret(command) => {
+                secrets::execute(&self.scripts.node.connectors.storage, command, events).await
+            }
+            Step::User(it) => {
+                self.scripts.planner.users.execute(it, self.user.as_ref(), events).await
+            }
+            Step::ShowMembers => {
+                let rows = table_of_members(&self.scripts.admin.members())
+                    .map_err(|error| Error::compute("list members", error))?;
+                show(events, rows.schema(), vec![rows]).await
+            }
+            Step::AnalyzeJob { name } => {
+                let unknown = || Error::Invalid(format!("there is no job {name}"));
+                let job = self.scripts.jobs.find_by_name(&name).ok_or_else(unknown)?;
+                analyze::job(&job, events).await
+            }
+            Step::Batch { query, memory_budget_bytes, analyzed } => {
+                let name = self.named.then_some(self.name.as_str());
+                let query = &*query;
+                let step = BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone };
+                self.scripts.batch.run(step, events).await
+            }
+            Step::Job(plan) => {
+                let statements = &self.scripts.statements;
+                let _permit =
+                    (!is_durable(&plan)).then(|| statements.queries.admit()).transpose()?;
+                statements
+                    .with_timeout(timeout, Box::pin(self.job(number, *plan, zone, events)))
+                    .await
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The tables that a build follows, as they were when it began.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::filesystem::feed::{History, has_read};
+use rainstorm_engine::connector::{ConnectorContext, LAST_REMOVAL};
+use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_jobs::Manifest;
+use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
+
+/// The followed tables of a build.
+pub(super) struct Inputs {
+    /// Their definitions in the build's job.
+    tables: Vec<Arc<TableDefinition>>,
+    /// For each source, the number of commits that it found at first. It must read those before the
+    /// build is served.
+    goals: BTreeMap<OperatorId, u64>,
+}
+
+/// Returns the followed tables of a view as a catalog defines them.
+pub(super) fn followed(
+    record: &Materialization,
+    catalog: &Catalog,
+) -> Result<Vec<Arc<TableDefinition>>> {
+    let missing = |name| Error::Invalid(format!("its table '{name}' is not in the catalog"));
+    let table = |name| catalog.exact_table(name).cloned().ok_or_else(|| missing(name));
+    record.followed.iter().map(|name| table(name.as_str())).collect()
+}
+
+/// Returns the last removal of rows from each table.
+pub(super) async fn removals(
+    tables: &[Arc<TableDefinition>],
+    context: &ConnectorContext,
+) -> Result<BTreeMap<String, u64>> {
+    let mut removals = BTreeMap::new();
+    for table in tables {
+        removals
+            .insert(table.name.clone(), History::read(&table.options, context).await?.last_removal);
+    }
+    Ok(removals)
+}
+
+impl Inputs {
+    pub(super) fn new(tables: Vec<Arc<TableDefinition>>) -> Self {
+        Self { tables, goals: BTreeMap::new() }
+    }
+
+    /// Returns a table that is now in another directory, as a view is after it has been rebuilt.
+    pub(super) fn moved(&self, now: &[Arc<TableDefinition>]) -> Option<&str> {
+        let mut pairs = self.tables.iter().zip(now);
+        let moved = pairs.find(|(then, now)| then.options.get("path") != now.options.get("path"));
+        moved.map(|(table, _)| table.name.as_str())
+    }
+
+    /// Returns a table that has changed in a way that the job cannot follow from its `latest`
+    /// checkpoint.
+    pub(super) async fn lost(
+        &self,
+        latest: Option<&Manifest>,
+        context: &ConnectorContext,
+    ) -> Result<Option<&str>> {
+        for table in &self.tables {
+            let history = History::read(&table.options, context).await?;
+            let mut sources = latest.into_iter().flat_map(|manifest| manifest.sources.values());
+            if table.options.get(LAST_REMOVAL) != Some(&history.last_removal.to_string())
+                || sources.any(|it| it.table == table.name && history.is_ahead_of(&it.splits))
+            {
+                return Ok(Some(&table.name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether a checkpoint includes the rows that the tables had when the job first looked.
+    pub(super) async fn are_read_by(
+        &mut self,
+        checkpoint: &Manifest,
+        context: &ConnectorContext,
+    ) -> Result<bool> {
+        let mut are_read = true;
+        for (id, source) in &checkpoint.sources {
+            let Some(table) = self.tables.iter().find(|it| it.name == source.table) else {
+                continue;
+            };
+            if !self.goals.contains_key(&id.0) {
+                let history = History::read(&table.options, context).await?;
+                self.goals.extend(history.discovered_by(&source.splits).map(|goal| (id.0, goal)));
+            }
+            are_read &= self.goals.get(&id.0).is_some_and(|goal| has_read(&source.splits, *goal));
+        }
+        Ok(are_read)
+    }
+}

@@ -1,0 +1,108 @@
+//! Runs the statements that start, stop and remove the jobs of materialized views.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use object_store::path::Path;
+use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::JobState;
+use rainstorm_planner::catalog::Materialization;
+use rainstorm_planner::script::{ViewAction, ViewStep};
+use tokio::sync::watch;
+
+use super::dropped;
+use super::keeper::{Report, TICK};
+use crate::events::{Events, Stop};
+use crate::script::{ScriptRun, Scripts};
+use crate::statements::Listing;
+
+/// How long a statement waits before it is listed as a job, which can then be cancelled.
+const LISTING_DELAY: Duration = Duration::from_secs(15);
+
+impl ScriptRun {
+    /// Changes a view in the catalog, and waits until its keeper has acted.
+    pub(in crate::script) async fn view_step(
+        &self,
+        step: &ViewStep,
+        timeout: Option<Duration>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let (scripts, rows_out) = (&self.scripts, &AtomicU64::new(0));
+        let work = async {
+            let done = scripts.views.stopped.run_until_cancelled(scripts.apply(step)).await;
+            let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
+            Ok(done.ok_or_else(resigned)??)
+        };
+        let listing =
+            Listing { name: None, state: JobState::Running, delay: LISTING_DELAY, rows_out };
+        let work = scripts.statements.with_timeout(timeout, work);
+        scripts.statements.supervise(listing, events, work).await
+    }
+}
+
+impl Scripts {
+    async fn apply(self: &Arc<Self>, step: &ViewStep) -> Result<()> {
+        let change = |record: &mut Materialization| {
+            record.is_suspended = step.action == ViewAction::Suspend;
+            if let ViewAction::Build(build) = step.action {
+                record.build = record.build.max(build);
+            }
+        };
+        if step.action == ViewAction::Remove {
+            return self.await_removal(&step.id).await;
+        }
+        let record = self.change_view((&step.name, &step.id), change).await?;
+        let reports = self.keep(&record.build_name(record.build));
+        while !self.has_acted(step, record.build, &reports).await? {
+            self.node.clock.sleep(TICK / 2).await;
+        }
+        Ok(())
+    }
+
+    async fn has_acted(
+        &self,
+        step: &ViewStep,
+        build: u64,
+        reports: &watch::Receiver<Report>,
+    ) -> Result<bool> {
+        let (snapshot, name) = (self.planner.catalog.snapshot().await?, &step.name);
+        let record = snapshot.catalog.exact_table(name).and_then(|it| it.materialization());
+        let record = record.filter(|it| it.id == step.id).ok_or_else(|| dropped(name))?;
+        let is_overtaken =
+            record.build != build || record.is_suspended != (step.action == ViewAction::Suspend);
+        let failed = |why: &str| {
+            Err(Error::Invalid(format!("cannot build materialized view '{name}': {why}")))
+        };
+        match (step.action, &*reports.borrow()) {
+            (ViewAction::Build(wanted), _) if record.served == Some(wanted) => Ok(true),
+            (ViewAction::Build(wanted), _) if is_overtaken || wanted != build => failed(
+                "it was suspended, or rows were removed from one of its tables, in the meantime",
+            ),
+            (ViewAction::Build(_), Report::Failed(error)) => failed(error),
+            (ViewAction::Build(_), _) => Ok(false),
+            (_, report) => {
+                Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)
+            }
+        }
+    }
+
+    /// Waits until all builds of a dropped view are gone.
+    async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
+        let mut builds: Vec<String> = self.views.keepers().keys().cloned().collect();
+        for directory in ["jobs", Materialization::DIRECTORY] {
+            let listed = self.node.files.list_with_delimiter(Some(&Path::from(directory))).await;
+            let listed =
+                listed.map_err(|error| Error::storage("list the files of a view", error))?;
+            builds.extend(
+                listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned),
+            );
+        }
+        builds.retain(|name| name.rsplit_once('-').is_some_and(|(view, _)| view == id));
+        let keepers: Vec<_> = builds.iter().map(|build| self.keep(build)).collect();
+        for mut reports in keepers {
+            while reports.changed().await.is_ok() {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! The statements that create, list, suspend and drop views.
+
+use super::{Cluster, FRESH};
+
+#[tokio::test]
+async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
+    let cluster = Cluster::start().await;
+    let definitions = format!(
+        "CREATE TABLE t (n INT); CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x;
+         CREATE VIEW plain AS SELECT twice(n) AS n FROM t;
+         CREATE MATERIALIZED VIEW a {FRESH} AS SELECT n FROM plain;
+         CREATE MATERIALIZED TABLE b {FRESH} REFRESH_MODE = CONTINUOUS AS SELECT SUM(n) AS s FROM a;
+         CREATE VIEW top AS SELECT * FROM b"
+    );
+    cluster.sql(&definitions).await;
+    for (statement, reason) in [
+        ("DROP TABLE t", "materialized view 'a' depends on it"),
+        ("ALTER TABLE t ADD m INT", "materialized view 'a' depends on it"),
+        ("CREATE OR REPLACE VIEW plain AS SELECT 1 AS n", "materialized view 'a' depends on it"),
+        ("DROP FUNCTION twice", "materialized view 'a' depends on it"),
+        ("DROP MATERIALIZED VIEW a", "view 'b' depends on it"),
+        ("DROP MATERIALIZED VIEW b", "view 'top' depends on it"),
+        ("DROP MATERIALIZED VIEW t", "is not a materialized view"),
+        ("DROP TABLE b", "use DROP MATERIALIZED VIEW"),
+        ("DROP TABLE b CASCADE", "use DROP MATERIALIZED VIEW"),
+        ("CREATE OR REPLACE TABLE b (n INT)", "materialized view 'b' already exists"),
+        ("INSERT INTO a VALUES (1)", "cannot be written"),
+        ("TRUNCATE TABLE a", "which is a materialized view"),
+        ("CREATE TABLE c LIKE a", "LIKE of the materialized view"),
+        ("CREATE MATERIALIZED VIEW c AS SELECT m FROM t", "'m'"),
+        (
+            "CREATE TEMPORARY VIEW s AS SELECT 1 AS n; CREATE MATERIALIZED VIEW c AS SELECT * FROM s",
+            "temporary",
+        ),
+    ] {
+        cluster.refuses(statement, reason).await;
+    }
+    let job = cluster.sql("SELECT job_id FROM rainstorm.materialized_views").await.remove(0);
+    cluster.refuses(&format!("STOP JOB '{job}'"), "belongs to a materialized view").await;
+    let listed = cluster.sql("SHOW MATERIALIZED VIEWS LIKE 'a'").await;
+    assert_eq!(listed, ["a,200 ms,SELECT n FROM plain"]);
+    cluster.sql("INSERT INTO t VALUES (1), (2)").await;
+    cluster.shows("SELECT * FROM top", &["6"]).await;
+
+    cluster.sql("DROP VIEW plain CASCADE").await;
+    assert_eq!(cluster.sql("SHOW TABLES").await, ["t,table,filesystem"]);
+    let left = cluster.files("/").await + &cluster.run(&["jobs"]).await.stdout;
+    assert!(left.contains("/tables/t-") && !left.contains("view-"), "{left}");
+}
+
+#[tokio::test]
+async fn a_suspended_view_keeps_its_rows_and_resumes_exactly() {
+    let cluster = Cluster::start().await;
+    let definitions = format!(
+        "CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
+         CREATE MATERIALIZED VIEW v {FRESH} AS SELECT n FROM t;
+         CREATE MATERIALIZED VIEW control {FRESH} AS SELECT n FROM t;
+         ALTER MATERIALIZED VIEW v SUSPEND; INSERT INTO t VALUES (2)"
+    );
+    cluster.sql(&definitions).await;
+    cluster.shows("SELECT * FROM control", &["1", "2"]).await;
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["1"]);
+    let status =
+        "SELECT state, RIGHT(job_id, 2) FROM rainstorm.materialized_views WHERE name = 'v'";
+    assert_eq!(cluster.sql(status).await, ["suspended,-1"]);
+    cluster.sql("ALTER MATERIALIZED VIEW v RESUME").await;
+    cluster.shows("SELECT * FROM v", &["1", "2"]).await;
+    assert_eq!(cluster.sql(status).await, ["running,-1"]);
+
+    // Without its checkpoints, the job must not write its rows again.
+    cluster.sql("ALTER MATERIALIZED VIEW v SUSPEND").await;
+    let job = cluster.sql("SELECT job_id FROM rainstorm.materialized_views WHERE name = 'v'").await;
+    assert_eq!(cluster.run(&["jobs", "remove", &job[0]]).await.code, Some(0));
+    cluster.sql("ALTER MATERIALIZED VIEW v RESUME").await;
+    cluster.shows(status, &["running,-2"]).await;
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["1", "2"]);
+}
+
+#[tokio::test]
+async fn a_view_that_cannot_be_built_is_not_created() {
+    let cluster = Cluster::start().await;
+    cluster.sql("CREATE TABLE t (n INT); INSERT INTO t VALUES (0)").await;
+    let create = "CREATE MATERIALIZED VIEW v AS SELECT 1 / n AS q FROM t";
+    cluster.refuses(create, "cannot build materialized view 'v'").await;
+    assert_eq!(cluster.sql("SHOW MATERIALIZED VIEWS").await, [""; 0]);
+    std::fs::write(cluster.here().join("view.sql"), create).unwrap();
+    let ran = cluster.run(&["run", "view.sql"]).await;
+    assert!(ran.stderr.contains("belongs to the catalog"), "{}", ran.stderr);
+}

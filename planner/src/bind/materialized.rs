@@ -1,0 +1,33 @@
+//! Plans the scan of a materialized view.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use datafusion::error::Result;
+use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
+use sqlparser::tokenizer::Span;
+
+use super::relation::PlannedRelation;
+use super::{Binder, physical};
+use crate::catalog::TableDefinition;
+use crate::error::{SqlError, SqlErrorCode, fail};
+
+impl Binder<'_> {
+    /// Reads the table of the served build, without its hidden key.
+    pub(super) fn materialized(&self, view: &TableDefinition) -> Result<Arc<dyn TableSource>> {
+        if view.materialization().is_none_or(|record| record.served.is_none()) {
+            let message = format!("materialized view '{}' has not been populated yet", view.name);
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
+            return Err(fail(error.with_help("rainstorm.materialized_views shows its state")));
+        }
+        let stored = Arc::new(view.stored());
+        let source = self.table_in_dialect(&stored)?;
+        let plan = source.get_logical_plan().map(Cow::into_owned);
+        let Some(plan) = plan.filter(|_| stored.columns.len() > view.columns.len()) else {
+            return Ok(source);
+        };
+        let columns = view.columns.iter().map(|column| physical(&column.name));
+        let plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;
+        Ok(Arc::new(PlannedRelation::new(plan)))
+    }
+}

@@ -1,0 +1,180 @@
+//! Materialized views. Each is a table, with a record of the query and the job that fill it.
+//!
+//! A *build* is one run of that query from the beginning, with its own job and directory. Readers
+//! see the *served* build. When a new one has caught up, it replaces the served one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::datatypes::DataType;
+use rainstorm_engine::connector::LAST_REMOVAL;
+use rainstorm_engine::connector::filesystem::MONITOR_INTERVAL;
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Relation, TableDefinition, undeclared};
+use crate::types::identifier_sql;
+
+/// The options of a view's table that hold its query, and the rest of its record as JSON.
+const QUERY: &str = "materialized.query";
+const RECORD: &str = "materialized.record";
+/// The hidden primary key of an updating view whose query has no usable key.
+pub(crate) const ROW_ID: &str = "_row_id";
+/// The bounds of the interval at which a view looks for the commits of its tables.
+const POLL_MS: (u64, u64) = (50, 1000);
+
+/// The record of a materialized view.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Materialization {
+    /// Distinguishes the view from all others, also from earlier ones of its name.
+    pub id: String,
+    /// How far it may lag behind its input.
+    pub freshness_ms: u64,
+    /// The settings of its jobs.
+    pub settings: BTreeMap<String, String>,
+    /// The tables whose later commits it follows.
+    pub followed: Vec<String>,
+    /// The tables, views and functions that its query uses, also through plain views.
+    pub(crate) relations: Vec<String>,
+    pub(crate) functions: Vec<String>,
+    /// The query of its jobs, whose rows include any [`ROW_ID`].
+    pub(crate) select: String,
+    pub(crate) has_row_id: bool,
+    /// The number of the newest build, from 1.
+    pub build: u64,
+    /// The build that readers see. `None` until the first has caught up.
+    pub served: Option<u64>,
+    /// Whether its job is stopped.
+    pub is_suspended: bool,
+}
+
+impl Materialization {
+    /// The directory of SDFS that holds the directories of builds.
+    pub const DIRECTORY: &str = "tables";
+
+    /// Returns the name of a build, which its job and its directory have.
+    #[must_use]
+    pub fn build_name(&self, build: u64) -> String {
+        format!("{}-{build}", self.id)
+    }
+
+    fn directory_of(build_name: &str) -> String {
+        format!("sdfs:///{}/{build_name}", Self::DIRECTORY)
+    }
+
+    /// Returns how far it may lag behind its input.
+    #[must_use]
+    pub fn freshness(&self) -> Duration {
+        Duration::from_millis(self.freshness_ms)
+    }
+
+    /// Returns the definitions and the INSERT of the newest build of `view`. `removals` has the last
+    /// removal of rows from each followed table.
+    #[must_use]
+    pub fn job(
+        &self,
+        view: &TableDefinition,
+        catalog: &Catalog,
+        removals: &BTreeMap<String, u64>,
+    ) -> (Catalog, String) {
+        let mut used = catalog.clone();
+        used.relations.retain(|name, _| self.relations.contains(name));
+        used.functions.retain(|name, _| self.functions.contains(name));
+        used.unreadable.clear();
+        used.owners = Arc::default();
+        self.follow(&mut used, removals);
+        // The name cannot be confused with one in the query.
+        let name = format!("materialized view {}", view.name);
+        let insert = format!("INSERT INTO {} {}", identifier_sql(&name), self.select);
+        let mut target = TableDefinition { name, ..view.stored() };
+        target.options.insert("path".to_owned(), Self::directory_of(&self.build_name(self.build)));
+        used.put_relation(Relation::Table(Arc::new(target)));
+        (used, insert)
+    }
+
+    /// Makes the followed tables of a catalog unbounded.
+    pub(crate) fn follow(&self, catalog: &mut Catalog, removals: &BTreeMap<String, u64>) {
+        let interval = (self.freshness_ms / 20).clamp(POLL_MS.0, POLL_MS.1);
+        for name in &self.followed {
+            let Some((_, Relation::Table(table))) = catalog.relations.get_mut(name) else {
+                continue;
+            };
+            let options = &mut Arc::make_mut(table).options;
+            options.insert(MONITOR_INTERVAL.to_owned(), format!("{interval} ms"));
+            let removal = removals.get(name).map(u64::to_string);
+            options.extend(removal.map(|removal| (LAST_REMOVAL.to_owned(), removal)));
+        }
+    }
+}
+
+impl TableDefinition {
+    /// Returns whether it is the table of a materialized view.
+    #[must_use]
+    pub fn is_materialized_view(&self) -> bool {
+        self.options.contains_key(QUERY)
+    }
+
+    /// Returns the text of the query, if it is a materialized view.
+    #[must_use]
+    pub fn materialized_query(&self) -> Option<&str> {
+        self.options.get(QUERY).map(String::as_str)
+    }
+
+    /// Returns its record, if it is a materialized view.
+    #[must_use]
+    pub fn materialization(&self) -> Option<Materialization> {
+        serde_json::from_str(self.options.get(RECORD)?).ok()
+    }
+
+    /// Returns a copy with another record, and with the path of the build that this one serves.
+    #[must_use]
+    pub fn with_materialization(&self, record: &Materialization) -> Self {
+        let mut table = self.clone();
+        let served = record.build_name(record.served.unwrap_or(record.build));
+        table.options.insert("path".to_owned(), Materialization::directory_of(&served));
+        table.options.insert(RECORD.to_owned(), serde_json::json!(record).to_string());
+        table
+    }
+
+    /// Makes it a materialized view of a query.
+    pub(crate) fn materializing(mut self, query: &str, record: &Materialization) -> Self {
+        self.options.insert(QUERY.to_owned(), query.to_owned());
+        self.with_materialization(record)
+    }
+
+    /// Returns the plain table that holds the rows of a materialized view. Any other table is
+    /// returned as it is.
+    #[must_use]
+    pub fn stored(&self) -> Self {
+        let mut table = self.clone();
+        table.options.retain(|key, _| key != QUERY && key != RECORD);
+        if self.materialization().is_some_and(|record| record.has_row_id) {
+            table.columns.push(undeclared(ROW_ID, DataType::Utf8View));
+            table.primary_key = vec![ROW_ID.to_owned()];
+        }
+        table
+    }
+}
+
+impl Catalog {
+    /// Returns the materialized views with their records, sorted by name.
+    pub fn materialized_views(
+        &self,
+    ) -> impl Iterator<Item = (&Arc<TableDefinition>, Materialization)> {
+        self.relations().filter_map(|relation| match relation {
+            Relation::Table(table) => Some((table, table.materialization()?)),
+            Relation::View(_) => None,
+        })
+    }
+
+    /// Finds a table by its exact name.
+    #[must_use]
+    pub fn exact_table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
+        match self.relations.get(name)? {
+            (_, Relation::Table(table)) => Some(table),
+            (_, Relation::View(_)) => None,
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Keeps the definitions that materialized views use from being dropped or changed.
+
+use sqlparser::tokenizer::Span;
+
+use super::Definer;
+use crate::catalog::{Catalog, Materialization, Relation};
+use crate::error::{SqlError, SqlErrorCode};
+use crate::query;
+use crate::session::Session;
+
+/// An object that a view may use, by its exact name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Dependency<'a> {
+    Relation(&'a str),
+    Function(&'a str),
+}
+
+impl Dependency<'_> {
+    fn is_of(self, record: &Materialization) -> bool {
+        match self {
+            Self::Relation(name) => record.relations.iter().any(|it| it == name),
+            Self::Function(name) => record.functions.iter().any(|it| it == name),
+        }
+    }
+
+    fn is_in(self, catalog: &Catalog) -> bool {
+        match self {
+            Self::Relation(name) => catalog.relations().any(|it| it.name() == name),
+            Self::Function(name) => catalog.functions().any(|it| it.name == name),
+        }
+    }
+}
+
+impl Definer<'_> {
+    /// Returns the views of the shared catalog, materialized or not, that use an object directly or
+    /// through plain views.
+    pub(crate) fn dependents(&self, session: &Session, object: Dependency<'_>) -> Vec<Relation> {
+        let shared = Session { temporary: Catalog::default(), ..session.clone() };
+        let depends = |relation: &&Relation| match relation {
+            Relation::Table(table) => table.materialization().is_some_and(|it| object.is_of(&it)),
+            Relation::View(view) => {
+                let recording = shared.recording();
+                // A view that no longer binds has still looked up some names.
+                let _ = query::view_schema(self.context(&recording), view, Span::empty());
+                object.is_in(&recording.catalog.inherited_in_use())
+            }
+        };
+        session.catalog.relations().filter(depends).cloned().collect()
+    }
+}
+
+/// Refuses a statement that has changed a materialized view or one of its definitions.
+pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<(), SqlError> {
+    let refused = |message: String, help: &str| {
+        Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).with_help(help))
+    };
+    for (view, record) in before.materialized_views() {
+        let name = &view.name;
+        if after.exact_table(name) != Some(view) {
+            return refused(
+                format!("'{name}' is a materialized view"),
+                "use DROP MATERIALIZED VIEW",
+            );
+        }
+        let relation = record.relations.iter().find(|it| before.relation(it) != after.relation(it));
+        let function = record.functions.iter().find(|it| before.function(it) != after.function(it));
+        if let Some(used) = relation.or(function) {
+            let message =
+                format!("cannot drop or change '{used}': materialized view '{name}' depends on it");
+            return refused(message, "drop the view first, or use DROP … CASCADE");
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! Derives the table and the record of a materialized view from its query.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use arrow::datatypes::{Field, Schema};
+use arrow::row::{RowConverter, SortField};
+use rainstorm_base::ids::unique_id;
+use rainstorm_engine::connector::filesystem::ALLOW_EMPTY;
+use rainstorm_engine::connector::{NULLABLE_KEY, SINK_PARALLELISM};
+use rainstorm_engine::function::holds_floats;
+use rainstorm_engine::graph::ChangelogMode;
+use sqlparser::ast::Query;
+
+use super::Definer;
+use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
+use crate::catalog::{Catalog, Materialization, ROW_ID, Relation, TableDefinition};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
+use crate::inspect::describe;
+use crate::resolve::resolve_query;
+use crate::script::Step;
+use crate::session::Session;
+use crate::settings::Settings;
+use crate::statement::{CreateTable, CreateView};
+use crate::{infer, query};
+
+const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
+/// The longest time between two checkpoints, which bounds how long CREATE waits for the first.
+const CHECKPOINT_INTERVAL_MAX_MS: u64 = 10_000;
+/// How many hexadecimal digits tell a view from others of its name.
+const ID_DIGITS: usize = 12;
+/// The columns that the files of a view may have beside its own.
+const RESERVED: [&str; 3] = [ROW_ID, UPSERTS[0].1, "_sequence"];
+
+/// How the rows of a view are identified.
+enum Key {
+    /// They never change.
+    None,
+    Columns(Vec<usize>),
+    /// By a hidden column with the value of this expression.
+    Hidden(&'static str),
+}
+
+impl Definer<'_> {
+    /// Returns the definition of a new view, which is suspended and has no rows.
+    pub(crate) fn define_materialized(
+        &self,
+        session: &Session,
+        create: &CreateView,
+        freshness: Option<Duration>,
+    ) -> Result<TableDefinition, SqlErrors> {
+        let create = &infer::with_absolute_paths(session, create, Some(self.base_directory));
+        let mut record = new_record(create, freshness, &session.settings);
+        let mut session = Session { settings: Settings::default(), ..session.clone() };
+        for (key, value) in &record.settings {
+            session.settings.set(key, value).map_err(SqlError::from)?;
+        }
+        let mut query = (*create.query).clone();
+        if query.order_by.is_some() && query.limit_clause.is_none() && query.fetch.is_none() {
+            // The rows of a table have no order.
+            (query.order_by, record.select) =
+                (None, format!("SELECT * FROM ({}) AS q", record.select));
+        }
+        let recording = session.recording();
+        let context = self.context(&recording);
+        let schema = query::query_schema(context, &resolve_query(context, &query)?)?;
+        record.followed = followed(&recording.catalog.inherited_in_use())?;
+
+        let mut definitions = session.recording().catalog.inherited().catalog().cloned();
+        let following = definitions.get_or_insert_default();
+        record.follow(following, &BTreeMap::new());
+        let mut recording = Session { settings: session.settings.clone(), ..Session::default() };
+        recording.catalog.inherit(following);
+        let key = self.key_of(&recording, &query, &schema)?;
+        note_dependencies(&mut record, &recording.catalog.inherited_in_use(), create)?;
+        if let Key::Hidden(value) = key {
+            record.select = format!("SELECT *, {value} AS {ROW_ID} FROM ({}) AS q", record.select);
+            record.has_row_id = true;
+        }
+        let unchecked = Definer { checked: false, ..*self };
+        let table =
+            unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
+        Ok(table.materializing(&create.query_sql, &record))
+    }
+
+    fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {
+        let context = self.context(session);
+        let Step::Job(job) = query::plan_select(context, &resolve_query(context, query)?)? else {
+            return Ok(Key::None);
+        };
+        let output = job.query.filter(|it| !job.bounded && it.changelog == ChangelogMode::Retract);
+        let Some(output) = output else { return Ok(Key::None) };
+        // Compaction folds only by such keys.
+        let is_sortable = |column: &usize| {
+            schema.fields().get(*column).map(|field| field.data_type()).is_some_and(|it| {
+                !holds_floats(it) && RowConverter::supports_fields(&[SortField::new(it.clone())])
+            })
+        };
+        Ok(match output.upsert_key {
+            Some(key) if key.is_empty() => Key::Hidden("''"),
+            Some(key) if key.iter().all(is_sortable) => Key::Columns(key),
+            // A row is retracted with the value that it was inserted with.
+            _ => Key::Hidden("UUID()"),
+        })
+    }
+}
+
+fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -> Materialization {
+    let freshness_ms = freshness.unwrap_or(DEFAULT_FRESHNESS).as_millis() as u64;
+    let settings = of.for_view(freshness_ms.min(CHECKPOINT_INTERVAL_MAX_MS));
+    let unique = unique_id().simple().to_string();
+    Materialization {
+        id: format!("view-{}-{}", plain_name(&create.name.value), &unique[..ID_DIGITS]),
+        freshness_ms,
+        settings,
+        followed: Vec::new(),
+        relations: Vec::new(),
+        functions: Vec::new(),
+        select: create.query_sql.clone(),
+        has_row_id: false,
+        build: 1,
+        served: None,
+        is_suspended: true,
+    }
+}
+
+/// Returns the names of the bounded tables whose commits can be followed.
+fn followed(used: &Catalog) -> Result<Vec<String>, SqlError> {
+    let mut names = Vec::new();
+    for relation in used.relations() {
+        let Relation::Table(table) = relation else { continue };
+        let has_files = infer::can_infer(table) && describe(table).is_ok_and(|it| it.bounded);
+        if table.is_materialized_view() || (has_files && infer::is_written_by_jobs(&table.options)?)
+        {
+            names.push(table.name.clone());
+        }
+    }
+    Ok(names)
+}
+
+fn note_dependencies(
+    record: &mut Materialization,
+    used: &Catalog,
+    create: &CreateView,
+) -> Result<(), SqlError> {
+    let is_temporary = |relation: &&Relation| match relation {
+        Relation::Table(table) => table.temporary,
+        Relation::View(view) => view.temporary,
+    };
+    let function = used.functions().find(|it| it.temporary).map(|it| it.name.as_str());
+    if let Some(name) = used.relations().find(is_temporary).map(Relation::name).or(function) {
+        let message = format!("a materialized view of the temporary '{name}' is not supported");
+        return Err(unsupported(create.name.span, message).with_help("create it without TEMPORARY"));
+    }
+    record.relations = used.relations().map(|it| it.name().to_owned()).collect();
+    record.functions = used.functions().map(|it| it.name.clone()).collect();
+    Ok(())
+}
+
+/// Returns the statement that defines the table of a view, except for its path.
+fn table_of(view: &CreateView, schema: &Schema, key: &Key) -> Result<CreateTable, SqlError> {
+    let (span, width) = (view.name.span, schema.fields().len());
+    let invalid = |message: String| SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+    if !view.columns.is_empty() && view.columns.len() != width {
+        let (name, named) = (&view.name.value, counted(view.columns.len(), "column"));
+        return Err(invalid(format!("view '{name}' names {named}, but its query has {width}")));
+    }
+    let mut columns = Vec::with_capacity(width);
+    for (index, field) in schema.fields().iter().enumerate() {
+        let name = view.columns.get(index).map_or(field.name(), |name| &name.value);
+        if RESERVED.iter().any(|reserved| reserved.eq_ignore_ascii_case(name)) {
+            return Err(invalid(format!(
+                "the column name '{name}' is reserved in a materialized view"
+            )));
+        }
+        columns.push(column_for(&Field::clone(field).with_name(name), true, span)?);
+    }
+    let key_columns = if let Key::Columns(key) = key { key.as_slice() } else { &[] };
+    let mut create = CreateTable {
+        name: view.name.clone(),
+        mode: view.mode,
+        primary_key: key_columns.iter().map(|index| columns[*index].name.clone()).collect(),
+        columns,
+        watermark: None,
+        partitioned_by: Vec::new(),
+        options: Vec::new(),
+        like: None,
+        comment: view.comment.clone(),
+    };
+    add_missing(&mut create, &PARQUET_FILES);
+    // One writer makes one file for each checkpoint.
+    add_missing(&mut create, &[(ALLOW_EMPTY, "true"), (SINK_PARALLELISM.key, "1")]);
+    if !matches!(key, Key::None) {
+        add_missing(&mut create, &UPSERTS);
+        add_missing(&mut create, &[(NULLABLE_KEY, "")]);
+    }
+    Ok(create)
+}

@@ -1,0 +1,84 @@
+//! Plans the statements that describe a table or another statement.
+
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use crate::catalog::Relation;
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::resolve::resolve_query;
+use crate::script::{Step, TimedStep};
+use crate::statement::{NameFilter, ParsedStatement, Statement};
+use crate::{query, show};
+
+impl ScriptPlanner<'_> {
+    pub(super) fn describe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
+        if let Some(table) = crate::infer::file_table(self.context(), name, &[])? {
+            self.push(Step::Rows(show::describe_table(&table)));
+            return Ok(());
+        }
+        let rows = match self.relation(name)? {
+            Relation::Table(table) => show::describe_table(table),
+            Relation::View(view) => {
+                let schema = query::view_schema(self.context(), view, name.span)?;
+                show::describe_schema(&schema)
+            }
+        };
+        self.push(Step::Rows(rows));
+        Ok(())
+    }
+
+    pub(super) fn filtered(
+        &mut self,
+        listing: &Statement,
+        by: &NameFilter,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        self.statement(&ParsedStatement { statement: listing.clone(), span })?;
+        if let Some(TimedStep { step: Step::Rows(rows), .. }) = self.steps.last_mut() {
+            *rows = show::filtered(rows, by).map_err(|error| {
+                SqlError::at(SqlErrorCode::InvalidStatement, span, format!("invalid LIKE: {error}"))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Plans EXPLAIN ANALYZE as a separate step.
+    pub(super) fn analyze(&mut self, statement: &Statement, span: Span) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.statement(&ParsedStatement { statement: statement.clone(), span })?;
+        self.flush()?;
+        match self.steps.last_mut().map(|timed| &mut timed.step) {
+            Some(Step::Batch { analyzed, .. }) => *analyzed = true,
+            Some(Step::Job(job)) if job.bounded => job.analyzed = true,
+            _ => {
+                let message = "EXPLAIN ANALYZE requires a bounded statement";
+                let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+                let help = "submit it, then use EXPLAIN ANALYZE JOB name";
+                return Err(error.with_help(help).into());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn explain(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
+        let context = self.context();
+        let plans = match statement {
+            Statement::Insert(inserts) => {
+                query::explain_inserts(&self.session.settings, &self.bind(inserts)?)?
+            }
+            Statement::Query(select) => {
+                query::explain_select(context, &resolve_query(context, select)?)?
+            }
+            _ => {
+                let message = "EXPLAIN takes a SELECT or INSERTs";
+                let code = SqlErrorCode::InvalidStatement;
+                return Err(SqlError::at(code, Span::empty(), message).into());
+            }
+        };
+        let text: Vec<String> =
+            plans.into_iter().map(|(kind, text)| format!("== {kind} ==\n{text}")).collect();
+        self.push(Step::Rows(show::lines("plan", &text.join("\n\n"))));
+        Ok(())
+    }
+}

@@ -1,0 +1,270 @@
+//! Plans the statements about materialized views.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::datatypes::{DataType, Field, Schema};
+use rainstorm_engine::connector::filesystem::CHANGELOG_MODE;
+use rainstorm_engine::wording::describe_ms;
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use crate::catalog::{Materialization, Relation, TableDefinition};
+use crate::define::{self, Dependency};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::passwords::Passwords;
+use crate::script::{CreatedTable, JobPlan, Step, Subscription, ViewAction, ViewStep};
+use crate::session::Session;
+use crate::statement::{CreateView, Drop, ObjectKind, TableName, ViewAlteration, ViewCommand};
+use crate::{parse, show};
+
+type View = (Arc<TableDefinition>, Materialization);
+
+impl ScriptPlanner<'_> {
+    pub(super) fn view_command(
+        &mut self,
+        command: &ViewCommand,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.check_reached(span)?;
+        match command {
+            ViewCommand::Drop { view, .. } | ViewCommand::Alter(view, _)
+                if view.if_exists && !define::is_own(&self.session, &view.name.value) =>
+            {
+                let message = format!("materialized view {} does not exist", view.name.value);
+                self.push(Step::Done { message });
+                Ok(())
+            }
+            ViewCommand::Create(create, freshness) => self.create_view(create, *freshness),
+            ViewCommand::Drop { view, cascades } => self.drop_view(&view.name, *cascades),
+            ViewCommand::DropWithDependents(drop) => self.drop_with_dependents(drop),
+            ViewCommand::Alter(view, alteration) => self.alter_view(view, *alteration),
+            ViewCommand::Show => {
+                self.show_views();
+                Ok(())
+            }
+            ViewCommand::Subscribe(name) => self.subscribe(name),
+        }
+    }
+
+    /// Finds a view. `is_own` refuses one that a script has only inherited.
+    fn materialized(&self, name: &Ident, is_own: bool) -> Result<View, SqlErrors> {
+        let refused = |why: &str| {
+            let message = format!("'{}' {why}", name.value);
+            SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)
+        };
+        let view = match self.relation(name)? {
+            Relation::Table(table) => table.materialization().map(|it| (Arc::clone(table), it)),
+            Relation::View(_) => None,
+        };
+        let view = view.ok_or_else(|| refused("is not a materialized view"))?;
+        if is_own && !define::is_own(&self.session, &name.value) {
+            let help = "a script changes only its own definitions: use `rainstorm sql`";
+            return Err(refused("belongs to the catalog").with_help(help).into());
+        }
+        Ok(view)
+    }
+
+    fn push_view_step(&mut self, (table, record): &View, action: ViewAction) {
+        self.push(Step::View(ViewStep { name: table.name.clone(), id: record.id.clone(), action }));
+    }
+
+    /// Adds the step that waits for a build, and lets the later statements read that build.
+    fn build(&mut self, view: &View, build: u64) {
+        self.push_view_step(view, ViewAction::Build(build));
+        let (table, record) = view;
+        self.unbuilt.entry(record.id.clone()).or_insert_with(|| Arc::clone(table));
+        let record = Materialization { build, served: Some(build), ..record.clone() };
+        let table = Arc::new(table.with_materialization(&record));
+        self.session.catalog.put_relation(Relation::Table(table));
+        self.has_views = true;
+    }
+
+    /// Undoes what [`build`](Self::build) has assumed. Only the master serves a build.
+    pub(super) fn forget_builds(&mut self) {
+        let views = self.session.catalog.materialized_views().filter(|_| !self.unbuilt.is_empty());
+        let stored: Vec<_> = views.filter_map(|(_, it)| self.unbuilt.get(&it.id)).collect();
+        for table in stored {
+            self.session.catalog.put_relation(Relation::Table(Arc::clone(table)));
+        }
+    }
+
+    fn create_view(
+        &mut self,
+        create: &CreateView,
+        freshness: Option<Duration>,
+    ) -> Result<(), SqlErrors> {
+        let kind = "materialized view";
+        if let Some(message) =
+            define::relation_exists(&self.session, &create.name, create.mode, kind)?
+        {
+            self.push(Step::Done { message });
+            return Ok(());
+        }
+        let table =
+            Arc::new(self.definer(true).define_materialized(&self.session, create, freshness)?);
+        let lost =
+            || SqlError::at(SqlErrorCode::Internal, create.name.span, "the view has no record");
+        let view = (Arc::clone(&table), table.materialization().ok_or_else(lost)?);
+        let job = self.job_of(&view).map_err(|mut errors| {
+            // The positions refer to the text of the job.
+            for error in &mut errors.0 {
+                let help = error.help.take();
+                *error =
+                    SqlError { help, ..SqlError::at(error.code, create.name.span, &error.message) };
+            }
+            errors
+        })?;
+        self.build(&view, 1);
+        let message = format!("{kind} {} created", table.name);
+        self.push(Step::Created(CreatedTable {
+            table: Arc::clone(&table),
+            replaced: None,
+            message,
+        }));
+        let complete = job.bounded.then(|| {
+            format!("{kind} {} is complete and will not change: its input is bounded", table.name)
+        });
+        for message in complete.into_iter().chain(job.warnings) {
+            self.push(Step::Warning { message });
+        }
+        Ok(())
+    }
+
+    /// Plans the job of a view, as the master will.
+    fn job_of(&self, (table, record): &View) -> Result<JobPlan, SqlErrors> {
+        let all = self.session.recording().catalog.inherited().catalog().cloned();
+        let (catalog, insert) = record.job(table, &all.unwrap_or_default(), &BTreeMap::new());
+        let mut session = Session { catalog, ..Session::default() };
+        for (key, value) in &record.settings {
+            session.settings.set(key, value).map_err(SqlError::from)?;
+        }
+        let mut planner = ScriptPlanner::new(self.planner, session, "/");
+        for statement in &parse::parse_script(&insert)? {
+            planner.statement(statement)?;
+        }
+        let mut steps = planner.finish()?.1.into_iter();
+        let job = steps.find_map(|it| if let Step::Job(job) = it.step { Some(*job) } else { None });
+        Ok(job.ok_or_else(|| {
+            SqlError::at(SqlErrorCode::Internal, Span::empty(), "a view has no job")
+        })?)
+    }
+
+    fn alter_view(
+        &mut self,
+        name: &TableName,
+        alteration: ViewAlteration,
+    ) -> Result<(), SqlErrors> {
+        let view = self.materialized(&name.name, true)?;
+        let verb = match alteration {
+            ViewAlteration::Suspend => {
+                self.push_view_step(&view, ViewAction::Suspend);
+                "suspended"
+            }
+            ViewAlteration::Resume => {
+                self.push_view_step(&view, ViewAction::Resume);
+                "resumed"
+            }
+            ViewAlteration::Refresh => {
+                self.build(&view, view.1.build + 1);
+                "refreshed"
+            }
+        };
+        self.push(Step::Done { message: format!("materialized view {} {verb}", view.0.name) });
+        Ok(())
+    }
+
+    fn drop_view(&mut self, name: &Ident, cascades: bool) -> Result<(), SqlErrors> {
+        let (table, _) = self.materialized(name, true)?;
+        let object = Dependency::Relation(&table.name);
+        let dependents = self.definer(true).dependents(&self.session, object);
+        if let Some(dependent) = dependents.first().filter(|_| !cascades) {
+            let (view, dependent) = (&table.name, dependent.name());
+            let message = format!("cannot drop '{view}': view '{dependent}' depends on it");
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+            return Err(error.with_help("drop that view first, or add CASCADE").into());
+        }
+        self.drop_cascading(&Relation::Table(table));
+        Ok(())
+    }
+
+    /// Drops a view, materialized or not, after the views that use it.
+    fn drop_cascading(&mut self, view: &Relation) {
+        let name = view.name();
+        if self.session.catalog.relation(name) != Some(view) {
+            return;
+        }
+        let dependents = self.definer(true).dependents(&self.session, Dependency::Relation(name));
+        // Plain views may refer to each other.
+        self.session.catalog.remove_exact_relation(name);
+        for dependent in &dependents {
+            self.drop_cascading(dependent);
+        }
+        let mut kind = "view";
+        if let Relation::Table(table) = view
+            && let Some(record) = table.materialization()
+        {
+            self.push_view_step(&(Arc::clone(table), record), ViewAction::Remove);
+            kind = "materialized view";
+        }
+        self.push(Step::Done { message: format!("{kind} {name} dropped") });
+    }
+
+    fn drop_with_dependents(&mut self, drop: &Drop) -> Result<(), SqlErrors> {
+        let (before, name) = (self.session.clone(), &drop.name.value);
+        let message = define::drop(&mut self.session, drop)?;
+        let object = match drop.kind {
+            _ if before.catalog == self.session.catalog => None,
+            ObjectKind::Function => {
+                before.catalog.function(name).map(|it| Dependency::Function(&it.name))
+            }
+            _ if before.table(name).is_some_and(|table| table.is_materialized_view()) => {
+                return Ok(define::check_views_intact(&before.catalog, &self.session.catalog)?);
+            }
+            _ => before.catalog.relation(name).map(|it| Dependency::Relation(it.name())),
+        };
+        let dependents = object.map(|object| self.definer(true).dependents(&before, object));
+        dependents.iter().flatten().for_each(|dependent| self.drop_cascading(dependent));
+        self.push(Step::Done { message });
+        Ok(())
+    }
+
+    fn show_views(&mut self) {
+        let row = |name: &str| {
+            let table = self.session.table(name)?;
+            let freshness = describe_ms(table.materialization()?.freshness_ms as i64);
+            Some([
+                table.name.clone(),
+                freshness,
+                Passwords::find(table.materialized_query()?).masked(),
+            ])
+        };
+        let rows = self.session.relation_names().into_iter().filter_map(row);
+        self.push(Step::Rows(show::text_rows(["name", "freshness", "query"], rows)));
+    }
+
+    fn subscribe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
+        let (view, record) = self.materialized(name, false)?;
+        if record.served.is_none() {
+            let message = format!("materialized view '{}' has not been populated yet", view.name);
+            return Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into());
+        }
+        let stored = view.stored();
+        let mut lines = stored.lines().unwrap_or_else(|| stored.clone());
+        lines.primary_key = stored.primary_key;
+        lines.options.remove(CHANGELOG_MODE);
+        let own = [("op", DataType::Utf8View), ("checkpoint", DataType::Int64)];
+        let own = own.map(|(name, data_type)| Field::new(name, data_type, false));
+        let fields = own.into_iter().chain(view.columns.iter().map(crate::catalog::Column::field));
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        self.push(Step::Subscribe(Box::new(Subscription {
+            view,
+            files: lines.connector_options(),
+            schema,
+        })));
+        Ok(())
+    }
+}

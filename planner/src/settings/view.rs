@@ -1,0 +1,27 @@
+//! The settings of the job of a materialized view.
+
+use std::collections::BTreeMap;
+
+use super::Settings;
+use super::keys::{
+    CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, RUNTIME_MODE, STATEMENT_TIMEOUT, TIME_PREDICATES,
+};
+
+impl Settings {
+    /// Returns the settings of a view that this session creates. With them, the view always has the
+    /// rows that its query would return.
+    pub(crate) fn for_view(&self, checkpoint_interval_ms: u64) -> BTreeMap<String, String> {
+        let (storage, interval) =
+            (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
+        let is_kept = |key: &str| {
+            ![NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key) && !storage.contains_key(key)
+        };
+        let own = [
+            (CHECKPOINT_INTERVAL, &*interval),
+            (EMPTY_AGGREGATES, "true"),
+            (TIME_PREDICATES, "continuous"),
+        ];
+        let all = self.changed().filter(|(key, _)| is_kept(key)).chain(own);
+        all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    }
+}
