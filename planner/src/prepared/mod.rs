@@ -12,8 +12,10 @@
 //! # Ok::<(), rainstorm_planner::error::SqlErrors>(())
 //! ```
 
+mod escape;
 mod text;
 mod value;
 
+pub use self::escape::unescape;
 pub use self::text::{BoundText, StatementText, character_at, literal_variables};
-pub use self::value::{Value, ValueType};
+pub use self::value::{Value, ValueType, parse_boolean};

@@ -6,7 +6,9 @@ use std::ops::Range;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token};
 
-use super::Value;
+use super::escape::escaped_string;
+use super::value::quoted;
+use super::{Value, ValueType};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse;
 
@@ -23,13 +25,14 @@ pub struct StatementText {
     tokens: Vec<(Token, Range<usize>)>,
 }
 
-/// A statement in which literals have replaced the parameters.
-#[derive(Debug, Clone)]
+/// A statement in which literals have replaced the parameters. The default has no positions, and
+/// stands for SQL that the client did not write.
+#[derive(Debug, Clone, Default)]
 pub struct BoundText {
     /// The SQL.
     pub text: String,
     start: usize,
-    /// The characters of each literal in `text`, and the length of its parameter.
+    /// The characters of each literal in `text`, and the length of the text that it replaced.
     literals: Vec<(Range<usize>, usize)>,
 }
 
@@ -76,8 +79,40 @@ impl StatementText {
     /// Returns whether it is a query, which changes nothing.
     #[must_use]
     pub fn is_query(&self) -> bool {
-        matches!(self.keyword(0), Keyword::SELECT | Keyword::WITH | Keyword::VALUES)
+        ["SELECT", "WITH", "VALUES", "SUBSCRIBE"].iter().any(|word| self.is_word(0, word))
             || self.tokens().next() == Some(&Token::LParen)
+    }
+
+    fn is_word(&self, index: usize, wanted: &str) -> bool {
+        matches!(self.tokens.get(index), Some((Token::Word(word), _))
+            if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
+    }
+
+    /// Returns the value of the string at a position among the tokens, and its number of tokens:
+    /// `E'…'` has two.
+    ///
+    /// # Errors
+    /// If an escape is invalid or not supported.
+    pub fn string(&self, index: usize) -> Result<Option<(String, usize)>, SqlErrors> {
+        match self.tokens.get(index..).unwrap_or_default() {
+            [(Token::SingleQuotedString(text), _), ..] => Ok(Some((text.clone(), 1))),
+            [(_, prefix), (Token::SingleQuotedString(text), bytes), ..]
+                if self.is_word(index, "E") && prefix.end == bytes.start =>
+            {
+                let help = "write a quote as '', and a code point as in U&'\\00e4'";
+                let message = "an E'…' string has an invalid or unsupported escape";
+                let invalid =
+                    || error(SqlErrorCode::Unsupported, message.to_owned()).with_help(help);
+                Ok(Some((escaped_string(text).ok_or_else(invalid)?, 2)))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Estimates its memory.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        2 * self.text.len() + size_of_val(&self.tokens[..])
     }
 
     /// Returns the part that consists of these tokens, unless there are none.
@@ -112,41 +147,85 @@ impl StatementText {
         matches!(before, Some(Keyword::LIMIT | Keyword::OFFSET | Keyword::FIRST | Keyword::NEXT))
     }
 
-    /// Replaces each parameter with its value.
+    /// Replaces each parameter with its value. Drivers that write values into the SQL themselves
+    /// use `E'…'` and `'\x…'::bytea`, so these are replaced too.
     ///
     /// # Errors
-    /// If a parameter has no value, or its value is invalid.
+    /// If a parameter has no value, or a value is invalid.
     pub fn bind(&self, values: &[Value]) -> Result<BoundText, SqlErrors> {
-        let mut bound = BoundText { text: String::new(), start: self.start, literals: Vec::new() };
-        let (mut copied, mut characters) = (0, 0);
-        for (index, (token, bytes)) in self.tokens.iter().enumerate() {
-            let Some(number) = parameter_number(token) else { continue };
-            let error = |code, message| SqlError::at_location(code, Location::empty(), message);
-            let value = values.get(number - 1).ok_or_else(|| {
-                error(SqlErrorCode::UnknownVariable, format!("parameter ${number} has no value"))
-            })?;
-            let literal = if self.counts_rows(index) { value.row_count() } else { value.literal() };
-            let literal = literal.map_err(|reason| {
-                error(SqlErrorCode::Type, format!("invalid value of parameter ${number}: {reason}"))
-            })?;
+        let mut bound = BoundText { start: self.start, ..BoundText::default() };
+        let (mut index, mut copied, mut characters) = (0, 0, 0);
+        while index < self.tokens.len() {
+            let Some((literal, count)) = self.literal(index, values)? else {
+                index += 1;
+                continue;
+            };
+            let bytes = self.tokens[index].1.start..self.tokens[index + count - 1].1.end;
             // The spaces keep the literal from joining the tokens beside it.
             let (before, literal) = (&self.text[copied..bytes.start], format!(" {literal} "));
             let start = characters + before.chars().count();
             characters = start + literal.chars().count();
-            bound.literals.push((start..characters, bytes.len()));
+            (index, copied) = (index + count, bytes.end);
+            bound.literals.push((start..characters, self.text[bytes].chars().count()));
             bound.text.extend([before, &literal]);
-            copied = bytes.end;
         }
         bound.text.push_str(&self.text[copied..]);
         Ok(bound)
     }
+
+    /// Returns the literal that replaces the tokens at a position, and their number.
+    fn literal(
+        &self,
+        index: usize,
+        values: &[Value],
+    ) -> Result<Option<(String, usize)>, SqlErrors> {
+        if let Some(number) = parameter_number(&self.tokens[index].0) {
+            return Ok(Some((self.parameter(index, number, values)?, 1)));
+        }
+        let Some((text, count)) = self.string(index)? else { return Ok(None) };
+        let is_cast = matches!(self.tokens.get(index + count), Some((Token::DoubleColon, _)));
+        let is_bytes = is_cast && self.is_word(index + count + 1, "BYTEA");
+        let Some(digits) = text.strip_prefix("\\x").filter(|_| is_bytes) else {
+            return Ok((count > 1).then(|| (quoted(&text), count)));
+        };
+        let literal = Value::Scalar(ValueType::Bytes, Some(digits.to_owned())).literal();
+        let invalid = |_| error(SqlErrorCode::Type, "invalid digits in a BYTEA literal".to_owned());
+        Ok(Some((literal.map_err(invalid)?, count + 2)))
+    }
+
+    fn parameter(&self, index: usize, number: usize, values: &[Value]) -> Result<String, SqlError> {
+        let value = values.get(number - 1).ok_or_else(|| {
+            error(SqlErrorCode::UnknownVariable, format!("parameter ${number} has no value"))
+        })?;
+        let is_count = self.counts_rows(index);
+        let literal =
+            if is_count { value.row_count(self.keyword(index - 1)) } else { value.literal() };
+        literal.map_err(|reason| {
+            error(SqlErrorCode::Type, format!("invalid value of parameter ${number}: {reason}"))
+        })
+    }
 }
 
 impl BoundText {
+    /// Returns whether the name of a column contains a literal. The name of an expression is its
+    /// text, so it would change with the values.
+    #[must_use]
+    pub fn is_in_name(&self, name: &str) -> bool {
+        let (mut characters, mut read) = (self.text.chars(), 0);
+        self.literals.iter().any(|(range, _)| {
+            let literal: String =
+                characters.by_ref().take(range.end - read).skip(range.start - read).collect();
+            read = range.end;
+            // A column may be named like a number or a boolean.
+            literal.contains(['\'', '(']) && name.contains(literal.trim())
+        })
+    }
+
     /// Maps a line and a column to the number of a character in the text that was split, from 1.
     #[must_use]
     pub fn position(&self, line: usize, column: usize) -> Option<usize> {
-        let character = character_at(&self.text, line, column)? - 1;
+        let character =
+            character_at(&self.text, line, column).filter(|_| !self.text.is_empty())? - 1;
         let (mut added, mut removed) = (0, 0);
         for (literal, parameter) in self.literals.iter().take_while(|it| it.0.start <= character) {
             if literal.contains(&character) {
@@ -172,6 +251,10 @@ pub fn literal_variables(text: &str) -> BTreeMap<String, String> {
 pub fn character_at(text: &str, line: usize, column: usize) -> Option<usize> {
     let before = text.split_inclusive('\n').take(line.checked_sub(1)?);
     Some(before.map(|line| line.chars().count()).sum::<usize>() + column.max(1))
+}
+
+fn error(code: SqlErrorCode, message: String) -> SqlError {
+    SqlError::at_location(code, Location::empty(), message)
 }
 
 fn parameter_number(token: &Token) -> Option<usize> {
@@ -202,7 +285,6 @@ impl Cursor<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ValueType;
     use super::*;
 
     fn one(text: &str) -> StatementText {

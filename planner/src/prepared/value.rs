@@ -3,6 +3,8 @@
 //! A value reaches the SQL either quoted, or after it has been parsed as a number or a boolean. So
 //! no value can change the structure of its statement.
 
+use sqlparser::keywords::Keyword;
+
 /// The type of a parameter, or of the elements of an array.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
@@ -55,6 +57,13 @@ impl Value {
     pub(super) fn literal(&self) -> Result<String, String> {
         match self {
             Self::Scalar(kind, text) => kind.literal(text.as_deref()),
+            // CAST does not take this type.
+            Self::Array(ValueType::Interval, None) => {
+                Ok("CASE WHEN FALSE THEN ARRAY[INTERVAL '0 days'] END".to_owned())
+            }
+            Self::Array(ValueType::Interval, Some(elements)) if elements.is_empty() => {
+                Ok("ARRAY_SLICE(ARRAY[INTERVAL '0 days'], 2, 1)".to_owned())
+            }
             Self::Array(kind, None) => Ok(format!("CAST(NULL AS ARRAY<{}>)", kind.name())),
             Self::Array(kind, Some(elements)) if elements.is_empty() => {
                 Ok(format!("CAST(ARRAY[] AS ARRAY<{}>)", kind.name()))
@@ -66,11 +75,16 @@ impl Value {
         }
     }
 
-    /// Returns the SQL of the value after LIMIT or OFFSET, where a stream takes no expression.
-    pub(super) fn row_count(&self) -> Result<String, String> {
-        let Self::Scalar(_, Some(text)) = self else { return self.literal() };
-        let count = text.trim().parse::<u64>();
-        count.map(|count| count.to_string()).map_err(|_| "expected a number of rows".to_owned())
+    /// Returns the SQL of the value after LIMIT or OFFSET, where a stream takes no expression. NULL
+    /// omits the clause.
+    pub(super) fn row_count(&self, clause: Keyword) -> Result<String, String> {
+        let count = match (self, clause) {
+            (Self::Scalar(_, None), Keyword::LIMIT) => return Ok("ALL".to_owned()),
+            (Self::Scalar(_, None), Keyword::OFFSET) => Some(0),
+            (Self::Scalar(_, Some(text)), _) => text.trim().parse::<u64>().ok(),
+            _ => None,
+        };
+        count.map(|count| count.to_string()).ok_or_else(|| "expected a number of rows".to_owned())
     }
 }
 
@@ -106,7 +120,7 @@ impl ValueType {
         };
         let literal = match self {
             Self::Unknown | Self::String => Some(quoted(text)),
-            Self::Boolean => boolean(text.trim()).map(|value| value.to_string()),
+            Self::Boolean => parse_boolean(text.trim()).map(|value| value.to_string()),
             Self::SmallInt | Self::Int | Self::BigInt => {
                 text.trim().parse::<i64>().ok().map(|value| format!("CAST({value} AS {name})"))
             }
@@ -127,11 +141,13 @@ impl ValueType {
     }
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-fn boolean(text: &str) -> Option<bool> {
+/// Parses the words that PostgreSQL takes for a boolean.
+#[must_use]
+pub fn parse_boolean(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "t" | "true" | "y" | "yes" | "on" | "1" => Some(true),
         "f" | "false" | "n" | "no" | "off" | "0" => Some(false),
