@@ -154,6 +154,18 @@ impl Session {
         execution.with_string(JOB_ID, &name)
     }
 
+    /// Starts a script of its own, which has the session's settings and temporary objects. Its job
+    /// takes only the final checkpoint, so it commits once.
+    pub(crate) async fn write_atomically(&mut self, script: &str) -> Result<Execution> {
+        let leader = self.leader().await?;
+        let mut settings = self.saved.settings.clone();
+        settings.remove(JOB_NAME);
+        settings.insert("execution.checkpointing.interval".to_owned(), "0".to_owned());
+        let request = self.request(&format!("{}\n{script}", self.saved.temporary_objects));
+        let request = ExecuteRequest { session: String::new(), settings, ..request };
+        start(leader, request, BoundText::default()).await
+    }
+
     async fn plan(&self, leader: &Leader, text: &BoundText) -> Result<Description> {
         let mut client = statements(leader);
         let reply = leader.call(client.describe(self.request(&text.text))).await?;
