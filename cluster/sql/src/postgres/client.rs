@@ -6,13 +6,14 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use arrow::datatypes::{Field, Schema};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use rainstorm_planner::prepared::{StatementText, Value};
 use sqlparser::keywords::Keyword;
 
 use super::command::{Command, Ending};
-use super::copy;
+use super::copy::{self, Import};
 use super::cursor::{Cursor, Opened};
 use super::settings::Settings;
 use super::value::Type;
@@ -37,6 +38,8 @@ pub(super) struct Client {
     /// Each cursor, and whether it outlives its transaction.
     cursors: HashMap<String, (Cursor, bool)>,
     transaction: Option<Transaction>,
+    /// The COPY that the next messages belong to.
+    pub(super) import: Option<Import>,
 }
 
 #[derive(Default)]
@@ -48,7 +51,7 @@ struct Transaction {
 pub(super) struct Prepared {
     pub(super) command: Command,
     pub(super) parameters: Vec<Type>,
-    /// The size of its SQL.
+    /// The memory of its name and SQL.
     pub(super) bytes: usize,
     /// The types of the columns that the client was last told.
     described: Mutex<Option<Vec<Type>>>,
@@ -60,6 +63,8 @@ pub(super) enum Started {
     /// It has finished, with this tag.
     Done(String),
     Rows(Box<Cursor>),
+    /// It waits for the data of COPY FROM STDIN.
+    Importing,
     /// FETCH of a number of rows, or of all.
     Fetch(String, Option<u64>),
 }
@@ -74,6 +79,7 @@ impl Client {
             statements: HashMap::new(),
             cursors: HashMap::new(),
             transaction: None,
+            import: None,
         }
     }
 
@@ -109,7 +115,10 @@ impl Client {
         values: &[Value],
     ) -> Result<Option<Columns>> {
         match command {
-            Command::Sql(sql) => self.session.describe(sql, values).await,
+            Command::Sql(sql) => {
+                let columns = self.session.describe(sql, values).await?;
+                columns.map(|columns| without_values(columns, sql, values)).transpose()
+            }
             Command::Fetch(name, _) => self.cursor_columns(name).map(Some),
             Command::Show(name) => Ok(Some(Columns::of_string(name))),
             _ => Ok(None),
@@ -120,7 +129,7 @@ impl Client {
         match started {
             Started::Rows(cursor) => Ok(Some(cursor.columns.clone())),
             Started::Fetch(name, _) => self.cursor_columns(name).map(Some),
-            Started::Empty | Started::Done(_) => Ok(None),
+            Started::Empty | Started::Done(_) | Started::Importing => Ok(None),
         }
     }
 
@@ -141,6 +150,13 @@ impl Client {
                 let rows = copy::send(cursor, format, &mut self.out).await?;
                 return Ok(Started::Done(format!("COPY {rows}")));
             }
+            Command::CopyIn(table, format) => {
+                self.transaction.iter_mut().for_each(|it| it.has_written = true);
+                let zone = Settings::zone(&self.session);
+                let import = Import::start((table, format), zone, &mut self.session, &mut self.out);
+                self.import = Some(import.await?);
+                return Ok(Started::Importing);
+            }
             Command::Declare { name, is_held, query } => {
                 self.declare(name, *is_held, query, values).await.map(|()| "DECLARE CURSOR")?
             }
@@ -154,12 +170,17 @@ impl Client {
                 "BEGIN"
             }
             Command::End(ending) => self.end(*ending)?,
-            Command::Set(name, value) => self
-                .settings
-                .set(&mut self.session, name, value.as_deref())
-                .await
-                .map(|()| "SET")?,
+            Command::Set(name, value) => {
+                self.settings.set(&mut self.session, name, value.as_deref()).await?;
+                if value.is_some() { "SET" } else { "RESET" }
+            }
             Command::Deallocate(name) => self.deallocate(name.as_deref()).map(|()| "DEALLOCATE")?,
+            Command::ResetAll => {
+                for reset in StatementText::split("RESET")? {
+                    self.session.execute(&reset, &[]).await?;
+                }
+                self.settings.reset_all(&mut self.session).await.map(|()| "RESET")?
+            }
             Command::DiscardAll => {
                 (self.cursors, self.statements) = Default::default();
                 self.session = Session::open(&self.leaders);
@@ -170,20 +191,21 @@ impl Client {
         Ok(Started::Done(tag.to_owned()))
     }
 
-    /// Sends the rest of a command's answer, or `limit` rows of it. Returns whether more may follow.
+    /// Sends the rest of a command's answer, or `limit` rows of it.
     pub(super) async fn finish(
         &mut self,
         started: &mut Started,
         formats: &[i16],
         limit: Option<u64>,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         match started {
+            Started::Importing => {}
             Started::Empty => self.out.send(&EmptyQueryResponse::new())?,
             Started::Done(tag) => self.out.complete(tag.clone())?,
             Started::Rows(cursor) => {
                 let rows = cursor.send(formats, limit, &mut self.out).await?;
                 if limit == Some(rows) {
-                    return self.out.send(&PortalSuspended::new()).map(|()| true);
+                    return self.out.send(&PortalSuspended::new());
                 }
                 self.out.complete(format!("SELECT {rows}"))?;
             }
@@ -198,14 +220,14 @@ impl Client {
                 let mut entry = self.cursors.remove(name).ok_or_else(|| no_cursor(name))?;
                 let rows = entry.0.send(formats, wanted.or(*count), &mut self.out).await?;
                 self.cursors.insert(name.clone(), entry);
+                *count = count.map(|count| count - rows);
                 if wanted == Some(rows) {
-                    *count = count.map(|count| count - rows);
-                    return self.out.send(&PortalSuspended::new()).map(|()| true);
+                    return self.out.send(&PortalSuspended::new());
                 }
                 self.out.complete(format!("FETCH {rows}"))?;
             }
         }
-        Ok(false)
+        Ok(())
     }
 
     async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
@@ -216,7 +238,10 @@ impl Client {
             transaction.has_written |= !reads && !sql.is_query();
         }
         Ok(match Cursor::open(execution, &mut self.out).await? {
-            Opened::Rows(cursor) => Started::Rows(cursor),
+            Opened::Rows(mut cursor) => {
+                cursor.columns = without_values(cursor.columns, sql, values)?;
+                Started::Rows(cursor)
+            }
             Opened::Finished { rows_written } => Started::Done(tag_of(sql, rows_written)),
         })
     }
@@ -298,23 +323,37 @@ fn types_of(columns: Option<&Columns>) -> Vec<Type> {
     fields.map(|field| Type::of_arrow(field.data_type())).collect()
 }
 
+/// Renames the columns that are named after the value of a parameter, as PostgreSQL names them.
+fn without_values(columns: Columns, sql: &StatementText, values: &[Value]) -> Result<Columns> {
+    let fields = columns.schema.fields();
+    if values.is_empty() || !fields.iter().any(|field| field.name().contains(['\'', '('])) {
+        return Ok(columns);
+    }
+    let text = sql.bind(values)?;
+    let renamed = fields.iter().map(|field| {
+        let name = if text.is_in_name(field.name()) { "?column?" } else { field.name() };
+        Field::clone(field).with_name(name)
+    });
+    Ok(Columns { schema: Arc::new(Schema::new(renamed.collect::<Vec<_>>())), ..columns })
+}
+
 fn no_cursor(name: &str) -> StatementError {
     StatementError::new(sql_state::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }
 
 /// Returns the tag of a statement without a result, such as `CREATE TABLE`.
 fn tag_of(sql: &StatementText, rows_written: u64) -> String {
-    use Keyword::{ALTER, BEGIN, CREATE, DROP, EXECUTE, INSERT};
-    let words = sql.tokens().take(6).map(|token| token.to_string().to_uppercase());
-    let words: Vec<_> = words.collect();
-    let is_kind =
-        |word: &&String| ["TABLE", "VIEW", "FUNCTION", "SECRET", "JOB", "USER"].contains(&&***word);
-    let first = words.first().cloned().unwrap_or_default();
-    match (sql.keyword(0), words.iter().find(is_kind)) {
-        (INSERT | EXECUTE | BEGIN, _) => format!("INSERT 0 {rows_written}"),
-        (keyword, Some(kind)) if matches!(keyword, CREATE | DROP | ALTER) || first == "STOP" => {
-            format!("{first} {kind}")
-        }
-        _ => first,
+    let words: Vec<_> = sql.tokens().take(6).map(|it| it.to_string().to_uppercase()).collect();
+    let kind = words.iter().find_map(|word| match word.as_str() {
+        kind @ ("TABLE" | "VIEW" | "FUNCTION" | "SECRET" | "JOB") => Some(kind),
+        "MATERIALIZED" => Some("MATERIALIZED VIEW"),
+        "USER" => Some("ROLE"),
+        _ => None,
+    });
+    match (words.first().map_or("", String::as_str), kind) {
+        ("INSERT" | "EXECUTE" | "BEGIN", _) => format!("INSERT 0 {rows_written}"),
+        ("TRUNCATE", _) => "TRUNCATE TABLE".to_owned(),
+        (verb @ ("CREATE" | "DROP" | "ALTER" | "STOP"), Some(kind)) => format!("{verb} {kind}"),
+        (verb, _) => verb.to_owned(),
     }
 }

@@ -1,12 +1,16 @@
 //! Parses the statements that only this protocol has. All others go to the planner.
 
-use rainstorm_planner::prepared::{StatementText, character_at};
-use sqlparser::tokenizer::Token;
+use rainstorm_planner::prepared::{StatementText, character_at, parse_boolean};
+use sqlparser::tokenizer::{Token, Word};
+use tokio::task::block_in_place;
 
-use super::copy::Format;
+use super::copy::{Format, TableColumns};
 use super::settings;
 use crate::service::error::{Result, StatementError};
 use crate::sql_state;
+
+/// A text above this size takes long enough to delay the other sessions of its thread.
+const LONG_TEXT_BYTES: usize = 64 << 10;
 
 /// One statement of a client.
 #[derive(Debug, Clone)]
@@ -32,7 +36,9 @@ pub(super) enum Command {
     Close(Option<String>),
     /// DEALLOCATE of a prepared statement, or of all.
     Deallocate(Option<String>),
+    ResetAll,
     DiscardAll,
+    CopyIn(TableColumns, Format),
     CopyOut(StatementText, Format),
     /// A statement that has no effect, with its tag.
     Accepted(&'static str),
@@ -50,6 +56,11 @@ pub(super) enum Ending {
 impl Command {
     /// Parses the statements of a text.
     pub(super) fn parse_all(text: &str) -> Result<Vec<Self>> {
+        let parse = || Self::parse_each(text);
+        if text.len() > LONG_TEXT_BYTES { block_in_place(parse) } else { parse() }
+    }
+
+    fn parse_each(text: &str) -> Result<Vec<Self>> {
         let statements = StatementText::split(text).map_err(|errors| {
             let position = errors.0.first().and_then(|it| character_at(text, it.line, it.column));
             StatementError { position, ..errors.into() }
@@ -92,6 +103,7 @@ impl Parser<'_> {
             "SAVEPOINT" => Command::Accepted("SAVEPOINT"),
             "RELEASE" => Command::Accepted("RELEASE"),
             "SET" => return self.set(),
+            "RESET" if self.accept("ALL") => self.end(Command::ResetAll)?,
             "RESET" => return Ok(self.whole_setting().map(|name| Command::Set(name, None))),
             "SHOW" => return Ok(self.whole_setting().map(Command::Show)),
             "DECLARE" => self.declare()?,
@@ -192,10 +204,8 @@ impl Parser<'_> {
         let find =
             |first, second| (2..self.tokens.len()).rfind(|at| is(*at, first) && is(at + 1, second));
         let Some(to) = find("TO", "STDOUT") else {
-            let is_from_client =
-                self.tokens.get(1) != Some(&&Token::LParen) && find("FROM", "STDIN").is_some();
-            let refusal = StatementError::unsupported("COPY FROM STDIN");
-            return if is_from_client { Err(refusal.with_hint("use INSERT")) } else { Ok(None) };
+            let from = find("FROM", "STDIN").filter(|_| *self.tokens[1] != Token::LParen);
+            return from.map(|_| self.copy_in()).transpose();
         };
         let query = if self.accept_token(&Token::LParen) && *self.tokens[to - 1] == Token::RParen {
             self.query(to - 1)?
@@ -206,13 +216,41 @@ impl Parser<'_> {
         Ok(Some(Command::CopyOut(query, self.copy_options()?)))
     }
 
+    fn copy_in(&mut self) -> Result<Command> {
+        let (table, mut columns) = (self.table()?, Vec::new());
+        if self.accept_token(&Token::LParen) {
+            while columns.is_empty() || self.accept_token(&Token::Comma) {
+                columns.push(self.word()?.value.clone());
+            }
+            if !self.accept_token(&Token::RParen) {
+                return Err(self.expected(")"));
+            }
+        }
+        self.expect("FROM")?;
+        self.expect("STDIN")?;
+        Ok(Command::CopyIn(TableColumns { table, columns }, self.copy_options()?))
+    }
+
+    /// Parses the name of a table, and returns its SQL.
+    fn table(&mut self) -> Result<String> {
+        let start = self.next;
+        while self.next == start || self.accept_token(&Token::Period) {
+            self.word()?;
+        }
+        let table = self.sql.part(start..self.next).ok_or_else(|| self.expected("a table"))?;
+        Ok(table.text().to_owned())
+    }
+
     /// Returns the query for `table [(column, …)]`, which ends before the token `to`.
-    fn copied_table(&self, to: usize) -> Result<StatementText> {
-        let open = self.tokens[..to].iter().position(|token| **token == Token::LParen);
-        let table = self.sql.part(1..open.unwrap_or(to)).ok_or_else(|| self.expected("a table"))?;
-        let columns = open.and_then(|open| self.sql.part(open + 1..to - 1));
+    fn copied_table(&mut self, to: usize) -> Result<StatementText> {
+        let table = self.table()?;
+        let has_list = self.accept_token(&Token::LParen) && *self.tokens[to - 1] == Token::RParen;
+        let columns = self.sql.part(self.next..to - 1).filter(|_| has_list);
+        if columns.is_none() && self.next != to {
+            return Err(self.expected("TO STDOUT"));
+        }
         let columns = columns.as_ref().map_or("*", StatementText::text);
-        let query = StatementText::split(&format!("SELECT {columns} FROM {}", table.text()))?.pop();
+        let query = StatementText::split(&format!("SELECT {columns} FROM {table}"))?.pop();
         query.ok_or_else(|| self.expected("a table"))
     }
 
@@ -224,21 +262,38 @@ impl Parser<'_> {
             match text_of(token).unwrap_or_else(|| token.to_string()).to_uppercase().as_str() {
                 "WITH" | "(" | "," | ")" | "FORMAT" => {}
                 name @ ("CSV" | "TEXT") => format.is_csv = name == "CSV",
-                "HEADER" => {
-                    format.has_header = !["FALSE", "OFF", "0"].iter().any(|it| self.accept(it));
-                    let _ = self.accept("TRUE") || self.accept("ON") || self.accept("1");
-                }
+                "HEADER" => format.has_header = self.switch(),
+                // It only makes PostgreSQL faster.
+                "FREEZE" => drop(self.switch()),
                 "NULL" => format.null = Some(self.string()?),
-                "DELIMITER" => match self.string()?.as_bytes() {
-                    [byte] if !byte.is_ascii_alphanumeric() && !b"\\\".\r\n".contains(byte) => {
-                        format.delimiter = Some(*byte);
-                    }
-                    _ => return Err(StatementError::unsupported("this DELIMITER")),
-                },
+                "DELIMITER" => format.delimiter = Some(self.character()?),
+                "QUOTE" => format.quote = Some(self.character()?),
+                "ESCAPE" => format.escape = Some(self.character()?),
+                "ENCODING" if self.string()?.replace('-', "").eq_ignore_ascii_case("UTF8") => {}
+                "ENCODING" => return Err(StatementError::unsupported("an ENCODING besides UTF8")),
                 name => return Err(StatementError::unsupported(&format!("COPY with {name}"))),
             }
         }
-        Ok(format)
+        format.checked()
+    }
+
+    /// Parses the value of an option that is on unless it says otherwise.
+    fn switch(&mut self) -> bool {
+        let next = self.tokens.get(self.next);
+        let value =
+            next.and_then(|it| parse_boolean(&text_of(it).unwrap_or_else(|| it.to_string())));
+        self.next += usize::from(value.is_some());
+        value.unwrap_or(true)
+    }
+
+    fn character(&mut self) -> Result<u8> {
+        match self.string()?.as_bytes() {
+            [byte] if !b"\r\n".contains(byte) => Ok(*byte),
+            _ => {
+                let message = "DELIMITER, QUOTE and ESCAPE take one ASCII character on a line";
+                Err(StatementError::new(sql_state::INVALID_PARAMETER_VALUE, message))
+            }
+        }
     }
 
     /// Returns the query that consists of the next tokens, up to the token `end`.
@@ -249,18 +304,22 @@ impl Parser<'_> {
 
     fn string(&mut self) -> Result<String> {
         self.accept("AS");
-        let text = self.tokens.get(self.next).and_then(|token| text_of(token));
-        let text = text.ok_or_else(|| self.expected("a string"))?;
-        self.next += 1;
+        let (text, count) = self.sql.string(self.next)?.ok_or_else(|| self.expected("a string"))?;
+        self.next += count;
         Ok(text)
+    }
+
+    fn word(&mut self) -> Result<&Word> {
+        let Some(Token::Word(word)) = self.tokens.get(self.next).copied() else {
+            return Err(self.expected("a name"));
+        };
+        self.next += 1;
+        Ok(word)
     }
 
     /// Parses a name. Without quotes, it is folded to lower case.
     fn name(&mut self) -> Result<String> {
-        let Some(Token::Word(word)) = self.tokens.get(self.next) else {
-            return Err(self.expected("a name"));
-        };
-        self.next += 1;
+        let word = self.word()?;
         Ok(if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() })
     }
 
@@ -312,7 +371,7 @@ fn is_word(token: &Token, wanted: &str) -> bool {
 fn text_of(token: &Token) -> Option<String> {
     match token {
         Token::Word(word) => Some(word.value.clone()),
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text.clone()),
+        Token::SingleQuotedString(text) => Some(text.clone()),
         _ => None,
     }
 }
@@ -323,8 +382,20 @@ mod tests {
 
     #[test]
     fn no_sequence_of_words_makes_the_parser_panic() {
-        let words =
-            ["COPY", "SET", "FETCH", "DECLARE", "TO STDOUT", "TIME", "(", ")", "1", "t", "'"];
+        let words = [
+            "COPY",
+            "SET",
+            "FETCH",
+            "DECLARE",
+            "TO STDOUT",
+            "FROM STDIN",
+            "TIME",
+            "(",
+            ")",
+            "1",
+            "t",
+            "'",
+        ];
         let mut parsed = 0;
         for number in 0..words.len().pow(5) {
             let digits = std::iter::successors(Some(number), |it| Some(it / words.len()));

@@ -30,27 +30,38 @@ impl Connection {
         let Self { mut reader, mut client, mut extended, backend } = self;
         // After an error in the extended protocol, messages are skipped up to the next Sync.
         let mut is_skipping = false;
+        let mut query = None;
         while !client.out.is_broken {
             let message = match reader.next().await {
                 Ok(Some(Frontend::Terminate(_)) | None) => return,
                 Ok(Some(message)) => message,
-                Err(error) => return client.out.fatal(&error).await,
+                Err(error) => {
+                    client.out.fatal(&error).await;
+                    drop((client, extended, backend));
+                    return reader.linger().await;
+                }
             };
-            is_skipping &= !matches!(message, Frontend::Sync(_));
+            let is_sync = matches!(message, Frontend::Sync(_));
+            is_skipping &= !is_sync;
             if is_skipping {
                 continue;
             }
-            let ends_cycle = matches!(message, Frontend::Query(_) | Frontend::Sync(_));
+            if matches!(message, Frontend::Query(_)) {
+                query = Some(Query::default());
+            }
             let must_flush = matches!(message, Frontend::Flush(_));
+            let answer = Box::pin(answer(message, &mut client, &mut extended, &mut query));
             let answered = tokio::select! {
                 biased;
                 () = backend.cancelled.notified() => {
                     let message = "the statement was cancelled by the client";
                     Err(StatementError::new(sql_state::QUERY_CANCELED, message))
                 }
-                answered = Box::pin(answer(message, &mut client, &mut extended)) => answered,
+                answered = answer => answered,
                 () = reader.closed() => return,
             };
+            client.import.take_if(|_| answered.is_err());
+            let ends_cycle = client.import.is_none() && (query.take().is_some() || is_sync);
             if let Err(error) = &answered {
                 client.out.error(error);
                 is_skipping = !ends_cycle;
@@ -66,9 +77,28 @@ impl Connection {
     }
 }
 
-async fn answer(message: Frontend, client: &mut Client, extended: &mut Extended) -> Result<()> {
+/// The statements of a simple query that have not run yet. They wait while a COPY gets its data.
+type Query = std::vec::IntoIter<Command>;
+
+async fn answer(
+    message: Frontend,
+    client: &mut Client,
+    extended: &mut Extended,
+    query: &mut Option<Query>,
+) -> Result<()> {
+    if let Some(import) = client.import.take() {
+        client.import = import.receive(message, &mut client.session, &mut client.out).await?;
+        let Some(query) = query else { return Ok(()) };
+        return run(query, client).await;
+    }
     match message {
-        Frontend::Query(query) => simple_query(&query.query, client).await,
+        Frontend::Query(text) => {
+            let query = query.insert(Command::parse_all(&text.query)?.into_iter());
+            if query.as_slice().is_empty() {
+                return client.out.send(&EmptyQueryResponse::new());
+            }
+            run(query, client).await
+        }
         Frontend::Parse(parse) => extended.parse(parse, client).await,
         Frontend::Bind(bind) => extended.bind(bind, client),
         Frontend::Describe(describe) => extended.describe(describe, client).await,
@@ -84,13 +114,11 @@ async fn answer(message: Frontend, client: &mut Client, extended: &mut Extended)
     }
 }
 
-/// Runs the statements of a text in order, up to the first that fails.
-async fn simple_query(text: &str, client: &mut Client) -> Result<()> {
-    let commands = Command::parse_all(text)?;
-    if commands.is_empty() {
-        return client.out.send(&EmptyQueryResponse::new());
-    }
-    for command in commands {
+/// Runs statements in order, up to the first that fails or waits for data.
+async fn run(query: &mut Query, client: &mut Client) -> Result<()> {
+    while client.import.is_none()
+        && let Some(command) = query.next()
+    {
         let mut started = client.start(&command, &[]).await?;
         if let Some(columns) = client.columns_of(&started)? {
             Layout::new(&columns, &[])?.describe(&columns, &mut client.out)?;

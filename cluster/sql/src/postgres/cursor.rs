@@ -1,15 +1,21 @@
 //! Sends the rows of a result, all at once or a number at a time.
 
+use std::time::Duration;
+
 use arrow::array::RecordBatch;
 use bytes::BufMut as _;
-use futures::FutureExt as _;
+use futures::{FutureExt as _, TryFutureExt as _};
 use pgwire::messages::data::{FieldDescription, RowDescription};
+use tokio::time::timeout;
 
 use super::value::{Encoder, Type, is_binary};
 use super::wire::{Writer, c_string};
 use crate::service::error::{Result, StatementError};
 use crate::service::rows::{Columns, Execution, Output};
 use crate::sql_state;
+
+/// How long the rows of a bounded result wait for more before they are written.
+const FLUSH_DELAY: Duration = Duration::from_millis(10);
 
 /// The rows of a running statement. Dropping it cancels the statement.
 pub(super) struct Cursor {
@@ -96,9 +102,17 @@ impl Cursor {
                 self.unsent = Some(rows.slice(length, rows.num_rows() - length));
                 return Ok(Some(rows.slice(0, length)));
             }
-            // The client must not wait for rows that are already here.
-            out.flush().await?;
-            match self.execution.next().boxed().await? {
+            // The client must not wait for rows that are already here, but the whole answer of a
+            // quick query takes one write.
+            if !self.columns.is_bounded {
+                out.flush().await?;
+            }
+            let mut next = self.execution.next().boxed();
+            let output = match timeout(FLUSH_DELAY, &mut next).await {
+                Ok(output) => output,
+                Err(_) => out.flush().and_then(|()| next).await,
+            };
+            match output? {
                 Some(Output::Rows(rows)) => self.unsent = Some(rows),
                 Some(Output::Warning(warning)) => out.warning(&warning)?,
                 Some(Output::Columns(_)) => {}

@@ -10,8 +10,7 @@ use pgwire::messages::extendedquery::{
     Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete,
     TARGET_TYPE_BYTE_STATEMENT as STATEMENT,
 };
-use rainstorm_planner::prepared::StatementText;
-use rainstorm_planner::prepared::Value;
+use rainstorm_planner::prepared::{StatementText, Value};
 
 use super::client::{Client, Prepared, Started};
 use super::command::Command;
@@ -22,7 +21,7 @@ use crate::service::error::{Result, StatementError};
 use crate::service::rows::Columns;
 use crate::sql_state;
 
-/// The most prepared statements of a session, and the most bytes of their SQL.
+/// The most prepared statements of a session, and the most memory that they take.
 const STATEMENTS_MAX: usize = 10_000;
 const STATEMENT_BYTES_MAX: usize = 64 << 20;
 /// The most portals of a session. Each may hold a running query.
@@ -46,13 +45,16 @@ struct Portal {
 impl Extended {
     pub(super) async fn parse(&mut self, parse: Parse, client: &mut Client) -> Result<()> {
         let name = parse.name.unwrap_or_default();
-        client.statements.remove("");
+        if name.is_empty() {
+            client.statements.remove("");
+        }
         if client.statements.contains_key(&name) {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(StatementError::new(sql_state::DUPLICATE_STATEMENT, message));
         }
         let held: usize = client.statements.values().map(|statement| statement.bytes).sum();
-        if client.statements.len() >= STATEMENTS_MAX || held > STATEMENT_BYTES_MAX {
+        let is_full = client.statements.len() >= STATEMENTS_MAX || held > STATEMENT_BYTES_MAX;
+        if is_full && !name.is_empty() {
             let message = "this session has too many prepared statements";
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
                 .with_hint("close some, or run DEALLOCATE ALL"));
@@ -64,7 +66,9 @@ impl Extended {
         }
         let command = commands.pop().unwrap_or(Command::Empty);
         let parameters = parameter_types(&command, &parse.type_oids, client).await?;
-        let statement = Prepared::new(command, parameters, parse.query.len());
+        let bytes = name.len() + parse.query.len() + size_of_val(&parameters[..]);
+        let bytes = bytes + command.sql().map_or(0, StatementText::memory_bytes);
+        let statement = Prepared::new(command, parameters, bytes);
         client.statements.insert(name, Arc::new(statement));
         client.out.send(&ParseComplete::new())
     }
@@ -80,7 +84,9 @@ impl Extended {
             let is_binary = is_binary(&bind.parameter_format_codes, index, given)?;
             values.push(decode(*of, bytes.as_deref(), is_binary).ok_or_else(|| {
                 let message = format!("parameter ${} is not a valid {of}", index + 1);
-                StatementError::new(sql_state::DATA_EXCEPTION, message)
+                let state =
+                    if is_binary { sql_state::INVALID_BINARY } else { sql_state::INVALID_TEXT };
+                StatementError::new(state, message)
             })?);
         }
         let name = bind.portal_name.unwrap_or_default();
@@ -98,8 +104,7 @@ impl Extended {
         let name = describe.name.unwrap_or_default();
         if describe.target_type == STATEMENT {
             let statement = client.statement(&name)?;
-            let values = sample_values(&statement);
-            let columns = client.describe(&statement.command, &values).await?;
+            let columns = columns_for_any_values(&statement, client).await?;
             let oids = statement.parameters.iter().map(|parameter| parameter.oid());
             client.out.send(&ParameterDescription::new(oids.collect()))?;
             statement.remember(columns.as_ref());
@@ -136,7 +141,9 @@ impl Extended {
         };
         portal.statement.check(client.columns_of(&started)?.as_ref())?;
         let limit = u64::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);
-        if client.finish(&mut started, &portal.formats, limit).await? {
+        client.finish(&mut started, &portal.formats, limit).await?;
+        // A driver that reads a number of rows at a time may ask again after the last one.
+        if limit.is_some() && matches!(started, Started::Rows(_) | Started::Fetch(..)) {
             self.portals.insert(name, Portal { started: Some(started), ..portal });
         }
         Ok(())
@@ -180,15 +187,28 @@ async fn parameter_types(
     Ok(types)
 }
 
-/// Returns values with which a statement has the same columns as with any others.
-fn sample_values(statement: &Prepared) -> Vec<Value> {
-    let mut values: Vec<_> = statement.parameters.iter().map(|it| it.null()).collect();
-    for number in statement.command.sql().into_iter().flat_map(StatementText::row_counts) {
-        if let Some(Value::Scalar(_, count)) = values.get_mut(number - 1) {
-            *count = Some("1".to_owned());
+/// Returns the columns of a statement whose values are not known yet.
+///
+/// NULL is tried last: with it, the planner may remove an unbounded input, and some functions are
+/// refused.
+async fn columns_for_any_values(
+    statement: &Prepared,
+    client: &mut Client,
+) -> Result<Option<Columns>> {
+    let Prepared { command, parameters, .. } = statement;
+    let values = |value_of: fn(Type) -> Value| {
+        let mut values: Vec<_> = parameters.iter().copied().map(value_of).collect();
+        for number in command.sql().into_iter().flat_map(StatementText::row_counts) {
+            if let Some(Value::Scalar(_, count)) = values.get_mut(number - 1) {
+                *count = Some("1".to_owned());
+            }
         }
+        values
+    };
+    match client.describe(command, &values(Type::sample)).await {
+        Err(_) if !parameters.is_empty() => client.describe(command, &values(Type::null)).await,
+        described => described,
     }
-    values
 }
 
 fn send_columns(columns: Option<&Columns>, formats: &[i16], client: &mut Client) -> Result<()> {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
+use rainstorm_engine::time::Zone;
 
 use super::wire::{Writer, c_string};
 use crate::service::error::{Result, StatementError};
@@ -14,6 +15,7 @@ use crate::sql_state;
 
 pub(super) const TIME_ZONE: &str = "TimeZone";
 pub(super) const ISOLATION: &str = "transaction_isolation";
+const ZONE_KEY: &str = "table.local-time-zone";
 
 /// What SET does.
 #[derive(Clone, Copy)]
@@ -28,7 +30,7 @@ enum Effect {
 use Effect::{Alias, Fixed, Stored};
 
 /// Each setting's name, default and effect. Clients are told the first [`REPORTED`] of them.
-const KNOWN: [(&str, &str, Effect); 21] = [
+const KNOWN: [(&str, &str, Effect); 22] = [
     ("application_name", "", Stored),
     ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
     ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
@@ -37,10 +39,11 @@ const KNOWN: [(&str, &str, Effect); 21] = [
     ("server_encoding", "UTF8", Fixed(&[])),
     ("server_version", concat!("15.0 (Rainstorm ", env!("CARGO_PKG_VERSION"), ")"), Fixed(&[])),
     ("standard_conforming_strings", "on", Fixed(&["on", "true"])),
-    (TIME_ZONE, "UTC", Alias("table.local-time-zone")),
+    (TIME_ZONE, "UTC", Alias(ZONE_KEY)),
     ("bytea_output", "hex", Fixed(&["hex"])),
     ("client_min_messages", "notice", Stored),
     ("default_transaction_isolation", "read committed", Stored),
+    ("default_transaction_read_only", "off", Fixed(&["off", "false"])),
     ("extra_float_digits", "1", Stored),
     ("idle_in_transaction_session_timeout", "0", Stored),
     ("lock_timeout", "0", Stored),
@@ -79,7 +82,13 @@ impl Settings {
             Alias(key) => session.setting(key),
             Fixed(_) | Stored => self.stored.get(name).map(String::as_str),
         };
-        value.unwrap_or(default).to_owned()
+        let value = value.unwrap_or(default);
+        let opposite = if name == TIME_ZONE { opposite_offset(value) } else { None };
+        opposite.unwrap_or_else(|| value.to_owned())
+    }
+
+    pub(super) fn zone(session: &Session) -> Zone {
+        session.setting(ZONE_KEY).and_then(|name| name.parse().ok()).unwrap_or_default()
     }
 
     /// Applies a setting of the startup message, which may also be one of Rainstorm's.
@@ -142,13 +151,22 @@ impl Settings {
     }
 }
 
-/// Converts the name of a zone. In PostgreSQL, `GMT+05:00` and `+05:00` lie west of Greenwich.
+/// Converts the name of a zone. In PostgreSQL, `GMT+05:00` and `+05:00` lie west of Greenwich, but a
+/// number counts the hours to the east.
 fn zone_name(name: &str) -> String {
-    let named = name.strip_prefix("GMT").or_else(|| name.strip_prefix("UTC"));
-    let offset = named.or_else(|| name.contains(':').then_some(name)).unwrap_or_default();
-    match offset.split_at_checked(1) {
-        Some(("+", hours)) => format!("GMT-{hours}"),
-        Some(("-", hours)) => format!("GMT+{hours}"),
-        _ => name.to_owned(),
+    match name.parse::<i8>() {
+        Ok(hours) => format!("{hours:+}"),
+        Err(_) => opposite_offset(name).unwrap_or_else(|| name.to_owned()),
+    }
+}
+
+/// Returns the name of a fixed offset with the other sign, or `None` for a region.
+fn opposite_offset(name: &str) -> Option<String> {
+    let name = name.to_ascii_uppercase();
+    let offset = ["GMT", "UTC", "UT"].iter().find_map(|prefix| name.strip_prefix(prefix));
+    match offset.unwrap_or(&name).split_at_checked(1)? {
+        ("+", hours) => Some(format!("GMT-{hours}")),
+        ("-", hours) => Some(format!("GMT+{hours}")),
+        _ => None,
     }
 }

@@ -21,6 +21,8 @@ const READ_AHEAD_BYTES: usize = 1 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 /// How long a client may leave its socket full before it is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a client has to close its socket after a fatal error.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Drivers refuse long notices, so each text of an error is cut to this size.
 const FIELD_BYTES_MAX: usize = 8 << 10;
 
@@ -79,14 +81,25 @@ impl Reader {
         std::future::pending::<()>().await;
     }
 
+    /// Discards what the client still sends. Closing a socket with unread data resets it, and the
+    /// client might lose the last error.
+    pub(super) async fn linger(mut self) {
+        let discard = async {
+            while self.fill().await {
+                self.buffer.clear();
+            }
+        };
+        drop(timeout(LINGER_TIMEOUT, discard).await);
+    }
+
     async fn fill(&mut self) -> bool {
         self.buffer.reserve(1 << 10);
         matches!(self.socket.read_buf(&mut self.buffer).await, Ok(1..))
     }
 }
 
-/// Refuses the first message in a buffer if it is too large, or if its SQL is not UTF-8. The decoder
-/// would replace the invalid bytes.
+/// Refuses the first message in a buffer if it is too large, or if its SQL is malformed. The
+/// decoder would replace invalid bytes, and ignore what follows a NUL.
 fn check(buffer: &[u8]) -> Result<()> {
     let Some(([kind, length @ ..], rest)) = buffer.split_first_chunk::<5>() else { return Ok(()) };
     let length = u32::from_be_bytes(*length) as usize;
@@ -95,7 +108,10 @@ fn check(buffer: &[u8]) -> Result<()> {
         let message = format!("a message of {length} bytes exceeds the limit of {limit} MiB");
         return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
     }
-    let body = rest.get(..length.saturating_sub(4)).unwrap_or_default();
+    let Some(body) = rest.get(..length.saturating_sub(4)) else { return Ok(()) };
+    if *kind == b'Q' && memchr::memchr(0, body).is_none_or(|end| end + 1 != body.len()) {
+        return Err(violation("invalid message: a query must end at its first NUL"));
+    }
     let sql = match kind {
         b'Q' => body.split(|byte| *byte == 0).next(),
         b'P' => body.split(|byte| *byte == 0).nth(1),

@@ -127,6 +127,10 @@ impl Execution {
         while self.ready.is_empty() && self.events.is_some() {
             self.receive().await?;
         }
+        if self.ready.is_empty() {
+            // This releases the memory of the fold.
+            self.result = None;
+        }
         Ok(self.ready.pop_front())
     }
 

@@ -19,12 +19,14 @@ pub(crate) fn decode(of: Type, bytes: Option<&[u8]>, is_binary: bool) -> Option<
     })
 }
 
-fn from_text(kind: ValueType, text: &str) -> Option<String> {
+pub(super) fn from_text(kind: ValueType, text: &str) -> Option<String> {
     Some(match kind {
         ValueType::Bytes => match text.strip_prefix("\\x") {
             Some(digits) => digits.to_owned(),
             None => (!text.contains('\\')).then(|| hex::encode(text))?,
         },
+        // The era follows the offset, and must not be cut off with it.
+        ValueType::Date | ValueType::Timestamp if text.contains("BC") => return None,
         // JDBC adds its offset to every date and time. PostgreSQL ignores it for these types.
         ValueType::Date | ValueType::Time | ValueType::Timestamp => without_offset(text).to_owned(),
         ValueType::Interval => interval_in_words(text),
@@ -32,7 +34,7 @@ fn from_text(kind: ValueType, text: &str) -> Option<String> {
     })
 }
 
-fn without_offset(text: &str) -> &str {
+pub(super) fn without_offset(text: &str) -> &str {
     let after_date = text.find([' ', ':']).unwrap_or(text.len());
     let offset = text[after_date..].find(['+', '-', 'Z']);
     text[..offset.map_or(text.len(), |offset| after_date + offset)].trim_end()
@@ -41,11 +43,13 @@ fn without_offset(text: &str) -> &str {
 /// Spells out the time in an interval such as `1 day 02:03:04`.
 fn interval_in_words(text: &str) -> String {
     let words = text.split_whitespace().map(|word| {
+        let word = word.strip_prefix('+').unwrap_or(word);
         let sign = if word.starts_with('-') { "-" } else { "" };
         match word.split(':').collect::<Vec<_>>()[..] {
             [hours, minutes, seconds] => {
                 format!("{hours} hours {sign}{minutes} minutes {sign}{seconds} seconds")
             }
+            [hours, minutes] => format!("{hours} hours {sign}{minutes} minutes"),
             _ => word.to_owned(),
         }
     });
@@ -103,7 +107,7 @@ fn array_from_binary(kind: ValueType, mut bytes: &[u8]) -> Option<Vec<Option<Str
     bytes.is_empty().then_some(elements)
 }
 
-fn array_from_text(kind: ValueType, text: &str) -> Option<Vec<Option<String>>> {
+pub(super) fn array_from_text(kind: ValueType, text: &str) -> Option<Vec<Option<String>>> {
     let mut rest = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim_start();
     let mut elements = Vec::new();
     while !rest.is_empty() {

@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, StringViewArray};
 use arrow::buffer::NullBuffer;
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{
-    ArrowPrimitiveType, DataType, Date32Type, Float32Type, Float64Type, Int64Type,
+    ArrowPrimitiveType, DataType, Date32Type, FieldRef, Float32Type, Float64Type, Int64Type,
     IntervalMonthDayNanoType, Time64MicrosecondType, TimeUnit,
 };
 use bytes::{BufMut as _, BytesMut};
@@ -218,9 +218,28 @@ fn intervals(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
 /// Converts nested values to the JSON that the command line prints.
 fn json(values: &ArrayRef, zone: Zone) -> Result<StringViewArray> {
     let rows = RecordBatch::try_from_iter([("", Arc::clone(values))])?;
-    let lines = json_text(&shown_in_zone(&rows, zone)?)?;
+    let rows = shown_in_zone(&rows, zone)?;
+    let values = rows.column(0);
+    let values = cast(values, &with_string_keys(values.data_type()))?;
+    let lines = json_text(&RecordBatch::try_from_iter([("", values)])?)?;
     let lines = String::from_utf8_lossy(&lines);
     Ok(lines.lines().map(|line| line.strip_prefix("{\"\":")?.strip_suffix('}')).collect())
+}
+
+/// Gives all maps in a type the only keys that JSON has.
+fn with_string_keys(data_type: &DataType) -> DataType {
+    let typed = |field: &FieldRef, to| Arc::new(field.as_ref().clone().with_data_type(to));
+    let inside = |field: &FieldRef| typed(field, with_string_keys(field.data_type()));
+    match data_type {
+        DataType::List(element) => DataType::List(inside(element)),
+        DataType::Struct(fields) => DataType::Struct(fields.iter().map(inside).collect()),
+        DataType::Map(entries, is_sorted) => {
+            let DataType::Struct(pair) = entries.data_type() else { return data_type.clone() };
+            let pair = vec![typed(&pair[0], DataType::Utf8), inside(&pair[1])];
+            DataType::Map(typed(entries, DataType::Struct(pair.into())), *is_sorted)
+        }
+        _ => data_type.clone(),
+    }
 }
 
 fn arrays(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Writer> {

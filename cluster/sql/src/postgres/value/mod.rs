@@ -2,6 +2,7 @@
 
 mod decode;
 mod encode;
+mod json;
 mod numeric;
 mod time;
 
@@ -12,6 +13,7 @@ use rainstorm_planner::prepared::{Value, ValueType};
 
 pub(super) use self::decode::decode;
 pub(super) use self::encode::Encoder;
+pub(super) use self::json::to_json;
 use super::wire::violation;
 use crate::service::error::{Result, StatementError};
 
@@ -144,6 +146,23 @@ impl Type {
             }
             _ => -1,
         }
+    }
+
+    /// Returns a value that most statements accept.
+    pub(super) fn sample(self) -> Value {
+        let kind = self.element.kind;
+        let text = match kind {
+            // It is also a unit for functions such as DATE_TRUNC.
+            ValueType::Unknown | ValueType::String => "second",
+            ValueType::Bytes => "01",
+            ValueType::Date => "2000-01-01",
+            ValueType::Time => "00:00:01",
+            ValueType::Timestamp | ValueType::Instant => "2000-01-01 00:00:00.000001",
+            ValueType::Interval => "1 day",
+            _ => "1",
+        };
+        let text = Some(text.to_owned());
+        if self.is_array { Value::Array(kind, Some(vec![text])) } else { Value::Scalar(kind, text) }
     }
 
     pub(super) fn null(self) -> Value {

@@ -3,22 +3,13 @@
 use bytes::{BufMut as _, BytesMut};
 use pgwire::messages::copy::{CopyDone, CopyOutResponse};
 
-use super::cursor::{Cursor, Layout};
-use super::wire::Writer;
+use super::super::cursor::{Cursor, Layout};
+use super::super::wire::Writer;
+use super::Format;
 use crate::service::error::Result;
 
-/// The options of COPY.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Format {
-    /// CSV, or else PostgreSQL's text format.
-    pub(super) is_csv: bool,
-    pub(super) has_header: bool,
-    pub(super) delimiter: Option<u8>,
-    pub(super) null: Option<String>,
-}
-
 /// Sends all rows, and returns their number.
-pub(super) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) -> Result<u64> {
+pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) -> Result<u64> {
     let columns = cursor.columns.clone();
     let (layout, width) = (Layout::new(&columns, &[])?, columns.schema.fields().len());
     out.send(&CopyOutResponse::new(0, width as i16, vec![0; width]))?;
@@ -68,18 +59,11 @@ impl Format {
         });
     }
 
-    fn delimiter(&self) -> u8 {
-        self.delimiter.unwrap_or(if self.is_csv { b',' } else { b'\t' })
-    }
-
-    fn null(&self) -> &str {
-        self.null.as_deref().unwrap_or(if self.is_csv { "" } else { "\\N" })
-    }
-
     /// Returns the form of a value that cannot be written as it is.
     fn escaped(&self, value: &[u8]) -> Option<Vec<u8>> {
-        let escape = if self.is_csv { b'"' } else { b'\\' };
-        let is_special = |byte: &u8| [escape, self.delimiter(), b'\n', b'\r'].contains(byte);
+        let (quote, escape) = (self.quote(), self.escape());
+        let special = if self.is_csv { quote } else { b'\\' };
+        let is_special = |byte: &u8| [special, self.delimiter(), b'\n', b'\r'].contains(byte);
         // A line with only `\.` would end the data.
         let is_reserved = self.is_csv && (value == self.null().as_bytes() || value == b"\\.");
         if !is_reserved && !value.iter().any(is_special) {
@@ -88,7 +72,9 @@ impl Format {
         let mut escaped = Vec::with_capacity(value.len() + 2);
         for &byte in value {
             match byte {
-                b'"' if self.is_csv => escaped.extend(b"\"\""),
+                _ if self.is_csv && [quote, escape].contains(&byte) => {
+                    escaped.extend([escape, byte]);
+                }
                 _ if self.is_csv || !is_special(&byte) => escaped.push(byte),
                 b'\n' => escaped.extend(b"\\n"),
                 b'\r' => escaped.extend(b"\\r"),
@@ -96,6 +82,6 @@ impl Format {
                 _ => escaped.extend([b'\\', byte]),
             }
         }
-        Some(if self.is_csv { [b"\"", &escaped[..], b"\""].concat() } else { escaped })
+        Some(if self.is_csv { [&[quote], &escaped[..], &[quote]].concat() } else { escaped })
     }
 }

@@ -1,0 +1,63 @@
+//! COPY between a client and the server, in PostgreSQL's text and CSV formats.
+//!
+//! - `output`: COPY … TO STDOUT
+//! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` converts
+
+mod input;
+mod output;
+mod records;
+mod target;
+
+pub(super) use self::input::Import;
+pub(super) use self::output::send;
+pub(super) use self::target::TableColumns;
+use crate::service::error::{Result, StatementError};
+use crate::sql_state;
+
+/// The options of COPY.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Format {
+    /// CSV, or else PostgreSQL's text format.
+    pub(super) is_csv: bool,
+    pub(super) has_header: bool,
+    pub(super) delimiter: Option<u8>,
+    pub(super) quote: Option<u8>,
+    pub(super) escape: Option<u8>,
+    pub(super) null: Option<String>,
+}
+
+impl Format {
+    /// Refuses options with which a line would be ambiguous.
+    pub(super) fn checked(self) -> Result<Self> {
+        let (delimiter, null) = (self.delimiter(), self.null().as_bytes());
+        let reason = if !self.is_csv && self.quote.or(self.escape).is_some() {
+            "QUOTE and ESCAPE need FORMAT csv"
+        } else if delimiter.is_ascii_alphanumeric() || b"\\.".contains(&delimiter) {
+            "DELIMITER cannot be a letter, a digit, a period or a backslash"
+        } else if self.is_csv && (delimiter == self.quote() || null.contains(&self.quote())) {
+            "DELIMITER and NULL cannot contain the QUOTE character"
+        } else if null.iter().any(|byte| [delimiter, b'\n', b'\r'].contains(byte)) {
+            "NULL cannot contain the DELIMITER or a line break"
+        } else {
+            return Ok(self);
+        };
+        Err(StatementError::new(sql_state::INVALID_PARAMETER_VALUE, reason))
+    }
+
+    fn delimiter(&self) -> u8 {
+        self.delimiter.unwrap_or(if self.is_csv { b',' } else { b'\t' })
+    }
+
+    fn quote(&self) -> u8 {
+        self.quote.unwrap_or(b'"')
+    }
+
+    /// Returns the character that precedes a quote inside quotes.
+    fn escape(&self) -> u8 {
+        self.escape.unwrap_or(self.quote())
+    }
+
+    fn null(&self) -> &str {
+        self.null.as_deref().unwrap_or(if self.is_csv { "" } else { "\\N" })
+    }
+}

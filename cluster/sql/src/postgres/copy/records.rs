@@ -1,0 +1,92 @@
+//! Splits the data of COPY … FROM STDIN into records and fields.
+
+use rainstorm_planner::prepared::unescape;
+
+use super::Format;
+
+/// The values of a record. `None` is NULL.
+pub(super) type Fields = Vec<Option<String>>;
+
+const NOT_UTF8: &str = "a value is not valid UTF-8";
+
+/// Reads one record after another.
+pub(super) struct Records<'a> {
+    format: &'a Format,
+    rest: &'a [u8],
+    /// The number of the line on which the next record begins.
+    pub(super) line: usize,
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(data: &'a [u8], format: &'a Format) -> Self {
+        Self { format, rest: data, line: 1 }
+    }
+
+    /// Returns the next record, or the reason why it is malformed. It may have at most `width`
+    /// fields.
+    pub(super) fn next(&mut self, width: usize) -> Result<Option<Fields>, &'static str> {
+        match self.rest {
+            b"" | b"\\." | b"\\.\n" | b"\\.\r\n" => return Ok(None),
+            [b'\\', b'.', b'\n' | b'\r', ..] => return Err("data follows the end marker \\."),
+            _ => {}
+        }
+        let (start, mut fields) = (self.rest, Vec::with_capacity(width));
+        self.rest = loop {
+            fields.push(if self.format.is_csv { self.csv_field()? } else { self.text_field()? });
+            match self.rest {
+                [b'\n', rest @ ..] | [b'\r', b'\n', rest @ ..] | rest @ [] => break rest,
+                [b'\r', ..] => return Err("a carriage return must be escaped or quoted"),
+                _ if fields.len() == width => return Err("there are more values than columns"),
+                [_delimiter, rest @ ..] => self.rest = rest,
+            }
+        };
+        let record = &start[..start.len() - self.rest.len()];
+        self.line += memchr::memchr_iter(b'\n', record).count();
+        Ok(Some(fields))
+    }
+
+    fn ends_field(&self, byte: u8) -> bool {
+        [self.format.delimiter(), b'\n', b'\r'].contains(&byte)
+    }
+
+    fn text_field(&mut self) -> Result<Option<String>, &'static str> {
+        let mut length = 0;
+        while let Some(&byte) = self.rest.get(length).filter(|byte| !self.ends_field(**byte)) {
+            length += if byte == b'\\' { 2 } else { 1 };
+        }
+        let written = self.rest.split_off(..length).ok_or("the data ends in a backslash")?;
+        if written == self.format.null().as_bytes() {
+            return Ok(None);
+        }
+        unescape(written).map(Some).ok_or(NOT_UTF8)
+    }
+
+    fn csv_field(&mut self) -> Result<Option<String>, &'static str> {
+        let (quote, escape) = (self.format.quote(), self.format.escape());
+        let (mut value, mut is_in_quotes, mut has_quotes) = (Vec::new(), false, false);
+        loop {
+            self.rest = match self.rest {
+                [first, next, rest @ ..]
+                    if is_in_quotes && *first == escape && [quote, escape].contains(next) =>
+                {
+                    value.push(*next);
+                    rest
+                }
+                [first, rest @ ..] if *first == quote => {
+                    (is_in_quotes, has_quotes) = (!is_in_quotes, true);
+                    rest
+                }
+                [first, rest @ ..] if is_in_quotes || !self.ends_field(*first) => {
+                    value.push(*first);
+                    rest
+                }
+                [] if is_in_quotes => return Err("a quoted value is not closed"),
+                _ => break,
+            };
+        }
+        if !has_quotes && value == self.format.null().as_bytes() {
+            return Ok(None);
+        }
+        String::from_utf8(value).map(Some).map_err(|_| NOT_UTF8)
+    }
+}

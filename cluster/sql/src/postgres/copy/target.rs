@@ -1,0 +1,123 @@
+//! The table that COPY … FROM STDIN writes, and the script that writes it.
+
+use arrow::array::{AsArray as _, RecordBatch};
+use arrow::compute::cast;
+use arrow::datatypes::DataType;
+use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_planner::prepared::StatementText;
+
+use crate::service::error::{Result, StatementError};
+use crate::service::rows::Output;
+use crate::service::session::Session;
+use crate::sql_state;
+
+/// The table of the script that holds the client's rows.
+const ROWS_TABLE: &str = "`COPY FROM STDIN`";
+
+/// `table [(column, …)]`.
+#[derive(Debug, Clone)]
+pub(crate) struct TableColumns {
+    /// The SQL of the table's name.
+    pub(crate) table: String,
+    /// The names without their quotes. None stands for all.
+    pub(crate) columns: Vec<String>,
+}
+
+/// A table, and the columns that the client sends.
+pub(super) struct Target {
+    pub(super) table: String,
+    pub(super) columns: Vec<Column>,
+}
+
+#[derive(Clone)]
+pub(super) struct Column {
+    pub(super) name: String,
+    /// The SQL of its type.
+    pub(super) declared: String,
+    pub(super) data_type: DataType,
+    pub(super) is_nullable: bool,
+}
+
+impl Target {
+    /// Looks up the columns that an INSERT can write.
+    pub(super) async fn resolve(named: &TableColumns, session: &mut Session) -> Result<Self> {
+        let table = named.table.clone();
+        let described = describe(&table, session).await?;
+        let names = list(described.iter().map(|column| quoted(&column.name)));
+        let values = list((1..=described.len()).map(|number| format!("${number}")));
+        let insert = statement(&format!("INSERT INTO {table} ({names}) VALUES ({values})"))?;
+        let mut types = session.parameter_types(&insert).await?;
+        let writable = (1..).zip(described).filter_map(|(number, column)| {
+            Some(Column { data_type: types.remove(&number)?, ..column })
+        });
+        let all = Self { table, columns: writable.collect() };
+        if all.columns.is_empty() {
+            let message = format!("cannot copy to {}: it is not a writable table", all.table);
+            return Err(StatementError::new(sql_state::WRONG_OBJECT_TYPE, message));
+        }
+        if named.columns.is_empty() {
+            return Ok(all);
+        }
+        let columns = named.columns.iter().map(|name| all.column(name)).collect::<Result<_>>()?;
+        Ok(Self { columns, ..all })
+    }
+
+    fn column(&self, name: &str) -> Result<Column> {
+        let similar = || self.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name));
+        self.columns.iter().find(|it| it.name == name).or_else(similar).cloned().ok_or_else(|| {
+            let message = format!("table {} has no writable column '{name}'", self.table);
+            StatementError::new(sql_state::of_code(SqlErrorCode::UnknownColumn), message)
+        })
+    }
+
+    /// Returns the script that inserts JSON lines whose keys are the numbers of the columns, from 1.
+    pub(super) fn script(&self, rows: &str) -> String {
+        let fields = (1..).zip(&self.columns).map(|(key, it)| format!("`{key}` {}", it.declared));
+        format!(
+            "CREATE TEMPORARY TABLE {ROWS_TABLE} ({}) WITH ('connector' = 'values', 'rows' = '{}');
+             INSERT INTO {} ({}) SELECT * FROM {ROWS_TABLE}",
+            list(fields),
+            rows.replace('\'', "''"),
+            self.table,
+            list(self.columns.iter().map(|column| quoted(&column.name))),
+        )
+    }
+}
+
+/// Returns all columns of a table, without their Arrow types.
+async fn describe(table: &str, session: &mut Session) -> Result<Vec<Column>> {
+    let mut execution = session.execute(&statement(&format!("DESCRIBE {table}"))?, &[]).await?;
+    let mut columns = Vec::new();
+    while let Some(output) = execution.next().await? {
+        if let Output::Rows(rows) = output {
+            columns.extend(columns_of(&rows)?);
+        }
+    }
+    Ok(columns)
+}
+
+fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
+    let values = |name, to| cast(rows.column(rows.schema_ref().index_of(name)?), to);
+    let (names, types) = (values("name", &DataType::Utf8)?, values("type", &DataType::Utf8)?);
+    let nullable = values("null", &DataType::Boolean)?;
+    let column = |row| Column {
+        name: names.as_string::<i32>().value(row).to_owned(),
+        declared: types.as_string::<i32>().value(row).to_owned(),
+        data_type: DataType::Null,
+        is_nullable: nullable.as_boolean().value(row),
+    };
+    Ok((0..rows.num_rows()).map(column).collect())
+}
+
+fn statement(text: &str) -> Result<StatementText> {
+    let empty = || StatementError::new(sql_state::INTERNAL_ERROR, "the statement is empty");
+    StatementText::split(text)?.pop().ok_or_else(empty)
+}
+
+fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+fn list(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join(", ")
+}
