@@ -23,6 +23,7 @@ mod members;
 mod monitor;
 mod nexmark;
 mod overwrite;
+mod postgres;
 mod prompt;
 mod proxy;
 mod quorum;

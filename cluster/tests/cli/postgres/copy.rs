@@ -1,0 +1,139 @@
+//! COPY from and to the client.
+
+use bytes::Bytes;
+use futures::SinkExt as _;
+
+use super::raw::{Raw, message};
+use super::server::Server;
+use super::stored;
+
+/// Sends the data of a COPY in pieces that split its lines and characters.
+async fn copy_in(raw: &mut Raw, sql: &str, data: &[u8]) -> Vec<String> {
+    let pieces = data.chunks(3 + data.len() / 100).flat_map(|piece| message(b'd', piece));
+    raw.start(sql).await;
+    raw.write(&pieces.chain(message(b'c', b"")).collect::<Vec<_>>()).await;
+    raw.replies().await
+}
+
+async fn copy_out(raw: &mut Raw, sql: &str) -> String {
+    raw.query(sql).await.iter().filter_map(|reply| reply.strip_prefix("data ")).collect()
+}
+
+#[tokio::test]
+async fn each_format_reads_what_it_writes() {
+    let server = Server::start().await;
+    let mut raw = server.raw().await;
+    raw.rows(&stored("t", "id INT, s STRING")).await;
+    let rows = ["1|∅", "2|", "3|a,\"b\"\t\\\r\n'é${X}", "4|\\N"];
+    for (options, data) in [
+        ("", "1\t\\N\n2\t\n3\ta,\"b\"\\t\\\\\\r\\n'é${X}\n4\t\\\\N\n"),
+        ("CSV HEADER", "id,s\n1,\n2,\"\"\n3,\"a,\"\"b\"\"\t\\\r\n'é${X}\"\n4,\\N\n"),
+        (
+            r"WITH (FORMAT csv, HEADER false, DELIMITER E'\t', NULL '\N', QUOTE '''', ESCAPE '\')",
+            "1\t\\N\n2\t\n3\t'a,\"b\"\t\\\\\r\n\\'é${X}'\n4\t'\\\\N'\n",
+        ),
+    ] {
+        let sql = format!("TRUNCATE t; COPY t FROM STDIN {options}; SELECT * FROM t ORDER BY id");
+        let replies = copy_in(&mut raw, &sql, data.as_bytes()).await;
+        assert_eq!(replies[1..3], ["G", "COPY 4"], "{options}: {:?}", raw.error);
+        assert_eq!(replies[4..8], rows.map(|row| format!("row {row}")), "{options}");
+        let sql = format!("COPY (SELECT * FROM t ORDER BY id) TO STDOUT {options}");
+        assert_eq!(copy_out(&mut raw, &sql).await, data);
+    }
+    for (options, state) in [("BINARY", "0A000"), ("QUOTE '|'", "22023"), ("NULL", "42601")] {
+        assert_eq!(raw.state(&format!("COPY t FROM STDIN {options}")).await, state);
+    }
+}
+
+#[tokio::test]
+async fn copy_takes_the_text_of_every_type() {
+    let server = Server::start().await;
+    let mut raw = server.raw().await;
+    let columns = "b BOOLEAN, i TINYINT, l BIGINT, next AS i + 1, f FLOAT, d DECIMAL(38, 2), \
+        y BYTES, dt DATE, tm TIME, ts TIMESTAMP(6), z TIMESTAMP_LTZ(3), a ARRAY<STRING>, \
+        r ROW<x DECIMAL(30, 1)>, m MAP<STRING, INT>";
+    raw.rows(&format!("SET TIME ZONE 'Europe/Berlin'; {}", stored("t", columns))).await;
+    let line = r#"t|-128|9007199254740993|-Infinity|123456789012345678901234567890123456.78|\\x00ff|2024-02-29|23:59:59.5|1969-12-31 23:59:59.999999|2024-07-01 12:00:00.5+02|{"a,b",NULL,"NULL"}|{"x":12345678901234567890.5}|{"k":1}"#;
+    let sql = "COPY t FROM STDIN (DELIMITER '|')";
+    let replies = copy_in(&mut raw, sql, format!("{line}\r\n\\.\r\n").as_bytes()).await;
+    assert_eq!(replies, ["G", "COPY 1", "ready I"], "{:?}", raw.error);
+    let sql = "COPY t (b, i, l, f, d, y, dt, tm, ts, z, a, r, m) TO STDOUT (DELIMITER '|')";
+    assert_eq!(copy_out(&mut raw, sql).await, format!("{line}\n"));
+
+    copy_in(&mut raw, r#"COPY t ("z", I) FROM STDIN CSV"#, b"2024-01-01 12:00:00, 5").await;
+    let rows = raw.rows("SELECT z, next, b FROM t WHERE i = 5").await;
+    assert_eq!(rows, ["2024-01-01 12:00:00+01|6|∅"]);
+}
+
+#[tokio::test]
+async fn a_bad_line_is_named_and_nothing_is_written() {
+    let server = Server::start().await;
+    let mut raw = server.raw().await;
+    raw.rows(&stored("t", "id TINYINT NOT NULL, s STRING, r ROW<x INT>")).await;
+    for (line, state, message) in [
+        (&b"x,a,"[..], "22P02", ", column id: 'x' is not a valid TINYINT"),
+        (b"128,a,", "22P02", ", column id: '128' is not a valid TINYINT"),
+        (
+            b"1,a,\"{},\"\"1\"\":2\"",
+            "22P02",
+            r#", column r: '{},"1":2' is not a valid ROW<`x` INT>"#,
+        ),
+        (b",a,", "23502", ", column id: the value cannot be NULL"),
+        (b"1,a", "22P04", ", column r: the value is missing"),
+        (b"1,a,,", "22P04", ": there are more values than columns"),
+        (b"1,\"a", "22P04", ": a quoted value is not closed"),
+        (b"1,\xff,", "22P04", ": a value is not valid UTF-8"),
+        (b"1,a,\r2,b,", "22P04", ": a carriage return must be escaped or quoted"),
+        (b"\\.\n1,a,", "22P04", ": data follows the end marker \\."),
+    ] {
+        let data = [b"id,s,r\n1,\"two\nlines\",\n", line].concat();
+        let replies = copy_in(&mut raw, "COPY t FROM STDIN CSV HEADER; SELECT 1", &data).await;
+        assert_eq!(replies, ["G", &format!("error {state}"), "ready I"]);
+        assert_eq!(raw.error[&'M'], format!("COPY t, line 4{message}"));
+    }
+    copy_in(&mut raw, "COPY t FROM STDIN", b"1\ta\t{}\n2\tb\t{\"x\": true}\n").await;
+    assert!(raw.error[&'M'].contains("line 2"), "{:?}", raw.error);
+
+    for (last, error) in
+        [(message(b'f', b"no\0"), "error 57014"), (message(b'Q', b"\0"), "error 08P01")]
+    {
+        raw.start("COPY t FROM STDIN CSV").await;
+        raw.write(&[message(b'd', b"1,a,\n"), last].concat()).await;
+        assert_eq!(raw.replies().await, ["G", error, "ready I"]);
+    }
+    let oversized = copy_in(&mut raw, "COPY t FROM STDIN CSV", &vec![b'1'; 16 << 20]).await;
+    assert_eq!(oversized, ["G", "error 54000", "ready I"]);
+    assert_eq!(copy_in(&mut raw, "COPY t FROM STDIN", b"").await, ["G", "COPY 0", "ready I"]);
+    raw.rows("INSERT INTO t (id) VALUES (7)").await;
+    assert_eq!(raw.rows("SELECT id FROM t").await, ["7"]);
+
+    raw.rows("CREATE VIEW v AS SELECT 1 AS a").await;
+    for (target, state) in [("nowhere", "42P01"), ("t (nope)", "42703"), ("v", "42809")] {
+        let replies = raw.query(&format!("COPY {target} FROM STDIN")).await;
+        assert_eq!(replies, [&format!("error {state}"), "ready I"]);
+    }
+}
+
+#[tokio::test]
+async fn a_driver_copies_through_the_extended_protocol_with_one_commit() {
+    let server = Server::start().await;
+    let client = server.driver().await;
+    let table = stored("t", "n INT").replace("TABLE", "TEMPORARY TABLE");
+    let often = "SET 'execution.checkpointing.interval' = '10 ms'";
+    client.batch_execute(&format!("{table}; {often}")).await.unwrap();
+    let copy = async |data: String| {
+        let mut sink = Box::pin(client.copy_in("COPY t FROM STDIN").await?);
+        sink.send(Bytes::from(data)).await?;
+        sink.as_mut().finish().await
+    };
+    let lines = (1..=30_000).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
+    let error = copy(format!("{lines}\nx")).await.unwrap_err();
+    assert!(error.as_db_error().unwrap().message().contains("line 30001,"), "{error:?}");
+    assert_eq!(copy(lines).await.unwrap(), 30_000);
+    let row = client.query_one("SELECT COUNT(*) FROM t", &[]).await.unwrap();
+    assert_eq!(row.get::<_, i64>(0), 30_000);
+    let list = ["fs", "ls", "-r", "/t/_commits", "--master", &server.address];
+    let commits = crate::run(&std::env::temp_dir(), &list).await.stdout;
+    // The first entry creates the log.
+    assert_eq!(commits.matches("/_commits/0").count(), 2, "{commits}");
+}

@@ -1,0 +1,28 @@
+//! The PostgreSQL protocol, through a driver and through raw messages.
+
+mod bad_input;
+mod copy;
+mod failover;
+mod fuzz;
+mod parameters;
+mod queries;
+mod raw;
+mod server;
+mod unbounded;
+mod values;
+
+/// An unbounded table whose `n` counts from 1.
+const TICKS: &str = "CREATE TEMPORARY TABLE ticks (n BIGINT) WITH ('connector' = 'values',
+  'bounded' = 'false', 'rows' = '{\"n\": 1}\n\n{\"n\": 2}\n\n{\"n\": 3}')";
+/// A bounded query that returns its first row and then waits for an hour.
+const SLOW: &str = "CREATE TEMPORARY TABLE slow (n BIGINT) WITH ('connector' = 'values',
+  'stays-open-ms' = '3600000', 'rows' = '{\"n\": 1}');
+SET 'execution.runtime-mode' = 'streaming'; SELECT n FROM slow";
+
+/// Returns the definition of a table in SDFS.
+fn stored(name: &str, columns: &str) -> String {
+    format!(
+        "CREATE TABLE {name} ({columns})
+         WITH ('connector' = 'filesystem', 'path' = 'sdfs:///{name}', 'format' = 'parquet')"
+    )
+}
