@@ -125,7 +125,7 @@ async fn describe_announces_the_columns_that_execute_returns() {
             ("EXPLAIN SELECT 1", 1),
             ("EXPLAIN ANALYZE SELECT a FROM t", 1),
             ("DESCRIBE t", 6),
-            ("SHOW TABLES", 1),
+            ("SHOW TABLES", 3),
             ("SHOW SECRETS", 1),
             ("SHOW TimeZone", 1),
             ("INSERT INTO t VALUES (1)", 0),
