@@ -12,6 +12,9 @@ use crate::statement::{CreateFunction, CreateMode, CreateView, Statement};
 
 impl StatementParser<'_> {
     pub(super) fn parse_create(&mut self) -> Result<Statement, SqlError> {
+        if self.parser.parse_keywords(&[Keyword::OR, Keyword::ALTER]) {
+            return Err(self.refusal("CREATE OR ALTER", "drop the object, and create it again"));
+        }
         let or_replace = self.parser.parse_keywords(&[Keyword::OR, Keyword::REPLACE]);
         let temporary = self.accept("TEMPORARY") || self.accept("TEMP");
         self.accept("SYSTEM");

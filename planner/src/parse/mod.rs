@@ -9,6 +9,7 @@ mod copy;
 mod create;
 mod depth;
 mod dialect;
+mod drop;
 mod failures;
 mod hint;
 mod instant_literal;
@@ -41,9 +42,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 pub(crate) use self::instant_literal::is_instant_literal;
 pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
-use crate::statement::{
-    Drop, ObjectKind, ParsedStatement, SecretCommand, Show, Statement, ViewCommand,
-};
+use crate::statement::{ParsedStatement, SecretCommand, Show, Statement};
 use crate::user::UserCommand;
 pub(crate) use comparison::{SYMMETRIC, WHEN_IN};
 pub(crate) use dialect::RainstormDialect;
@@ -235,32 +234,6 @@ impl StatementParser<'_> {
                 Err(SqlError::at(SqlErrorCode::Parse, token.span, message)
                     .with_suggestion(suggest(&word, FIRST_WORDS.iter().copied())))
             }
-        }
-    }
-
-    fn parse_drop(&mut self) -> Result<Statement, SqlError> {
-        let temporary = self.accept("TEMPORARY");
-        self.accept("SYSTEM");
-        let kind = self.parse_object_kind()?;
-        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
-        let name = self.parse_name()?;
-        let drop = Drop { kind, name, if_exists, temporary };
-        Ok(if self.parse_cascade() {
-            Statement::Materialized(Box::new(ViewCommand::DropWithDependents(drop)))
-        } else {
-            Statement::Drop(drop)
-        })
-    }
-
-    fn parse_object_kind(&mut self) -> Result<ObjectKind, SqlError> {
-        if self.accept("TABLE") {
-            Ok(ObjectKind::Table)
-        } else if self.accept("VIEW") {
-            Ok(ObjectKind::View)
-        } else if self.accept("FUNCTION") {
-            Ok(ObjectKind::Function)
-        } else {
-            self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }
     }
 

@@ -37,7 +37,7 @@ fn unsupported_features_are_refused_by_name() {
     for (sql, name) in [
         ("ALTER TEMPORARY SYSTEM FUNCTION f AS 'a.B'", "ALTER FUNCTION"),
         ("CREATE TEMPORARY MODEL m WITH ('a' = 'b')", "CREATE MODEL"),
-        ("CREATE OR ALTER MATERIALIZED TABLE m AS SELECT 1", "CREATE MATERIALIZED TABLE"),
+        ("CREATE OR ALTER MATERIALIZED TABLE m AS SELECT 1", "CREATE OR ALTER"),
         ("SHOW CREATE CATALOG c", "SHOW CREATE CATALOG"),
         ("DESC JOB 'a'", "DESCRIBE JOB"),
         ("ADD JAR 'a.jar'", "ADD JAR"),

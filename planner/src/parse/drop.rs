@@ -1,0 +1,35 @@
+//! Parsing of DROP TABLE, VIEW and FUNCTION.
+
+use sqlparser::keywords::Keyword;
+
+use super::StatementParser;
+use crate::error::SqlError;
+use crate::statement::{Drop, ObjectKind, Statement, ViewCommand};
+
+impl StatementParser<'_> {
+    pub(super) fn parse_drop(&mut self) -> Result<Statement, SqlError> {
+        let temporary = self.accept("TEMPORARY");
+        self.accept("SYSTEM");
+        let kind = self.parse_object_kind()?;
+        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+        let name = self.parse_name()?;
+        let drop = Drop { kind, name, if_exists, temporary };
+        Ok(if self.parse_cascade() {
+            Statement::Materialized(Box::new(ViewCommand::DropWithDependents(drop)))
+        } else {
+            Statement::Drop(drop)
+        })
+    }
+
+    fn parse_object_kind(&mut self) -> Result<ObjectKind, SqlError> {
+        if self.accept("TABLE") {
+            Ok(ObjectKind::Table)
+        } else if self.accept("VIEW") {
+            Ok(ObjectKind::View)
+        } else if self.accept("FUNCTION") {
+            Ok(ObjectKind::Function)
+        } else {
+            self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
+        }
+    }
+}
