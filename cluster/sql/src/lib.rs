@@ -10,10 +10,11 @@
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
 //! - `batch`, [`show`], `rescale`, `subscription`: steps that need no new job
+//! - `index`: the rows of materialized views by key, for lookups
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
 //! - `users`: users, their passwords and their roles
-//! - `planning_threads`: the threads that the planner runs on
+//! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
 //! - `statements`: limits, lists and cancels planning and batch queries
 //! - `job_names`: the names and ids of jobs
@@ -25,9 +26,11 @@ mod compat;
 mod events;
 mod grpc;
 mod http;
+mod index;
 mod inference;
 mod job_names;
 mod master;
+mod own_thread;
 mod planning;
 mod planning_threads;
 mod postgres;

@@ -9,8 +9,10 @@ use rainstorm_proto::membership::MemberStatus;
 use tokio_util::sync::CancellationToken;
 
 use crate::batch::BatchQueries;
+use crate::index::Indexes;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
+use crate::script::lookup::LookupPlans;
 use crate::script::views::Views;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
@@ -40,13 +42,16 @@ impl Master {
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers));
+        let views = Views::default();
         let scripts = Arc::new(Scripts {
+            indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
+            lookups: LookupPlans::default(),
             batch: BatchQueries::new(node.connectors.clone(), &statements),
             statements,
             runner,
             rescaler: Rescaler::new(&node.clock, &workers, &jobs),
             planner,
-            views: Views::default(),
+            views,
             admin,
             jobs,
             node,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::connector::LAST_REMOVAL;
-use rainstorm_engine::connector::filesystem::MONITOR_INTERVAL;
+use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, MONITOR_INTERVAL};
+use rainstorm_engine::connector::{LAST_REMOVAL, TableOptions};
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, Relation, TableDefinition, undeclared};
@@ -155,6 +155,16 @@ impl TableDefinition {
             table.primary_key = vec![ROW_ID.to_owned()];
         }
         table
+    }
+
+    /// Returns the files of the served build as a plain table. If the view has a key, their first
+    /// column is the row kind.
+    pub(crate) fn served_files(&self) -> TableOptions {
+        let stored = self.stored();
+        let mut lines = stored.lines().unwrap_or_else(|| stored.clone());
+        lines.primary_key = stored.primary_key;
+        lines.options.remove(CHANGELOG_MODE);
+        lines.connector_options()
     }
 }
 

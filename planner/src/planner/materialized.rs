@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use rainstorm_engine::connector::filesystem::CHANGELOG_MODE;
 use rainstorm_engine::wording::describe_ms;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -252,17 +251,13 @@ impl ScriptPlanner<'_> {
             let message = format!("materialized view '{}' has not been populated yet", view.name);
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into());
         }
-        let stored = view.stored();
-        let mut lines = stored.lines().unwrap_or_else(|| stored.clone());
-        lines.primary_key = stored.primary_key;
-        lines.options.remove(CHANGELOG_MODE);
         let own = [("op", DataType::Utf8View), ("checkpoint", DataType::Int64)];
         let own = own.map(|(name, data_type)| Field::new(name, data_type, false));
         let fields = own.into_iter().chain(view.columns.iter().map(crate::catalog::Column::field));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         self.push(Step::Subscribe(Box::new(Subscription {
+            files: view.served_files(),
             view,
-            files: lines.connector_options(),
             schema,
         })));
         Ok(())

@@ -13,6 +13,7 @@
 //! ```
 
 mod escape;
+pub mod lookup;
 mod text;
 mod value;
 

@@ -98,7 +98,8 @@ impl Node {
             (access, node.context.clone());
         let http =
             http.map(|it| HttpServer::start(it, tls.as_ref(), leader.clone(), Arc::clone(&clock)));
-        let postgres = postgres.map(|it| PostgresServer::start(it, local, tls, leader, clock));
+        let masters = (leader, node.master_role.as_ref().map(MasterRole::current));
+        let postgres = postgres.map(|it| PostgresServer::start(it, local, tls, masters, clock));
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
             Ok((postgres, http)) => node.public = PublicServers { postgres, http },
             Err(error) => {

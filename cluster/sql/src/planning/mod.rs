@@ -341,7 +341,7 @@ fn reset_restored<'a>(
     }
 }
 
-fn session_of(shared: &Snapshot, own: &SessionState) -> Session {
+pub(crate) fn session_of(shared: &Snapshot, own: &SessionState) -> Session {
     let SessionState { temporary, settings } = own.clone();
     Session { catalog: shared.catalog.clone(), temporary, settings }
 }

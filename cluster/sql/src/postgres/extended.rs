@@ -1,6 +1,6 @@
 //! The extended query protocol: prepared statements and their portals.
 //!
-//! A statement is planned whenever it runs, so it sees the current catalog.
+//! A statement sees the catalog as it is when it runs.
 
 use std::collections::HashMap;
 use std::sync::Arc;

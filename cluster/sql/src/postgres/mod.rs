@@ -43,6 +43,7 @@ use tokio::sync::Semaphore;
 
 use self::backends::Backends;
 use self::startup::Admission;
+use crate::grpc::Current;
 use crate::service::leader::Leaders;
 use crate::users::throttle::Throttle;
 
@@ -63,7 +64,8 @@ pub struct PostgresServer {
 
 impl PostgresServer {
     /// Starts serving users. At a loopback address, a cluster without users serves the accounts that
-    /// `access` admits, as admins. At any other address, clients must use `tls`.
+    /// `access` admits, as admins. At any other address, clients must use `tls`. `own` is the master
+    /// of this process.
     ///
     /// # Errors
     /// `Io` if the threads cannot be started.
@@ -71,7 +73,7 @@ impl PostgresServer {
         listener: TcpListener,
         access: LocalAccess,
         tls: Option<ServerTls>,
-        leader: Route,
+        (leader, own): (Route, Option<Current>),
         clock: ClockRef,
     ) -> Result<Self, Error> {
         let failed = |error| Error::io("start the PostgreSQL server", error);
@@ -85,7 +87,7 @@ impl PostgresServer {
             throttle: Throttle::new(Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
             refusals: Refusals::new(Arc::clone(&clock)),
-            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock))),
+            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock)).beside(own)),
         };
         let runtime = runtime.map_err(failed)?;
         runtime.spawn(async move {

@@ -14,9 +14,10 @@ use rainstorm_proto::client::{ExecuteEvent, Rows};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::tables::{not_repeated, on_own_thread};
+use super::tables::not_repeated;
 use super::{QUEUED_ROWS, ScriptRun};
 use crate::events::{Events, Stop, send};
+use crate::own_thread::on_own_thread;
 
 type QueryEvents = mpsc::Receiver<Result<ExecuteEvent, Status>>;
 

@@ -2,6 +2,7 @@
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`describe`]: plans a statement without running it
+//! - [`lookup`]: answers a query for one key of a view without planning it
 //! - [`step`]: runs one step
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
@@ -18,6 +19,7 @@ mod copy;
 mod describe;
 mod follow;
 mod location;
+pub(crate) mod lookup;
 mod plan;
 pub(crate) mod resume;
 mod start;
@@ -54,10 +56,12 @@ use tokio::sync::mpsc;
 
 use self::background::with_background;
 use self::location::Location;
+use self::lookup::LookupPlans;
 use self::stop::CancelledWithScript;
 use self::views::{VIEW_VARIABLE, Views};
 use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, rows_started, send};
+use crate::index::Indexes;
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
 use crate::rescale::Rescaler;
@@ -78,6 +82,8 @@ pub(crate) struct Scripts {
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
     pub(crate) views: Views,
+    pub(crate) indexes: Arc<Indexes>,
+    pub(crate) lookups: LookupPlans,
 }
 
 /// Identifies a script that was submitted to an earlier leader.
@@ -96,7 +102,15 @@ impl Scripts {
         resumed: Option<Resumed>,
         events: Events,
     ) {
-        let last = match self.run(request, resumed, &events).await {
+        let ended = match self.answer_lookup(&request, &events).boxed().await {
+            Ok(false) => {
+                let ended = Arc::clone(&self).run(request, resumed, &events).await;
+                self.indexes.note_read();
+                ended
+            }
+            answered => answered.map(drop),
+        };
+        let last = match ended {
             Ok(()) => Event::Finished(Finished {}),
             Err(Stop::Failed(failed)) => Event::Failed(failed),
             Err(Stop::Cancelled(job)) => {

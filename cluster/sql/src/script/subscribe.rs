@@ -9,8 +9,8 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::script::Subscription;
 
 use super::ScriptRun;
-use super::tables::on_own_thread;
 use crate::events::{Events, Stop};
+use crate::own_thread::on_own_thread;
 use crate::statements::{LISTING_DELAY, Listing};
 use crate::subscription::Subscriber;
 
@@ -26,7 +26,8 @@ impl ScriptRun {
         let statements = &self.scripts.statements;
         let _permit = statements.queries.admit()?;
         let context = self.scripts.node.connectors.clone();
-        let subscriber = Subscriber { subscription, context, events: events.clone() };
+        let indexes = Arc::clone(&self.scripts.indexes);
+        let subscriber = Subscriber { subscription, context, indexes, events: events.clone() };
         let planner = Arc::clone(&self.scripts.planner);
         let work = on_own_thread(async move { Ok(subscriber.run(&planner.catalog, zone).await) });
         let work = statements.with_timeout(timeout, Box::pin(async { work.await? }));

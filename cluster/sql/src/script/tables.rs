@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use rainstorm_base::ids::unique_id;
-use rainstorm_base::threads::spawn_blocking;
 use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_engine::graph::SinkSpec;
 use rainstorm_engine::{Error, connector};
@@ -15,11 +14,10 @@ use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
-use tokio::runtime::Handle;
-use tokio_util::sync::CancellationToken;
 
 use super::ScriptRun;
 use crate::events::{Events, Stop, send, show};
+use crate::own_thread::on_own_thread;
 use crate::statements::{LISTING_DELAY, Listing};
 
 /// The column of SHOW PARTITIONS.
@@ -41,20 +39,6 @@ pub(super) fn identify_run(request: &mut ExecuteRequest) {
 pub(super) fn created_by(steps: &[Step]) -> Vec<CreatedTable> {
     let created = |step: &Step| if let Step::Created(it) = step { Some(it.clone()) } else { None };
     steps.iter().filter_map(created).collect()
-}
-
-/// Runs `work` on a thread of its own, because it encodes files. Dropping the future cancels it.
-pub(super) async fn on_own_thread<T: Send + 'static>(
-    work: impl Future<Output = Result<T, Error>> + Send + 'static,
-) -> Result<T, Error> {
-    let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
-    let _cancels = cancelled.clone().drop_guard();
-    let run = move || runtime.block_on(cancelled.run_until_cancelled(work));
-    match spawn_blocking(&Handle::current(), run).await {
-        Ok(Some(result)) => result,
-        Err(error) if error.is_panic() => Err(Error::of_panic("a statement", &*error.into_panic())),
-        Ok(None) | Err(_) => Err(Error::Invalid("the master is stopping".to_owned())),
-    }
 }
 
 /// Returns the warning about a statement that a restored script skips.

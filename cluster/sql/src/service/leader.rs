@@ -9,6 +9,8 @@ use rainstorm_net::route::Route;
 use tonic::Status;
 
 use super::error::{Result, StatementError};
+use crate::grpc::Current;
+use crate::script::Scripts;
 use crate::sql_state;
 
 /// Finds the leader. Its connection is not that of the node, so results that clients leave unread
@@ -19,6 +21,8 @@ pub(crate) struct Leaders {
     last: Arc<Mutex<Option<Leader>>>,
     /// The identity of the user for whom its sessions run, unless they run for the owner.
     pub(super) user: Option<String>,
+    /// The master of this process, if its sessions may bypass the connection while it leads.
+    own: Option<Current>,
 }
 
 /// The master that was the leader when a statement began.
@@ -31,13 +35,29 @@ pub(super) struct Leader {
 
 impl Leaders {
     pub(crate) fn new(route: Route, clock: ClockRef) -> Self {
-        Self { route, clock, last: Arc::default(), user: None }
+        Self { route, clock, last: Arc::default(), user: None, own: None }
+    }
+
+    /// Lets sessions call the master of this process directly.
+    pub(crate) fn beside(self, own: Option<Current>) -> Self {
+        Self { own, ..self }
+    }
+
+    /// Returns the SQL service of this process, if it is the leader.
+    pub(super) fn local(&self) -> Option<Arc<Scripts>> {
+        self.own.as_ref()?.borrow().as_ref().map(|master| Arc::clone(&master.scripts))
     }
 
     /// Returns a copy whose sessions have the rights of a user.
     pub(crate) fn for_user(&self, identity: String) -> Self {
         let (route, clock) = (self.route.clone(), Arc::clone(&self.clock));
-        Self { route, clock, last: Arc::clone(&self.last), user: Some(identity) }
+        Self {
+            route,
+            clock,
+            last: Arc::clone(&self.last),
+            user: Some(identity),
+            own: self.own.clone(),
+        }
     }
 
     /// Returns the connection to the master that is thought to lead, for calls that are passed on.
@@ -62,6 +82,11 @@ impl Leaders {
 }
 
 impl Leader {
+    /// Returns whether it is still thought to lead.
+    pub(super) fn is_current(&self) -> bool {
+        self.route.get().0 == self.address
+    }
+
     /// Awaits a call, unless another master becomes the leader first.
     pub(super) async fn call<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T> {
         let cause = tokio::select! {

@@ -109,6 +109,12 @@ impl Execution {
         Ok(self)
     }
 
+    /// Returns a statement that has finished with these rows.
+    pub(super) fn of_batch(rows: RecordBatch, zone: Zone) -> Self {
+        let columns = Columns { schema: rows.schema(), zone, is_bounded: true };
+        Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
+    }
+
     /// Returns the number of rows that its job has written.
     pub(crate) fn rows_written(&self) -> u64 {
         self.progress.rows_out

@@ -9,6 +9,7 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::error::{SqlError, SqlErrors};
+use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
 use rainstorm_planner::user::USER;
@@ -25,6 +26,7 @@ use tokio::runtime::Handle;
 use super::error::{Result, StatementError};
 use super::leader::{Leader, Leaders};
 use super::rows::{Columns, Execution, schema_of};
+use crate::events::Stop;
 use crate::planning::JOB_NAME;
 use crate::{job_names, sql_state};
 
@@ -114,6 +116,9 @@ impl Session {
         statement: &StatementText,
         values: &[Value],
     ) -> Result<Execution> {
+        if let Some(answered) = self.repeat_lookup(statement, values).await {
+            return answered;
+        }
         let (text, first) = (statement.bind(values)?, statement.keyword(0));
         let leader = self.leader().await?;
         if may_write(statement) && self.plan(&leader, &text).await?.writes_unbounded {
@@ -135,6 +140,22 @@ impl Session {
             finished.and(saved)?;
         }
         Ok(execution)
+    }
+
+    /// Answers a lookup without a call, if this process leads and has planned one like it.
+    async fn repeat_lookup(
+        &self,
+        statement: &StatementText,
+        values: &[Value],
+    ) -> Option<Result<Execution>> {
+        let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
+        match scripts.repeat_lookup(&self.name, self.leaders.user.as_deref(), lookup).await {
+            Ok(found) => found.map(|(rows, zone)| Ok(Execution::of_batch(rows, zone))),
+            Err(Stop::Failed(failed)) => {
+                Some(Err(StatementError::of_statement(failed, &BoundText::default())))
+            }
+            Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
+        }
     }
 
     /// Submits a statement as a script of its own, which has the session's settings and temporary
@@ -192,6 +213,9 @@ impl Session {
     /// Waits for a leader and makes sure that it has the session. Only this call is retried, so no
     /// statement runs twice.
     async fn leader(&mut self) -> Result<Leader> {
+        if let Some(leader) = self.local_leader() {
+            return Ok(leader);
+        }
         let clock = Arc::clone(&self.leaders.clock);
         let attempts = async {
             loop {
@@ -224,6 +248,12 @@ impl Session {
             return Err(not_run(&format!("the session was restored, but it lost {lost}")));
         }
         Ok(leader)
+    }
+
+    /// Returns the leader without a call, if it is this process and has the session as it was saved.
+    fn local_leader(&self) -> Option<Leader> {
+        self.leaders.local()?.planner.sessions.get(&self.name)?;
+        self.opened_at.clone().filter(|leader| !self.is_unsaved && leader.is_current())
     }
 
     async fn save(&mut self, leader: &Leader) -> Result<()> {

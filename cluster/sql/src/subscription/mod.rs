@@ -18,6 +18,7 @@ use rainstorm_planner::script::Subscription;
 
 use self::rows::CurrentRows;
 use crate::events::{Events, Stop, rows_started, send, send_rows};
+use crate::index::Indexes;
 use crate::session::catalog::SharedCatalog;
 
 /// How often the commit log is read.
@@ -29,6 +30,7 @@ const SEND_TIMEOUT: Duration = Duration::from_mins(1);
 pub(crate) struct Subscriber {
     pub(crate) subscription: Subscription,
     pub(crate) context: ConnectorContext,
+    pub(crate) indexes: Arc<Indexes>,
     pub(crate) events: Events,
 }
 
@@ -40,6 +42,7 @@ impl Subscriber {
         let mut current =
             (!files.primary_key.is_empty()).then(|| CurrentRows::new(files)).transpose()?;
         send(&self.events, rows_started(&with_shown_zone(schema, zone), None, false)?).await?;
+        let mut last_checkpoint = None;
         loop {
             let snapshot = catalog.snapshot().await?;
             let now = snapshot.catalog.exact_table(&view.name);
@@ -47,6 +50,9 @@ impl Subscriber {
                 return Err(self.ended("it has been dropped or rebuilt"));
             }
             let checkpoint = feed.advance().await?.ok_or_else(|| self.lagged())?;
+            if last_checkpoint.replace(checkpoint) != Some(checkpoint) {
+                self.indexes.note_read();
+            }
             while let Some(rows) = feed.read().await? {
                 if let Some(current) = &mut current {
                     current.apply(&rows)?;

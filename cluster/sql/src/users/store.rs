@@ -86,18 +86,23 @@ impl Users {
         if is_resumed {
             request.variables.remove(USER);
         } else {
-            let role = self.current().await?.role_of(identity);
+            let role = self.role_of(identity).await?;
             let role = role.ok_or_else(|| Stop::Failed(dropped(identity)))?;
             request.variables.insert(ROLE.to_owned(), role.name().to_owned());
         }
         Ok(Cow::Owned(request))
     }
 
+    /// Returns the present role of a user, or `None` if the user was dropped.
+    pub(crate) async fn role_of(&self, identity: &str) -> Result<Option<Role>> {
+        Ok(self.current().await?.role_of(identity))
+    }
+
     /// Waits until a user is dropped or demoted, and returns the failure of its running statements.
     pub(crate) async fn revoked(&self, identity: &str) -> Failed {
         let (mut changes, mut highest) = (self.cached.subscribe(), Role::Reader);
         let reason = loop {
-            match self.current().await.map(|file| file.role_of(identity)) {
+            match self.role_of(identity).await {
                 Ok(Some(role)) if role >= highest => highest = role,
                 Ok(Some(role)) => break format!("its user has become a {}", role.name()),
                 Ok(None) => return dropped(identity),

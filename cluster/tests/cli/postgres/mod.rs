@@ -4,6 +4,7 @@ mod bad_input;
 mod copy;
 mod failover;
 mod fuzz;
+mod lookups;
 mod parameters;
 mod queries;
 mod raw;

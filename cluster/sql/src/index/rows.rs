@@ -1,0 +1,172 @@
+//! The rows of a view by their keys, in Arrow's row format.
+//!
+//! The changes of a checkpoint are collected apart, and become visible at once as a layer above the
+//! older rows. The layer is then merged in small steps, so a reader never waits long.
+
+use std::borrow::Borrow;
+use std::collections::HashSet;
+use std::hash::{Hash, Hasher};
+use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
+use arrow::error::ArrowError;
+use arrow::row::{RowConverter, SortField};
+use rainstorm_engine::RowKind;
+use rainstorm_engine::connector::TableOptions;
+
+/// How many changes are merged while the lock is held.
+const MERGE_STEP: usize = 128;
+/// The memory of an entry beyond its bytes: its slot in a half-empty table, and the allocator's.
+const ENTRY_BYTES: usize = 64;
+
+/// A key, followed by its row unless that was deleted. Entries with the same key are equal.
+#[derive(Clone)]
+struct Entry {
+    bytes: Box<[u8]>,
+    key_bytes: usize,
+}
+
+impl Entry {
+    fn key(&self) -> &[u8] {
+        &self.bytes[..self.key_bytes]
+    }
+
+    fn row(&self) -> Option<&[u8]> {
+        Some(&self.bytes[self.key_bytes..]).filter(|row| !row.is_empty())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.bytes.len() + ENTRY_BYTES
+    }
+}
+
+impl Borrow<[u8]> for Entry {
+    fn borrow(&self) -> &[u8] {
+        self.key()
+    }
+}
+
+impl Hash for Entry {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.key().hash(state);
+    }
+}
+
+impl PartialEq for Entry {
+    fn eq(&self, other: &Self) -> bool {
+        self.key() == other.key()
+    }
+}
+
+impl Eq for Entry {}
+
+/// The last entry of each key.
+#[derive(Default)]
+pub(super) struct Layer {
+    entries: HashSet<Entry, ahash::RandomState>,
+    pub(super) memory_bytes: usize,
+}
+
+impl Layer {
+    fn put(&mut self, entry: Entry) {
+        self.memory_bytes += entry.memory_bytes();
+        self.memory_bytes -= self.entries.replace(entry).map_or(0, |old| old.memory_bytes());
+    }
+
+    /// Like [`put`](Self::put), for the lowest layer, which needs no record of a deletion.
+    fn apply(&mut self, entry: Entry) {
+        if entry.row().is_some() {
+            self.put(entry);
+        } else {
+            self.memory_bytes -= self.entries.take(entry.key()).map_or(0, |old| old.memory_bytes());
+        }
+    }
+}
+
+#[derive(Default)]
+struct Layers {
+    base: Layer,
+    recent: Arc<Layer>,
+}
+
+/// The rows of one view. Only one task may change them.
+pub(super) struct Rows {
+    key_columns: Vec<usize>,
+    keys: RowConverter,
+    rows: RowConverter,
+    layers: RwLock<Layers>,
+}
+
+impl Rows {
+    /// Creates the empty rows of files whose first column is the row kind.
+    pub(super) fn new(files: &TableOptions) -> Result<Self, ArrowError> {
+        let fields = files.table_schema.fields();
+        let field = |column: usize| SortField::new(fields[column].data_type().clone());
+        Ok(Self {
+            key_columns: files.primary_key.clone(),
+            keys: RowConverter::new(files.primary_key.iter().copied().map(field).collect())?,
+            rows: RowConverter::new((1..fields.len()).map(field).collect())?,
+            layers: RwLock::default(),
+        })
+    }
+
+    /// Returns the columns of the row with a key. They are empty if there is none.
+    pub(super) fn get(&self, key: &[ArrayRef]) -> Result<Vec<ArrayRef>, ArrowError> {
+        let key = self.keys.convert_columns(key)?;
+        let key = key.row(0).data();
+        let layers = self.layers.read().unwrap_or_else(PoisonError::into_inner);
+        let entry = layers.recent.entries.get(key).or_else(|| layers.base.entries.get(key));
+        let row = entry.and_then(Entry::row).map(<[u8]>::to_vec);
+        drop(layers);
+        let parser = self.rows.parser();
+        self.rows.convert_rows(row.iter().map(|row| parser.parse(row)))
+    }
+
+    /// Adds lines to the changes that are not visible yet.
+    pub(super) fn collect(&self, lines: &RecordBatch, into: &mut Layer) -> Result<(), ArrowError> {
+        let keys = self.keys.convert_columns(lines.project(&self.key_columns)?.columns())?;
+        let rows = self.rows.convert_columns(&lines.columns()[1..])?;
+        for ((key, row), kind) in keys.iter().zip(&rows).zip(lines.column(0).as_string_view()) {
+            let row = if kind == Some(RowKind::Delete.symbol()) { &[] } else { row.data() };
+            into.put(Entry {
+                bytes: [key.data(), row].concat().into(),
+                key_bytes: key.data().len(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Makes changes visible, calls `visible`, and merges them. Returns the memory of all rows.
+    pub(super) fn publish(&self, mut changes: Layer, visible: impl FnOnce()) -> usize {
+        if self.write().base.entries.is_empty() {
+            let freed = changes.entries.extract_if(|entry| entry.row().is_none());
+            changes.memory_bytes -= freed.map(|entry| entry.memory_bytes()).sum::<usize>();
+            self.write().base = changes;
+            visible();
+            return self.write().base.memory_bytes;
+        }
+        let changes = Arc::new(changes);
+        self.write().recent = Arc::clone(&changes);
+        visible();
+        let mut entries = changes.entries.iter();
+        while entries.len() > 0 {
+            let step: Vec<_> = entries.by_ref().take(MERGE_STEP).cloned().collect();
+            let mut layers = self.write();
+            for entry in step {
+                layers.base.apply(entry);
+            }
+        }
+        let mut layers = self.write();
+        layers.recent = Arc::default();
+        layers.base.memory_bytes
+    }
+
+    /// Frees all rows.
+    pub(super) fn clear(&self) {
+        drop(std::mem::take(&mut *self.write()));
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Layers> {
+        self.layers.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,113 @@
+//! Recognizes a query that reads one row of a materialized view by its key.
+//!
+//! ```text
+//! SELECT {* | column [AS name]}, … FROM view [[AS] alias]
+//! WHERE column = value [AND …] [LIMIT count]
+//! ```
+//!
+//! The tokens are enough for this, so a repeated lookup needs no planning. It does not replace the
+//! planner's checks: the caller plans the first query of each [`Shape`].
+
+mod parse;
+
+use std::sync::Arc;
+
+use rainstorm_engine::connector::TableOptions;
+
+use super::{StatementText, Value};
+use crate::catalog::TableDefinition;
+use crate::session::Session;
+
+/// A query of the form of a lookup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Lookup {
+    /// The query without its values.
+    pub shape: Shape,
+    /// The values of its comparisons.
+    pub values: Vec<KeyValue>,
+}
+
+/// A value that a column is compared with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeyValue {
+    /// An integer of any width.
+    Integer(i64),
+    /// A string.
+    String(String),
+    /// A date, as text.
+    Date(String),
+}
+
+/// What lookups have in common if they differ only in their values.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Shape {
+    /// Each column with its alias. `None` is `*`.
+    selected: Vec<Option<(String, Option<String>)>>,
+    view: String,
+    /// The name that qualifies columns, if any does.
+    qualifier: Option<String>,
+    /// The column of each comparison.
+    compared: Vec<String>,
+}
+
+/// The view and the columns that a shape reads.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Target {
+    /// The view.
+    pub view: Arc<TableDefinition>,
+    /// The files of its served build. Their first column is the row kind.
+    pub files: TableOptions,
+    /// The view's column for each column of the result.
+    pub columns: Vec<usize>,
+    /// The position in [`Lookup::values`] for each column of the key.
+    pub key: Vec<usize>,
+}
+
+impl Lookup {
+    /// Returns the lookup that a statement is with these parameters, if any.
+    #[must_use]
+    pub fn of(statement: &StatementText, parameters: &[Value]) -> Option<Self> {
+        parse::lookup(&statement.tokens().collect::<Vec<_>>(), parameters)
+    }
+}
+
+impl Shape {
+    /// Resolves its names. Returns `None` unless it compares exactly the key of a materialized view,
+    /// and each name can have only one meaning.
+    #[must_use]
+    pub fn target(&self, session: &Session) -> Option<Target> {
+        let view = session.table(&self.view)?;
+        view.materialization()?.served?;
+        if view.primary_key.is_empty() {
+            return None;
+        }
+        let all = || view.columns.iter().map(|column| &column.name).enumerate();
+        let similar = |name: &str| {
+            all().filter(|(_, it)| it.eq_ignore_ascii_case(name)).map(|it| it.0).collect::<Vec<_>>()
+        };
+        let find = |name: &str| <[usize; 1]>::try_from(similar(name)).ok().map(|[index]| index);
+        // It could be a ROW, whose fields are named in the same way.
+        if self.qualifier.as_ref().is_some_and(|name| !similar(name).is_empty()) {
+            return None;
+        }
+        let mut columns = Vec::new();
+        for item in &self.selected {
+            let Some((name, alias)) = item else {
+                columns.extend(0..view.columns.len());
+                continue;
+            };
+            let column = find(name)?;
+            if alias.iter().flat_map(|alias| similar(alias)).any(|hidden| hidden != column) {
+                return None;
+            }
+            columns.push(column);
+        }
+        let compared: Vec<_> = self.compared.iter().map(|it| find(it)).collect::<Option<_>>()?;
+        let position = |column: usize| compared.iter().position(|it| *it == column);
+        let key = view.physical_indices(&view.primary_key).into_iter().map(position);
+        let key = key.collect::<Option<Vec<_>>>().filter(|key| key.len() == compared.len())?;
+        Some(Target { view: Arc::clone(view), files: view.served_files(), columns, key })
+    }
+}
