@@ -11,6 +11,7 @@ use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use rainstorm_planner::prepared::{StatementText, Value};
 use sqlparser::keywords::Keyword;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::command::{Command, Ending};
 use super::copy::{self, Import};
@@ -51,8 +52,8 @@ struct Transaction {
 pub(super) struct Prepared {
     pub(super) command: Command,
     pub(super) parameters: Vec<Type>,
-    /// The memory of its name and SQL.
-    pub(super) bytes: usize,
+    /// Its share of the memory for statements.
+    _room: Option<OwnedSemaphorePermit>,
     /// The types of the columns that the client was last told.
     described: Mutex<Option<Vec<Type>>>,
 }
@@ -297,8 +298,12 @@ impl Client {
 }
 
 impl Prepared {
-    pub(super) fn new(command: Command, parameters: Vec<Type>, bytes: usize) -> Self {
-        Self { command, parameters, bytes, described: Mutex::default() }
+    pub(super) fn new(
+        command: Command,
+        parameters: Vec<Type>,
+        room: Option<OwnedSemaphorePermit>,
+    ) -> Self {
+        Self { command, parameters, _room: room, described: Mutex::default() }
     }
 
     /// Notes the columns that the client is told.

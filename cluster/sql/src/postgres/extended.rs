@@ -11,6 +11,7 @@ use pgwire::messages::extendedquery::{
     TARGET_TYPE_BYTE_STATEMENT as STATEMENT,
 };
 use rainstorm_planner::prepared::{StatementText, Value};
+use tokio::sync::Semaphore;
 
 use super::client::{Client, Prepared, Started};
 use super::command::Command;
@@ -28,9 +29,16 @@ const STATEMENT_BYTES_MAX: usize = 64 << 20;
 const PORTALS_MAX: usize = 16;
 
 /// The portals of a connection. The unnamed one has an empty name.
-#[derive(Default)]
 pub(super) struct Extended {
     portals: HashMap<String, Portal>,
+    /// The bytes that named statements may still take.
+    room: Arc<Semaphore>,
+}
+
+impl Default for Extended {
+    fn default() -> Self {
+        Self { portals: HashMap::new(), room: Arc::new(Semaphore::new(STATEMENT_BYTES_MAX)) }
+    }
 }
 
 /// A statement with the values of its parameters.
@@ -52,13 +60,6 @@ impl Extended {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(StatementError::new(sql_state::DUPLICATE_STATEMENT, message));
         }
-        let held: usize = client.statements.values().map(|statement| statement.bytes).sum();
-        let is_full = client.statements.len() >= STATEMENTS_MAX || held > STATEMENT_BYTES_MAX;
-        if is_full && !name.is_empty() {
-            let message = "this session has too many prepared statements";
-            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
-                .with_hint("close some, or run DEALLOCATE ALL"));
-        }
         let mut commands = Command::parse_all(&parse.query)?;
         if commands.len() > 1 {
             let message = "a prepared statement cannot contain several statements";
@@ -68,7 +69,13 @@ impl Extended {
         let parameters = parameter_types(&command, &parse.type_oids, client).await?;
         let bytes = name.len() + parse.query.len() + size_of_val(&parameters[..]);
         let bytes = bytes + command.sql().map_or(0, StatementText::memory_bytes);
-        let statement = Prepared::new(command, parameters, bytes);
+        let room = Arc::clone(&self.room).try_acquire_many_owned(bytes as u32).ok();
+        if !name.is_empty() && (room.is_none() || client.statements.len() >= STATEMENTS_MAX) {
+            let message = "this session has too many prepared statements";
+            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
+                .with_hint("close some, or run DEALLOCATE ALL"));
+        }
+        let statement = Prepared::new(command, parameters, room);
         client.statements.insert(name, Arc::new(statement));
         client.out.send(&ParseComplete::new())
     }
