@@ -1,6 +1,12 @@
 //! The objects and jobs that writers own.
 
-use super::{Cluster, TICKS, denied, rows};
+use std::pin::pin;
+
+use bytes::Bytes;
+use futures::SinkExt as _;
+use tokio_postgres::error::SqlState;
+
+use super::{Cluster, TICKS, denied, error_of, rows};
 use crate::quorum::eventually;
 
 #[tokio::test]
@@ -88,4 +94,27 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
     let twice =
         "SET 'pipeline.name' = 'win'; INSERT INTO hole VALUES (1); INSERT INTO hole VALUES (2)";
     rows(&win, twice).await;
+}
+
+#[tokio::test]
+async fn copy_and_lookups_run_with_the_rights_of_their_user() {
+    let cluster = Cluster::with_users(
+        "CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
+         CREATE MATERIALIZED VIEW v AS SELECT n, COUNT(*) AS c FROM t GROUP BY n",
+    )
+    .await;
+    for user in ["rae", "wes"] {
+        let client = cluster.login(user).await;
+        let copied = async {
+            let mut sink = pin!(client.copy_in("COPY t FROM STDIN").await?);
+            sink.send(Bytes::from_static(b"1\n")).await?;
+            sink.finish().await
+        };
+        assert_eq!(*error_of(copied.await, user).code(), SqlState::INSUFFICIENT_PRIVILEGE);
+        let lookup = "SELECT c FROM v WHERE n = 1";
+        assert_eq!(rows(&client, lookup).await, ["1"]);
+        cluster.as_owner(&format!("DROP USER {user}")).await;
+        let error = error_of(client.batch_execute(lookup).await, lookup);
+        assert_eq!(*error.code(), SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
+    }
 }
