@@ -10,6 +10,8 @@ use rainstorm_engine::secret::MASK;
 pub const USER: &str = "user of the script";
 /// The variable that holds the name of that user's role. Without it, the user is a reader.
 pub const ROLE: &str = "role of the user";
+/// The variable that holds the URL of a file with the user's own rows. The script may name it.
+pub const STAGED_FILE: &str = "file of the user";
 
 /// What a user may do. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +52,8 @@ pub struct User {
     pub identity: String,
     /// The role when the script was planned.
     pub role: Role,
+    /// The value of [`STAGED_FILE`].
+    pub(crate) staged_file: Option<String>,
 }
 
 impl User {
@@ -57,7 +61,8 @@ impl User {
     #[must_use]
     pub fn of(variables: &BTreeMap<String, String>) -> Option<Self> {
         let role = variables.get(ROLE).and_then(|name| Role::named(name)).unwrap_or_default();
-        Some(Self { identity: variables.get(USER)?.clone(), role })
+        let staged_file = variables.get(STAGED_FILE).cloned();
+        Some(Self { identity: variables.get(USER)?.clone(), role, staged_file })
     }
 
     /// Returns the name.

@@ -91,7 +91,10 @@ impl Rights<'_> {
     }
 
     fn check_create_table(self, create: &CreateTable) -> Checked {
-        check_options(create.with_options())?;
+        let staged = self.user.staged_file.as_ref();
+        check_options(
+            create.with_options().filter(|it| it.key != "path" || Some(&it.value) != staged),
+        )?;
         check_columns(&create.columns, create.watermark.as_ref())?;
         let copies = create.like_strategy(LikeFeature::Options) != LikeStrategy::Excluding;
         if let Some(like) = create.like.as_ref().filter(|_| copies) {

@@ -94,12 +94,13 @@ impl Node {
         let postgres = bind_public(access.postgres, &access).await?;
         let http = bind_public(access.http, &access).await?;
         let mut node = Box::pin(Self::start_roles(config, &access)).await?;
-        let (ClientAccess { local, tls, .. }, Context { leader, clock, .. }) =
+        let (ClientAccess { local, tls, .. }, Context { leader, clock, files, .. }) =
             (access, node.context.clone());
         let http =
             http.map(|it| HttpServer::start(it, tls.as_ref(), leader.clone(), Arc::clone(&clock)));
         let masters = (leader, node.master_role.as_ref().map(MasterRole::current));
-        let postgres = postgres.map(|it| PostgresServer::start(it, local, tls, masters, clock));
+        let postgres =
+            postgres.map(|it| PostgresServer::start(it, local, tls, masters, files, clock));
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
             Ok((postgres, http)) => node.public = PublicServers { postgres, http },
             Err(error) => {

@@ -30,6 +30,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_net::local::LocalAccess;
@@ -74,6 +75,7 @@ impl PostgresServer {
         access: LocalAccess,
         tls: Option<ServerTls>,
         (leader, own): (Route, Option<Current>),
+        files: Arc<dyn ObjectStore>,
         clock: ClockRef,
     ) -> Result<Self, Error> {
         let failed = |error| Error::io("start the PostgreSQL server", error);
@@ -87,7 +89,7 @@ impl PostgresServer {
             throttle: Throttle::new(Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
             refusals: Refusals::new(Arc::clone(&clock)),
-            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock)).beside(own)),
+            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock)).beside(own, files)),
         };
         let runtime = runtime.map_err(failed)?;
         runtime.spawn(async move {

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial;
@@ -15,6 +16,7 @@ use crate::sql_state;
 
 /// Finds the leader. Its connection is not that of the node, so results that clients leave unread
 /// cannot delay the node's own calls.
+#[derive(Clone)]
 pub(crate) struct Leaders {
     route: Route,
     pub(super) clock: ClockRef,
@@ -23,6 +25,7 @@ pub(crate) struct Leaders {
     pub(super) user: Option<String>,
     /// The master of this process, if its sessions may bypass the connection while it leads.
     own: Option<Current>,
+    pub(super) files: Option<Arc<dyn ObjectStore>>,
 }
 
 /// The master that was the leader when a statement began.
@@ -35,12 +38,12 @@ pub(super) struct Leader {
 
 impl Leaders {
     pub(crate) fn new(route: Route, clock: ClockRef) -> Self {
-        Self { route, clock, last: Arc::default(), user: None, own: None }
+        Self { route, clock, last: Arc::default(), user: None, own: None, files: None }
     }
 
-    /// Lets sessions call the master of this process directly.
-    pub(crate) fn beside(self, own: Option<Current>) -> Self {
-        Self { own, ..self }
+    /// Lets sessions call the master of this process directly, and write to SDFS.
+    pub(crate) fn beside(self, own: Option<Current>, files: Arc<dyn ObjectStore>) -> Self {
+        Self { own, files: Some(files), ..self }
     }
 
     /// Returns the SQL service of this process, if it is the leader.
@@ -50,14 +53,7 @@ impl Leaders {
 
     /// Returns a copy whose sessions have the rights of a user.
     pub(crate) fn for_user(&self, identity: String) -> Self {
-        let (route, clock) = (self.route.clone(), Arc::clone(&self.clock));
-        Self {
-            route,
-            clock,
-            last: Arc::clone(&self.last),
-            user: Some(identity),
-            own: self.own.clone(),
-        }
+        Self { user: Some(identity), ..self.clone() }
     }
 
     /// Returns the connection to the master that is thought to lead, for calls that are passed on.

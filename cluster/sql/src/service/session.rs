@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
+use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -12,7 +13,7 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
-use rainstorm_planner::user::USER;
+use rainstorm_planner::user::{STAGED_FILE, USER};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::session::sessions_client::SessionsClient;
@@ -53,6 +54,12 @@ impl Session {
     pub(crate) fn open(leaders: &Arc<Leaders>) -> Self {
         let (leaders, name) = (Arc::clone(leaders), unique_id().simple().to_string());
         Self { leaders, name, saved: SessionState::default(), is_unsaved: false, opened_at: None }
+    }
+
+    /// Returns SDFS, and the current time in milliseconds.
+    pub(crate) fn files(&self) -> Result<(Arc<dyn ObjectStore>, i64)> {
+        let missing = || StatementError::unsupported("storing the rows of a client");
+        Ok((self.leaders.files.clone().ok_or_else(missing)?, self.leaders.clock.now_ms()))
     }
 
     /// Returns the value of a setting, unless it has its default.
@@ -176,14 +183,20 @@ impl Session {
     }
 
     /// Starts a script of its own, which has the session's settings and temporary objects. Its job
-    /// takes only the final checkpoint, so it commits once.
-    pub(crate) async fn write_atomically(&mut self, script: &str) -> Result<Execution> {
+    /// takes only the final checkpoint, so it commits once. It may read the file `staged` whatever
+    /// its user's role is.
+    pub(crate) async fn write_atomically(
+        &mut self,
+        script: &str,
+        staged: Option<&str>,
+    ) -> Result<Execution> {
         let leader = self.leader().await?;
         let mut settings = self.saved.settings.clone();
         settings.remove(JOB_NAME);
         settings.insert("execution.checkpointing.interval".to_owned(), "0".to_owned());
         let request = self.request(&format!("{}\n{script}", self.saved.temporary_objects));
-        let request = ExecuteRequest { session: String::new(), settings, ..request };
+        let mut request = ExecuteRequest { session: String::new(), settings, ..request };
+        request.variables.extend(staged.map(|url| (STAGED_FILE.to_owned(), url.to_owned())));
         start(leader, request, BoundText::default()).await
     }
 

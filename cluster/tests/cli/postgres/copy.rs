@@ -137,3 +137,29 @@ async fn a_driver_copies_through_the_extended_protocol_with_one_commit() {
     // The first entry creates the log.
     assert_eq!(commits.matches("/_commits/0").count(), 2, "{commits}");
 }
+
+#[tokio::test]
+async fn a_large_copy_keeps_the_records_that_span_its_parts_and_writes_all_or_nothing() {
+    let server = Server::start().await;
+    let mut raw = server.raw().await;
+    raw.rows("CREATE TABLE t (id INT, s STRING)").await;
+    let text = "é\n".repeat(400);
+    let escaped = text.replace('\n', "\\\n");
+    let total = "SELECT COUNT(*), SUM(id), MIN(s) = MAX(s), MAX(CHAR_LENGTH(s)) FROM t";
+    for (options, header, rest) in
+        [("CSV HEADER", "id,s\r\n", format!(",\"{text}\"\r\n")), ("", "", format!("\t{escaped}\n"))]
+    {
+        let data = (1..=3000).fold(header.to_owned(), |data, id| data + &id.to_string() + &rest);
+        let sql = format!("COPY t FROM STDIN {options}");
+        raw.rows("TRUNCATE t").await;
+        let replies = copy_in(&mut raw, &sql, format!("{data}x{rest}").as_bytes()).await;
+        assert_eq!(replies, ["G", "error 22P02", "ready I"]);
+        let line = 3000 * 401 + 1 + header.lines().count();
+        assert!(raw.error[&'M'].contains(&format!("line {line},")), "{:?}", raw.error);
+        let replies = copy_in(&mut raw, &sql, format!("{data}\\.\n").as_bytes()).await;
+        assert_eq!(replies, ["G", "COPY 3000", "ready I"], "{:?}", raw.error);
+        assert_eq!(raw.rows(total).await, ["3000|4501500|t|800"]);
+    }
+    let staged = "SELECT COUNT(*) FROM 'sdfs:///tables/copy-from-stdin/*.json'";
+    while !raw.query(staged).await[0].starts_with("error") {}
+}

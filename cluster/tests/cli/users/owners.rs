@@ -103,6 +103,11 @@ async fn copy_and_lookups_run_with_the_rights_of_their_user() {
          CREATE MATERIALIZED VIEW v AS SELECT n, COUNT(*) AS c FROM t GROUP BY n",
     )
     .await;
+    let win = cluster.login("win").await;
+    rows(&win, "CREATE TABLE own (s STRING)").await;
+    let mut sink = pin!(win.copy_in("COPY own FROM STDIN").await.unwrap());
+    sink.send(Bytes::from(format!("{}\n", "x".repeat(999)).repeat(2000))).await.unwrap();
+    assert_eq!(sink.finish().await.unwrap(), 2000);
     for user in ["rae", "wes"] {
         let client = cluster.login(user).await;
         let copied = async {

@@ -1,7 +1,7 @@
 //! COPY … FROM STDIN.
 //!
-//! The data is kept until it is complete, and is then inserted by one statement with one commit. So
-//! a COPY writes all of its rows or none.
+//! The rows are kept until they are complete, in memory or else in SDFS. One statement then inserts
+//! them with one commit, so a COPY writes all of its rows or none.
 
 use std::fmt::Write as _;
 
@@ -13,15 +13,18 @@ use tokio::task::block_in_place;
 use super::super::value::to_json;
 use super::super::wire::{Writer, violation};
 use super::Format;
-use super::records::{Fields, Records};
+use super::records::{Fields, NOT_CLOSED, Records};
+use super::staged::Staged;
 use super::target::{TableColumns, Target};
 use crate::service::error::{Result, StatementError};
 use crate::service::rows::Output;
 use crate::service::session::Session;
 use crate::sql_state;
 
-/// The most data, as it is sent and as JSON. The JSON must fit into a statement.
-const DATA_BYTES_MAX: usize = 15 << 20;
+/// How much data is converted at a time. Less JSON than this is sent as a part of the statement.
+const PART_BYTES: usize = 1 << 20;
+/// The longest record.
+const RECORD_BYTES_MAX: usize = 15 << 20;
 /// How many characters of an invalid value an error shows.
 const SHOWN_CHARACTERS: usize = 100;
 
@@ -31,7 +34,14 @@ pub(crate) struct Import {
     format: Format,
     /// The zone of the instants that have no offset.
     zone: Zone,
+    /// The data that has not been converted, the number of its first line, and the length at which
+    /// the next part is due.
     data: Vec<u8>,
+    line: usize,
+    due_bytes: usize,
+    /// The number of converted rows.
+    count: u64,
+    staged: Option<Box<Staged>>,
 }
 
 impl Import {
@@ -47,7 +57,17 @@ impl Import {
         let width = target.columns.len();
         out.send(&CopyInResponse::new(0, width as i16, vec![0; width]))?;
         out.flush().await?;
-        Ok(Self { target, format: format.clone(), zone, data: Vec::new() })
+        let (format, data) = (format.clone(), Vec::new());
+        Ok(Self {
+            target,
+            format,
+            zone,
+            data,
+            line: 1,
+            due_bytes: PART_BYTES,
+            count: 0,
+            staged: None,
+        })
     }
 
     /// Takes the client's next message. Returns `None` once the rows are written.
@@ -58,10 +78,13 @@ impl Import {
         out: &mut Writer,
     ) -> Result<Option<Self>> {
         match message {
-            Frontend::CopyData(part) if self.data.len() + part.data.len() > DATA_BYTES_MAX => {
-                return Err(too_large(&format!("COPY {}", self.target.table)));
+            Frontend::CopyData(part) => {
+                self.data.extend_from_slice(&part.data);
+                if self.data.len() >= self.due_bytes {
+                    let rows = block_in_place(|| self.convert(false))?;
+                    self.stage(rows, session).await?;
+                }
             }
-            Frontend::CopyData(part) => self.data.extend_from_slice(&part.data),
             Frontend::CopyDone(_) => return self.write(session, out).await.map(|()| None),
             Frontend::CopyFail(failure) => {
                 let message = format!("the client abandoned the COPY: {}", failure.message);
@@ -74,10 +97,25 @@ impl Import {
         Ok(Some(self))
     }
 
-    async fn write(self, session: &mut Session, out: &mut Writer) -> Result<()> {
-        let (rows, count) = block_in_place(|| self.json_lines())?;
-        if count > 0 {
-            let mut execution = session.write_atomically(&self.target.script(&rows)).await?;
+    async fn stage(&mut self, rows: String, session: &Session) -> Result<&mut Staged> {
+        let staged = match self.staged.take() {
+            Some(staged) => staged,
+            None => Box::new(Staged::create(session).await?),
+        };
+        let staged = self.staged.insert(staged);
+        staged.append(rows).await?;
+        Ok(staged)
+    }
+
+    async fn write(mut self, session: &mut Session, out: &mut Writer) -> Result<()> {
+        let rows = block_in_place(|| self.convert(true))?;
+        if self.count > 0 {
+            let mut execution = if self.staged.is_none() && rows.len() < PART_BYTES {
+                session.write_atomically(&self.target.insert_lines(&rows), None).await?
+            } else {
+                let file = self.stage(rows, session).await?.finish().await?;
+                session.write_atomically(&self.target.insert_file(&file), Some(&file)).await?
+            };
             while let Some(output) = execution.next().await? {
                 if let Output::Warning(warning) = output {
                     out.warning(&warning)?;
@@ -85,33 +123,42 @@ impl Import {
                 }
             }
         }
-        out.complete(format!("COPY {count}"))
+        out.complete(format!("COPY {}", self.count))
     }
 
-    /// Converts the data, and counts its rows.
-    fn json_lines(&self) -> Result<(String, u64)> {
-        let mut records = Records::new(&self.data, &self.format);
-        let (mut rows, mut count, mut quotes) = (String::new(), 0, 0);
+    /// Converts the data to JSON lines. Unless it `is_complete`, its last record stays.
+    fn convert(&mut self, is_complete: bool) -> Result<String> {
+        let whole_lines = memchr::memrchr(b'\n', &self.data).map_or(0, |end| end + 1);
+        let length = if is_complete { self.data.len() } else { whole_lines };
+        let mut records = Records::new(&self.data[..length], &self.format, self.line);
+        let (mut rows, mut converted) = (String::new(), 0);
         loop {
-            let (line, start) = (records.line, rows.len());
-            let is_header = self.format.has_header && start == 0;
-            let fields = records.next(self.target.columns.len()).map_err(|reason| {
-                let message = format!("{}: {reason}", self.place(line));
+            let fields = records.next(self.target.columns.len());
+            if !is_complete && (records.unread_bytes() == 0 || fields == Err(NOT_CLOSED)) {
+                break;
+            }
+            let fields = fields.map_err(|reason| {
+                let message = format!("{}: {reason}", self.place(self.line));
                 StatementError::new(sql_state::BAD_COPY_FORMAT, message)
             })?;
-            let Some(fields) = fields else { return Ok((rows, count)) };
-            if !is_header {
-                self.write_object(&fields, line, &mut rows)?;
-                count += 1;
+            let Some(fields) = fields else { break };
+            if !self.format.has_header || self.line > 1 {
+                self.write_object(&fields, self.line, &mut rows)?;
+                self.count += 1;
             }
             // The header becomes a blank line, so that the errors of the JSON format count it.
             rows.push('\n');
-            // The script doubles each quote.
-            quotes += rows[start..].matches('\'').count();
-            if rows.len() + quotes > DATA_BYTES_MAX {
-                return Err(too_large(&self.place(line)));
-            }
+            (self.line, converted) = (records.line, length - records.unread_bytes());
         }
+        self.data.drain(..converted);
+        self.due_bytes = self.data.len() + PART_BYTES;
+        if self.data.len() > RECORD_BYTES_MAX {
+            let (place, limit) = (self.place(self.line), RECORD_BYTES_MAX >> 20);
+            let message = format!("{place}: the row exceeds the limit of {limit} MiB");
+            return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
+                .with_hint("nothing was written; check that its quotes are closed"));
+        }
+        Ok(rows)
     }
 
     fn write_object(&self, fields: &Fields, line: usize, rows: &mut String) -> Result<()> {
@@ -145,10 +192,4 @@ impl Import {
     fn place(&self, line: usize) -> String {
         format!("COPY {}, line {line}", self.target.table)
     }
-}
-
-fn too_large(place: &str) -> StatementError {
-    let message = format!("{place}: the rows exceed the limit of {} MiB", DATA_BYTES_MAX >> 20);
-    StatementError::new(sql_state::LIMIT_EXCEEDED, message)
-        .with_hint("nothing was written; send the rows with several COPY statements")
 }

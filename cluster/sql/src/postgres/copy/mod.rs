@@ -2,10 +2,12 @@
 //!
 //! - `output`: COPY … TO STDOUT
 //! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` converts
+//! - `staged`: the file that holds the rows of a large COPY … FROM STDIN
 
 mod input;
 mod output;
 mod records;
+mod staged;
 mod target;
 
 pub(super) use self::input::Import;

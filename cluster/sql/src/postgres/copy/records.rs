@@ -7,6 +7,7 @@ use super::Format;
 /// The values of a record. `None` is NULL.
 pub(super) type Fields = Vec<Option<String>>;
 
+pub(super) const NOT_CLOSED: &str = "a quoted value is not closed";
 const NOT_UTF8: &str = "a value is not valid UTF-8";
 
 /// Reads one record after another.
@@ -18,8 +19,12 @@ pub(super) struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn new(data: &'a [u8], format: &'a Format) -> Self {
-        Self { format, rest: data, line: 1 }
+    pub(super) fn new(data: &'a [u8], format: &'a Format, line: usize) -> Self {
+        Self { format, rest: data, line }
+    }
+
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.rest.len()
     }
 
     /// Returns the next record, or the reason why it is malformed. It may have at most `width`
@@ -80,7 +85,7 @@ impl<'a> Records<'a> {
                     value.push(*first);
                     rest
                 }
-                [] if is_in_quotes => return Err("a quoted value is not closed"),
+                [] if is_in_quotes => return Err(NOT_CLOSED),
                 _ => break,
             };
         }

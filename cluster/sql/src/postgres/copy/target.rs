@@ -71,13 +71,22 @@ impl Target {
     }
 
     /// Returns the script that inserts JSON lines whose keys are the numbers of the columns, from 1.
-    pub(super) fn script(&self, rows: &str) -> String {
+    pub(super) fn insert_lines(&self, rows: &str) -> String {
+        self.script(&format!("'connector' = 'values', 'rows' = '{}'", rows.replace('\'', "''")))
+    }
+
+    /// Returns the script that inserts such lines from a file. One task keeps them in order.
+    pub(super) fn insert_file(&self, url: &str) -> String {
+        let options = format!("'connector' = 'filesystem', 'path' = '{url}', 'format' = 'json'");
+        format!("SET 'parallelism.default' = '1'; {}", self.script(&options))
+    }
+
+    fn script(&self, options: &str) -> String {
         let fields = (1..).zip(&self.columns).map(|(key, it)| format!("`{key}` {}", it.declared));
         format!(
-            "CREATE TEMPORARY TABLE {ROWS_TABLE} ({}) WITH ('connector' = 'values', 'rows' = '{}');
+            "CREATE TEMPORARY TABLE {ROWS_TABLE} ({}) WITH ({options});
              INSERT INTO {} ({}) SELECT * FROM {ROWS_TABLE}",
             list(fields),
-            rows.replace('\'', "''"),
             self.table,
             list(self.columns.iter().map(|column| quoted(&column.name))),
         )
