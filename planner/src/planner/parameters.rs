@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::logical_expr::Expr as BoundExpr;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
+use rainstorm_engine::function::any_function;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};
@@ -54,19 +56,30 @@ fn of_statement(context: QueryContext<'_>, statement: &Statement, types: &mut Ty
 fn of_query(context: QueryContext<'_>, query: &Query, types: &mut Types) {
     let Ok(query) = resolve_with_parameters(context, query) else { return };
     let Ok(plan) = bind_query(context, &query) else { return };
-    let mut note = |expr: &BoundExpr| {
-        let (parameter, data_type) = match expr {
-            BoundExpr::Cast(cast) => (cast.expr.as_ref(), Some(cast.field.data_type())),
-            BoundExpr::Placeholder(it) => (expr, it.field.as_ref().map(|it| it.data_type())),
-            _ => return Ok(TreeNodeRecursion::Continue),
-        };
-        if let (BoundExpr::Placeholder(parameter), Some(data_type)) = (parameter, data_type) {
-            add(types, &parameter.id, data_type);
+    let mut note = |node: &LogicalPlan, expr: &BoundExpr| {
+        if let Some((BoundExpr::Placeholder(parameter), data_type)) = typed(node, expr) {
+            add(types, &parameter.id, &data_type);
         }
         Ok(TreeNodeRecursion::Continue)
     };
     // The visitor never fails.
-    drop(plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut note))));
+    drop(plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| expr.apply(|part| note(node, part)))
+    }));
+}
+
+/// Returns the operand whose type an expression determines, and that type.
+fn typed<'a>(node: &LogicalPlan, expr: &'a BoundExpr) -> Option<(&'a BoundExpr, DataType)> {
+    match expr {
+        BoundExpr::Cast(cast) => Some((&cast.expr, cast.field.data_type().clone())),
+        BoundExpr::Placeholder(it) => Some((expr, it.field.as_ref()?.data_type().clone())),
+        BoundExpr::ScalarFunction(call) if any_function(Operator::Eq) == Some(call.name()) => {
+            let [value, array] = &call.args[..] else { return None };
+            let element = value.get_type(&merge_schema(&node.inputs())).ok()?;
+            (!element.is_null()).then(|| (array, DataType::new_list(element, true)))
+        }
+        _ => None,
+    }
 }
 
 /// Gives a parameter that is inserted as it is the type of its column.

@@ -49,6 +49,10 @@ async fn the_types_of_parameters_follow_from_their_context() {
         ("SELECT id + $1 FROM t WHERE f > $2", &[Type::INT4, Type::FLOAT8]),
         ("SELECT 1 FROM t WHERE id IN ($1, $2)", &[Type::INT4, Type::INT4]),
         ("SELECT 1 FROM t WHERE id = ANY(CAST($1 AS ARRAY<INT>))", &[Type::INT4_ARRAY]),
+        (
+            "SELECT 1 FROM t WHERE id = ANY($1) AND f <> ALL($2)",
+            &[Type::INT4_ARRAY, Type::FLOAT8_ARRAY],
+        ),
         ("SELECT 1 FROM t WHERE z BETWEEN $1 AND $2", &[Type::TIMESTAMPTZ, Type::TIMESTAMPTZ]),
         ("SELECT $1::BIGINT, DATE_TRUNC($2, ts) FROM t", &[Type::INT8, Type::TEXT]),
     ] {
