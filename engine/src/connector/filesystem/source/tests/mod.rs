@@ -145,7 +145,8 @@ async fn a_pipe_is_read_as_it_comes_and_by_one_reader() {
     let url = format!("file://{}", pipe.display());
     let source = files.source(&[("path", &url), ("format", "csv")], "a INT", "a INT");
     let split = source.splits(1).await.unwrap().remove(0);
-    let writer = tokio::task::spawn_blocking(move || {
+    // The runtime would wait forever for a blocking task if the reader failed first.
+    let writer = std::thread::spawn(move || {
         let mut writer = std::fs::File::create(pipe).unwrap();
         writer.write_all(b"1\n2").unwrap();
         writer
@@ -158,7 +159,7 @@ async fn a_pipe_is_read_as_it_comes_and_by_one_reader() {
     assert_eq!(next().await, ["1"]);
     let error = read(&source).await.unwrap_err().to_string();
     assert!(error.contains("is being read already"), "{error}");
-    writer.await.unwrap().write_all(b"3").unwrap();
+    writer.join().unwrap().write_all(b"3").unwrap();
     assert_eq!(next().await, ["23"]);
     assert!(next().await.is_empty());
 }
