@@ -52,6 +52,9 @@ impl Target {
         });
         let all = Self { table, columns: writable.collect() };
         if all.columns.is_empty() {
+            let any = statement(&format!("INSERT INTO {} VALUES (NULL)", all.table))?;
+            let refusal = session.describe(&any, &[]).await.err();
+            refusal.filter(|it| it.state == sql_state::PERMISSION_DENIED).map_or(Ok(()), Err)?;
             let message = format!("cannot copy to {}: it is not a writable table", all.table);
             return Err(StatementError::new(sql_state::WRONG_OBJECT_TYPE, message));
         }
