@@ -2,6 +2,7 @@
 
 mod qualified;
 mod refusal;
+mod schema;
 mod values;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -10,7 +11,7 @@ pub(super) use self::refusal::name_unsupported;
 pub(super) use self::values::with_parenthesized_values;
 use crate::error::SqlError;
 
-/// Removes the tokens that change nothing: the default catalog and database in front of a name,
+/// Removes the tokens that change nothing: the catalog, database or schema in front of a name,
 /// and LATERAL in front of UNNEST.
 ///
 /// # Errors
@@ -26,6 +27,11 @@ pub(super) fn without_redundant(
         }
     }
     Ok(kept)
+}
+
+/// Returns whether a token is this name, with or without quotes and ignoring case.
+fn is_name(token: &TokenWithSpan, name: &str) -> bool {
+    matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
 }
 
 /// Returns whether a token is this word without quotes, ignoring case.

@@ -1,8 +1,8 @@
-//! Removes `default_catalog.default_database.` and `default_database.` in front of names.
+//! Removes `[default_catalog.]default_database.` and `[rainstorm.]public.` in front of names.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use super::is_word;
+use super::{is_name, is_word, schema};
 use crate::error::{SqlError, unsupported};
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 
@@ -11,7 +11,8 @@ use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE};
 /// # Errors
 /// If a WITH query hides the table that a qualified name means.
 pub(super) fn unqualify(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, SqlError> {
-    if !tokens.iter().any(|token| is_name(token, DEFAULT_DATABASE)) {
+    let schemas = schema::qualifiers(&tokens);
+    if schemas.is_empty() && !tokens.iter().any(|token| is_name(token, DEFAULT_DATABASE)) {
         return Ok(tokens);
     }
     let is_period = |index: usize| tokens.get(index).is_some_and(|it| it.token == Token::Period);
@@ -27,7 +28,7 @@ pub(super) fn unqualify(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>
         let skipped = match is_first(index) {
             true if is_part(index, DEFAULT_CATALOG) && is_part(index + 2, DEFAULT_DATABASE) => 4,
             true if is_part(index, DEFAULT_DATABASE) && !is_taken => 2,
-            _ => 0,
+            _ => schemas.get(&index).copied().unwrap_or(0),
         };
         index += skipped;
         if skipped == 0 {
@@ -43,10 +44,6 @@ pub(super) fn unqualify(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>
         }
     }
     Ok(kept)
-}
-
-fn is_name(token: &TokenWithSpan, name: &str) -> bool {
-    matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
 }
 
 /// Tracks the WITH queries that are visible at a token.
