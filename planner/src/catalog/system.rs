@@ -16,6 +16,7 @@ use super::{Catalog, Column, ColumnKind, Relation, TableDefinition};
 use crate::parse::{interval, parse_declared};
 
 const LOGS: &str = "rainstorm.logs";
+const RELATIONS: &str = "rainstorm.relations";
 
 /// The tables whose rows the cluster supplies when a query runs.
 const OF_CLUSTER: [(&str, &str); 11] = [
@@ -44,7 +45,13 @@ const OF_CLUSTER: [(&str, &str); 11] = [
 ];
 
 /// The tables whose rows the session supplies when a query is planned.
-const OF_SESSION: [(&str, &str); 6] = [
+const OF_SESSION: [(&str, &str); 7] = [
+    (
+        RELATIONS,
+        "schema_name STRING, name STRING, kind STRING, is_temporary BOOLEAN, comment STRING,
+         definition STRING, primary_key ARRAY<STRING>,
+         columns ARRAY<ROW(name STRING, arrow_type STRING, is_nullable BOOLEAN, comment STRING)>",
+    ),
     ("rainstorm.settings", "key STRING, value STRING, description STRING"),
     ("rainstorm.functions", "name STRING, kind STRING"),
     ("information_schema.schemata", "catalog_name STRING, schema_name STRING"),
@@ -94,6 +101,14 @@ pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> 
         table.options.insert("follow".to_owned(), "true".to_owned());
         Arc::new(table)
     })
+}
+
+impl TableDefinition {
+    /// Returns whether it is `rainstorm.relations`. Clients read that for each query of the
+    /// PostgreSQL catalog, so it prefers the batch engine, which needs no job and no worker.
+    pub(crate) fn lists_relations(&self) -> bool {
+        self.name == RELATIONS
+    }
 }
 
 fn delayed(by: IntervalMonthDayNano) -> (String, Opaque<Expr>) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arrow::datatypes::Field;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
@@ -76,6 +77,7 @@ fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
         "rainstorm.functions" => {
             functions(session, context.functions).into_iter().map(|it| json!(it)).collect()
         }
+        "rainstorm.relations" => relations.map(|it| described(context, it)).collect(),
         "information_schema.schemata" => {
             [SCHEMA, "rainstorm", "information_schema"].map(|it| json!([CATALOG, it])).into()
         }
@@ -114,6 +116,36 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
         Relation::Table(table) if table.is_materialized_view() => "MATERIALIZED VIEW",
         Relation::Table(_) => "BASE TABLE",
         Relation::View(_) => "VIEW",
+    }
+}
+
+/// Returns the row of `rainstorm.relations`. A view that no longer binds has no columns.
+fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Value {
+    let column = |field: &Field, comment: Option<&String>| {
+        let (name, of, nullable) =
+            (field.name(), field.data_type().to_string(), field.is_nullable());
+        json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
+    };
+    match relation {
+        Relation::Table(table) => {
+            let table = table.seen_with(context.semantics());
+            let query = table.materialized_query().map(|it| Passwords::find(it).masked());
+            let kind = match query {
+                _ if schema != SCHEMA => "system view",
+                Some(_) => "materialized view",
+                None => "table",
+            };
+            let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
+            let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
+            json!([schema, name, kind, table.temporary, table.comment, query, key, columns])
+        }
+        Relation::View(view) => {
+            let bound = view_schema(context, view, Span::empty()).ok();
+            let fields = bound.iter().flat_map(|bound| bound.fields().iter());
+            let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
+            let query = Passwords::find(&view.query_sql).masked();
+            json!([schema, name, "view", view.temporary, view.comment, query, [], columns])
+        }
     }
 }
 
