@@ -72,8 +72,8 @@ impl Inputs {
                             inputs.with_dead_letters = Some(table.name.clone());
                         }
                         let connector = table.implementation();
-                        inputs.are_files &=
-                            connector.is_some_and(Connector::prefers_batch_mode) && !is_pipe;
+                        let is_file = connector.is_some_and(Connector::prefers_batch_mode);
+                        inputs.are_files &= (is_file && !is_pipe) || table.lists_relations();
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;
