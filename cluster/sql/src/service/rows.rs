@@ -100,6 +100,11 @@ impl Execution {
         Self { events: Some(Events { stream, leader, text }), ..Self::default() }
     }
 
+    /// Returns a statement that has finished with these rows.
+    pub(crate) fn of_rows(columns: Columns, rows: RecordBatch) -> Self {
+        Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
+    }
+
     /// Adds a result that consists of one string.
     pub(crate) fn with_string(mut self, column: &str, value: &str) -> Result<Self> {
         let columns = Columns::of_string(column);
