@@ -13,6 +13,7 @@ use rainstorm_planner::prepared::{StatementText, Value};
 use sqlparser::keywords::Keyword;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::catalog;
 use super::command::{Command, Ending};
 use super::copy::{self, Import};
 use super::cursor::{Cursor, Opened};
@@ -116,6 +117,9 @@ impl Client {
         values: &[Value],
     ) -> Result<Option<Columns>> {
         match command {
+            Command::Sql(sql) if catalog::answers(sql) => {
+                catalog::describe(sql, values, &mut self.session, &self.settings).await.map(Some)
+            }
             Command::Sql(sql) => {
                 let columns = self.session.describe(sql, values).await?;
                 columns.map(|columns| without_values(columns, sql, values)).transpose()
@@ -146,7 +150,7 @@ impl Client {
                 return Ok(Started::Rows(self.rows_of(execution).await?.into()));
             }
             Command::CopyOut(query, format) => {
-                let execution = self.session.execute(query, values).await?;
+                let execution = self.execute(query, values).await?;
                 let cursor = self.rows_of(execution).await?;
                 let rows = copy::send(cursor, format, &mut self.out).await?;
                 return Ok(Started::Done(format!("COPY {rows}")));
@@ -231,10 +235,17 @@ impl Client {
         Ok(())
     }
 
+    async fn execute(&mut self, sql: &StatementText, values: &[Value]) -> Result<Execution> {
+        if catalog::answers(sql) {
+            return catalog::execute(sql, values, &mut self.session, &self.settings).await;
+        }
+        self.session.execute(sql, values).await
+    }
+
     async fn start_sql(&mut self, sql: &StatementText, values: &[Value]) -> Result<Started> {
         use Keyword::{DESC, DESCRIBE, EXPLAIN, RESET, SET, SHOW, USE};
         let reads = matches!(sql.keyword(0), SHOW | DESC | DESCRIBE | EXPLAIN | SET | RESET | USE);
-        let execution = self.session.execute(sql, values).await?;
+        let execution = self.execute(sql, values).await?;
         if let Some(transaction) = &mut self.transaction {
             transaction.has_written |= !reads && !sql.is_query();
         }
@@ -271,7 +282,7 @@ impl Client {
             let message = format!("a session can have at most {CURSORS_MAX} open cursors");
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message));
         }
-        let execution = self.session.execute(query, values).await?;
+        let execution = self.execute(query, values).await?;
         let cursor = self.rows_of(execution).await?;
         self.cursors.insert(name.to_owned(), (cursor, is_held || !self.is_in_transaction()));
         Ok(())

@@ -12,6 +12,7 @@
 //! - `wire`: the socket; `backends`: the open connections, for cancel requests
 
 mod backends;
+mod catalog;
 mod client;
 mod command;
 mod connection;

@@ -68,6 +68,8 @@ fn find(name: &str) -> Option<(&'static str, &'static str, Effect)> {
 /// The settings of one client.
 #[derive(Default)]
 pub(super) struct Settings {
+    /// The name under which it has connected, in lower case.
+    pub(super) user: String,
     /// The values from the startup message, which RESET returns to.
     defaults: BTreeMap<String, String>,
     stored: BTreeMap<&'static str, String>,
@@ -89,6 +91,11 @@ impl Settings {
 
     pub(super) fn zone(session: &Session) -> Zone {
         session.setting(ZONE_KEY).and_then(|name| name.parse().ok()).unwrap_or_default()
+    }
+
+    /// Returns the name and the value of every setting.
+    pub(super) fn all(&self, session: &Session) -> Vec<(&'static str, String)> {
+        KNOWN.iter().map(|(name, ..)| (*name, self.get(session, name))).collect()
     }
 
     /// Applies a setting of the startup message, which may also be one of Rainstorm's.

@@ -115,7 +115,8 @@ impl Admission {
         })?;
         for (name, value) in &startup.parameters {
             match name.as_str() {
-                "user" | "database" => {}
+                "user" => client.settings.user = value.to_lowercase(),
+                "database" => {}
                 "options" => {
                     for (name, value) in options(value)? {
                         client.settings.set_default(&mut client.session, &name, &value).await?;

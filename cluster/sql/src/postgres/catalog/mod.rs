@@ -1,0 +1,116 @@
+//! Answers queries of `pg_catalog` and `information_schema`, with which clients discover tables.
+//!
+//! Clients write these queries in PostgreSQL's own dialect, so they do not go to the planner. They
+//! run here, on a snapshot of the session's definitions, and can reach nothing else.
+//!
+//! - `snapshot`: reads `objects` from `rainstorm.relations`, and `roles` from SHOW USERS
+//! - `tables`, `rows`: the columns and the rows of the catalog's tables
+//! - `functions`: PostgreSQL's functions, and `types` its types
+//! - `query`: evaluates a query; `datum` has its values, and `context` its limits
+
+mod context;
+mod datum;
+mod error;
+mod functions;
+mod objects;
+mod query;
+mod roles;
+mod rows;
+mod snapshot;
+mod tables;
+mod types;
+
+use arrow::array::RecordBatch;
+use rainstorm_engine::time::Zone;
+use rainstorm_planner::prepared::{StatementText, Value};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
+
+use self::context::{Context, Snapshot};
+use self::objects::{INFORMATION_SCHEMA, Objects, PG_CATALOG};
+use self::roles::Users;
+use super::settings::Settings;
+use crate::planning_threads;
+use crate::service::error::Result;
+use crate::service::rows::{Columns, Execution};
+use crate::service::session::Session;
+
+/// Returns whether a statement is a query of the catalog.
+///
+/// It is if it names one of the catalog's schemas or tables, or if it has no FROM and calls a
+/// function that only the catalog has.
+pub(super) fn answers(sql: &StatementText) -> bool {
+    if !sql.is_query() {
+        return false;
+    }
+    let tokens: Vec<_> = sql.tokens().collect();
+    let (mut has_from, mut has_call) = (false, false);
+    for (index, token) in tokens.iter().enumerate() {
+        let Token::Word(word) = token else { continue };
+        let is = |name: &str| word.value.eq_ignore_ascii_case(name);
+        let (before, after) = (index.wrapping_sub(1), tokens.get(index + 1).copied());
+        if tokens.get(before) == Some(&&Token::Period) {
+            continue;
+        }
+        let is_schema = after == Some(&Token::Period) && (is(PG_CATALOG) || is(INFORMATION_SCHEMA));
+        let is_table = matches!(sql.keyword(before), Keyword::FROM | Keyword::JOIN)
+            && tables::ALL.iter().any(|table| table.schema == PG_CATALOG && is(table.name));
+        if is_schema || is_table {
+            return true;
+        }
+        has_from |= word.keyword == Keyword::FROM;
+        has_call |= !has_from
+            && sql.keyword(before) != Keyword::AS
+            && functions::is_exclusive(&word.value, after == Some(&Token::LParen));
+    }
+    has_call && !has_from && sql.keyword(0) == Keyword::SELECT
+}
+
+/// Returns the columns of a query for which [`answers`] holds.
+pub(super) async fn describe(
+    sql: &StatementText,
+    values: &[Value],
+    session: &mut Session,
+    settings: &Settings,
+) -> Result<Columns> {
+    evaluate(sql, values, session, settings, query::describe).await.map(|rows| columns_of(&rows))
+}
+
+/// Runs a query for which [`answers`] holds.
+pub(super) async fn execute(
+    sql: &StatementText,
+    values: &[Value],
+    session: &mut Session,
+    settings: &Settings,
+) -> Result<Execution> {
+    let rows = evaluate(sql, values, session, settings, query::run).await?;
+    Ok(Execution::of_rows(columns_of(&rows), rows))
+}
+
+async fn evaluate(
+    sql: &StatementText,
+    values: &[Value],
+    session: &mut Session,
+    settings: &Settings,
+    action: fn(&str, &Context) -> Result<RecordBatch>,
+) -> Result<RecordBatch> {
+    // Drivers ask for the version, the schema and types when they connect, which needs no objects.
+    let needs_objects = sql.tokens().any(|token| match token {
+        Token::Word(word) => {
+            rows::reads_objects(&word.value) || functions::reads_objects(&word.value)
+        }
+        _ => false,
+    });
+    let objects = if needs_objects { Objects::read(session).await? } else { Objects::default() };
+    let user = settings.user.clone();
+    let names = |name| sql.tokens().any(|token| tables::is_name(token, name));
+    let needs_users = names("pg_roles") || names("pg_get_userbyid");
+    let users = if needs_users { roles::users(session, &user).await? } else { Users::new() };
+    let snapshot = Snapshot { objects, users, user, settings: settings.all(session) };
+    let (text, values) = (sql.text().to_owned(), values.to_vec());
+    planning_threads::on_thread(move || action(&text, &Context::new(snapshot, values))).await?
+}
+
+fn columns_of(rows: &RecordBatch) -> Columns {
+    Columns { schema: rows.schema(), zone: Zone::UTC, is_bounded: true }
+}

@@ -1,0 +1,278 @@
+//! The tables and views that a session sees, with the ids that PostgreSQL's catalog needs.
+
+use std::collections::BTreeMap;
+
+use arrow::array::ArrayRef;
+use arrow::datatypes::DataType;
+use arrow::util::display::array_value_to_string;
+
+use super::super::value::Type;
+use super::snapshot::{flag, list, rows_of, string};
+use super::tables::{self, Table};
+pub(super) use super::tables::{INFORMATION_SCHEMA, PG_CATALOG};
+use super::types;
+use crate::service::error::Result;
+use crate::service::session::Session;
+
+pub(super) const DATABASE: &str = "rainstorm";
+pub(super) const PUBLIC: &str = "public";
+/// The id and the name of the role that owns every object.
+pub(super) const OWNER: (i64, &str) = (10, "rainstorm");
+pub(super) const SCHEMAS: [(i64, &str); 4] =
+    [(11, PG_CATALOG), (2200, PUBLIC), (13_000, INFORMATION_SCHEMA), (13_001, "rainstorm")];
+/// The lowest id of an object that is not built in.
+const FIRST_OID: i64 = 16_384;
+/// The ids of one relation: its own, its key's index and its key's constraint.
+const OIDS_EACH: i64 = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Class {
+    Table,
+    View,
+    MaterializedView,
+}
+
+/// A table or a view.
+pub(super) struct Object {
+    pub(super) oid: i64,
+    pub(super) schema: String,
+    pub(super) name: String,
+    pub(super) class: Class,
+    pub(super) is_temporary: bool,
+    pub(super) comment: Option<String>,
+    /// The query of a view.
+    pub(super) definition: Option<String>,
+    pub(super) columns: Vec<Attribute>,
+    /// The names of the primary key's columns.
+    pub(super) key: Vec<String>,
+}
+
+pub(super) struct Attribute {
+    pub(super) name: String,
+    pub(super) type_oid: i64,
+    pub(super) modifier: i64,
+    pub(super) is_nullable: bool,
+    pub(super) comment: Option<String>,
+}
+
+/// All objects, by their ids.
+#[derive(Default)]
+pub(super) struct Objects(BTreeMap<i64, Object>);
+
+impl Objects {
+    /// Reads the definitions in one query, so that they belong to one version of the catalog.
+    pub(super) async fn read(session: &mut Session) -> Result<Self> {
+        let mut all = rows_of(session, "SELECT * FROM rainstorm.relations", Object::of_row).await?;
+        // This port has an `information_schema` of its own.
+        all.retain(|object| object.schema != INFORMATION_SCHEMA);
+        all.sort_by(|left, right| left.name.cmp(&right.name));
+        let mut objects = Self::default();
+        for table in tables::ALL {
+            objects.insert(Object::of_table(table), table.oid);
+        }
+        for object in all {
+            objects.insert(object, None);
+        }
+        Ok(objects)
+    }
+
+    /// Adds an object. Its id is a hash of its name, because a client that has learned an id uses it
+    /// in later queries, while other objects come and go.
+    fn insert(&mut self, object: Object, fixed: Option<i64>) {
+        let mut oid = fixed.unwrap_or_else(|| hashed_oid(&object.full_name()));
+        while self.0.contains_key(&oid) {
+            oid += OIDS_EACH;
+        }
+        self.0.insert(oid, Object { oid, ..object });
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Object> {
+        self.0.values()
+    }
+
+    /// Returns the objects that have a primary key.
+    pub(super) fn keyed(&self) -> impl Iterator<Item = &Object> {
+        self.iter().filter(|object| object.has_key())
+    }
+
+    pub(super) fn get(&self, oid: i64) -> Option<&Object> {
+        self.0.get(&oid)
+    }
+
+    pub(super) fn of_index(&self, oid: i64) -> Option<&Object> {
+        self.get(oid.checked_sub(1)?).filter(|object| object.has_key())
+    }
+
+    pub(super) fn of_constraint(&self, oid: i64) -> Option<&Object> {
+        self.of_index(oid.checked_sub(1)?)
+    }
+
+    /// Returns the id of the relation with a name such as `orders` or `public."Orders"`. As in the
+    /// planner, a name that matches exactly comes before one that differs in case.
+    pub(super) fn oid_of(&self, name: &str) -> Option<i64> {
+        let parts = parse_name(name)?;
+        let (name, qualifiers) = parts.split_last()?;
+        let is_in_schema = |object: &&Object| match qualifiers {
+            [] => object.is_visible(),
+            [schema] => object.schema == *schema,
+            [database, schema] => database == DATABASE && object.schema == *schema,
+            _ => false,
+        };
+        let candidates = || self.iter().filter(is_in_schema);
+        let exact = candidates().find(|it| it.name == *name);
+        let found = exact.or_else(|| candidates().find(|it| it.name.eq_ignore_ascii_case(name)));
+        let index = || candidates().find(|it| it.has_key() && it.key_name() == *name);
+        found.map(|object| object.oid).or_else(|| index().map(Object::index_oid))
+    }
+
+    /// Returns the name by which a query finds a relation.
+    pub(super) fn name_of(&self, oid: i64) -> Option<String> {
+        let index = || self.of_index(oid).map(|object| quote(&object.key_name()));
+        let object = self.get(oid);
+        object
+            .map(|it| if it.is_visible() { quote(&it.name) } else { it.full_name() })
+            .or_else(index)
+    }
+}
+
+impl Object {
+    /// Converts a row of `rainstorm.relations`.
+    fn of_row(rows: &ArrayRef, row: usize) -> Option<Self> {
+        let (columns, key) = (list(rows, "columns", row)?, list(rows, "primary_key", row)?);
+        let columns = (0..columns.len()).map(|index| Attribute::of_row(&columns, index));
+        let key = (0..key.len()).map(|index| array_value_to_string(&key, index).ok());
+        Some(Self {
+            oid: 0,
+            schema: string(rows, "schema_name", row)?,
+            name: string(rows, "name", row)?,
+            class: match string(rows, "kind", row)?.as_str() {
+                "table" => Class::Table,
+                "materialized view" => Class::MaterializedView,
+                _ => Class::View,
+            },
+            is_temporary: flag(rows, "is_temporary", row)?,
+            comment: string(rows, "comment", row),
+            definition: string(rows, "definition", row),
+            columns: columns.collect::<Option<_>>()?,
+            key: key.collect::<Option<_>>()?,
+        })
+    }
+
+    fn of_table(table: &Table) -> Self {
+        let columns = table.columns().map(|(name, kind, _)| Attribute {
+            name: name.to_owned(),
+            type_oid: types::oid_of(&kind.to_string()).unwrap_or_default(),
+            modifier: -1,
+            is_nullable: true,
+            comment: None,
+        });
+        Self {
+            oid: 0,
+            schema: table.schema.to_owned(),
+            name: table.name.to_owned(),
+            class: if table.oid.is_some() { Class::Table } else { Class::View },
+            is_temporary: false,
+            comment: None,
+            definition: None,
+            columns: columns.collect(),
+            key: Vec::new(),
+        }
+    }
+
+    /// Returns whether its name needs no schema.
+    pub(super) fn is_visible(&self) -> bool {
+        self.schema == PUBLIC || self.schema == PG_CATALOG
+    }
+
+    pub(super) fn full_name(&self) -> String {
+        format!("{}.{}", self.schema, quote(&self.name))
+    }
+
+    pub(super) fn schema_oid(&self) -> Option<i64> {
+        SCHEMAS.iter().find(|(_, name)| *name == self.schema).map(|(oid, _)| *oid)
+    }
+
+    pub(super) fn has_key(&self) -> bool {
+        !self.key.is_empty()
+    }
+
+    pub(super) fn key_name(&self) -> String {
+        format!("{}_pkey", self.name)
+    }
+
+    /// Returns the columns of the primary key, each with its number in the table.
+    pub(super) fn key_columns(&self) -> impl Iterator<Item = (i64, &Attribute)> {
+        self.key.iter().filter_map(|name| (1..).zip(&self.columns).find(|it| it.1.name == *name))
+    }
+
+    pub(super) fn key_sql(&self) -> String {
+        self.key.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ")
+    }
+
+    pub(super) fn index_oid(&self) -> i64 {
+        self.oid + 1
+    }
+
+    pub(super) fn constraint_oid(&self) -> i64 {
+        self.oid + 2
+    }
+}
+
+impl Attribute {
+    fn of_row(columns: &ArrayRef, row: usize) -> Option<Self> {
+        // Only the name of a nested type can fail to parse, because it contains names of fields.
+        let parsed = string(columns, "arrow_type", row)?.parse();
+        let data_type = parsed.unwrap_or(DataType::Struct(arrow::datatypes::Fields::empty()));
+        Some(Self {
+            name: string(columns, "name", row)?,
+            type_oid: Type::of_arrow(&data_type).oid().into(),
+            modifier: Type::modifier(&data_type).into(),
+            is_nullable: flag(columns, "is_nullable", row)?,
+            comment: string(columns, "comment", row),
+        })
+    }
+}
+
+/// Returns the id for a name, from its FNV-1a hash.
+pub(super) fn hashed_oid(name: &str) -> i64 {
+    let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    FIRST_OID + i64::from(name.bytes().fold(0x811c_9dc5, step) >> 3) * OIDS_EACH
+}
+
+/// The words that PostgreSQL reserves.
+const RESERVED: &str = "all analyse analyze and any array as asc asymmetric authorization between \
+    binary both case cast check collate collation column concurrently constraint create cross \
+    current_catalog current_date current_role current_schema current_time current_timestamp \
+    current_user default deferrable desc distinct do else end except false fetch for foreign freeze \
+    from full grant group having ilike in initially inner intersect interval into is isnull join \
+    lateral leading left like limit localtime localtimestamp natural not notnull null offset on \
+    only or order outer overlaps placing primary references returning right row select \
+    session_user similar some symmetric table tablesample then time timestamp to trailing true \
+    union unique user using values variadic verbose when where window with";
+
+/// Puts a name in double quotes, if it needs them.
+pub(super) fn quote(name: &str) -> String {
+    let is_plain = name.starts_with(|it: char| !it.is_ascii_digit())
+        && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+        && !RESERVED.split(' ').any(|word| word == name);
+    if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+}
+
+/// Splits a qualified name. Its parts are folded to lower case, unless they are quoted.
+pub(super) fn parse_name(text: &str) -> Option<Vec<String>> {
+    let (mut parts, mut is_quoted) = (vec![String::new()], false);
+    let mut characters = text.trim().chars().peekable();
+    while let Some(next) = characters.next() {
+        match next {
+            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => {
+                parts.last_mut()?.push('"');
+            }
+            '"' => is_quoted = !is_quoted,
+            _ if is_quoted => parts.last_mut()?.push(next),
+            '.' if parts.last()?.is_empty() => return None,
+            '.' => parts.push(String::new()),
+            _ => parts.last_mut()?.push(next.to_ascii_lowercase()),
+        }
+    }
+    (!is_quoted && !parts.last()?.is_empty()).then_some(parts)
+}
