@@ -183,7 +183,7 @@ async fn parameter_types(
     let mut types = oids.iter().map(|oid| Type::of_oid(*oid)).collect::<Result<Vec<_>>>()?;
     let Some(sql) = command.sql() else { return Ok(types) };
     types.resize(types.len().max(sql.parameter_count()), Type::UNKNOWN);
-    if types.contains(&Type::UNKNOWN) {
+    if types.contains(&Type::UNKNOWN) && !super::catalog::answers(sql) {
         for (number, inferred) in client.session.parameter_types(sql).await? {
             let declared = number.checked_sub(1).and_then(|index| types.get_mut(index));
             if let Some(declared) = declared.filter(|declared| **declared == Type::UNKNOWN) {
