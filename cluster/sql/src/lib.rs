@@ -18,9 +18,11 @@
 //! - `inference`: reads the files whose columns the planner infers
 //! - `statements`: limits, lists and cancels planning and batch queries
 //! - `job_names`: the names and ids of jobs
+//! - `answer`: folds the changes of a bounded result into its final rows
 //! - `events`: what a client is sent while its script runs
 //! - `sql_state`: the SQLSTATE codes of errors
 
+mod answer;
 mod batch;
 mod compat;
 mod events;
@@ -47,6 +49,7 @@ mod subscription;
 mod testing;
 mod users;
 
+pub use self::answer::fold::Fold;
 pub use self::grpc::{
     Current, alignment_service, client_service, session_service, statement_service, user_service,
     worker_service,
@@ -57,5 +60,4 @@ pub use self::master::Master;
 pub use self::postgres::PostgresServer;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
-pub use self::service::fold::Fold;
 pub use self::session::catalog::read_catalog;

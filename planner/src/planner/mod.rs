@@ -24,12 +24,12 @@ use crate::parse::{self, Template};
 use crate::passwords::Passwords;
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_query;
-use crate::restore;
 use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
 use crate::statement::{DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement};
+use crate::stored;
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
 
@@ -121,7 +121,7 @@ impl Planner {
     /// # Errors
     /// If the script has a newer format, or contains anything but CREATE statements.
     pub fn catalog(&self, script: &str) -> Result<Catalog, SqlErrors> {
-        restore::catalog(&self.functions, script)
+        stored::catalog(&self.functions, script)
     }
 
     /// Restores the temporary objects of a session from their [`Catalog::to_script`]. Also returns an

@@ -4,14 +4,13 @@
 //! session, so a session survives a change of leader.
 //!
 //! - `session`: prepares and executes statements
-//! - `rows`, [`fold`], [`dropped_rows`]: turn the leader's events into an answer and its warnings
+//! - `rows`, [`dropped_rows`]: turn the leader's events into an answer and its warnings
 //! - `login`: gets the verifier of a user's password
 //! - `leader`: the connection to the leader
 //! - `error`: errors with their SQLSTATE
 
 pub(crate) mod dropped_rows;
 pub(crate) mod error;
-pub(crate) mod fold;
 pub(crate) mod leader;
 pub(crate) mod login;
 pub(crate) mod rows;

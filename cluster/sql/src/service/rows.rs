@@ -21,8 +21,8 @@ use tonic::Streaming;
 
 use super::dropped_rows::dropped_row_notes;
 use super::error::{Result, StatementError};
-use super::fold::Fold;
 use super::leader::Leader;
+use crate::answer::fold::Fold;
 
 /// The name of the fold in errors about memory.
 const MEMORY_HOLDER: &str = "the result of the query";

@@ -84,7 +84,7 @@ impl Fold {
     }
 
     /// Estimates its memory. The index has a second copy of each distinct row.
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         const ENTRY_BYTES: usize = 96;
         let index = self.changes.as_ref().map(|it| self.bytes + ENTRY_BYTES * it.slots.len());
         self.bytes + index.unwrap_or(0)

@@ -1,0 +1,3 @@
+//! The final rows of a bounded result.
+
+pub(crate) mod fold;
