@@ -11,23 +11,16 @@ use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use rainstorm_engine::connector::DIALECT;
 use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::{Dialect, Semantics};
+use rainstorm_engine::semantics::Semantics;
 
 use crate::catalog::{
-    Catalog, Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
+    Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
 };
-use crate::parse::pin::{Pin, has_pin};
+use crate::parse::pin::Pin;
 use crate::query;
 use crate::session::Session;
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, Metadata, NameFilter, Show};
 use crate::types::{identifier_sql, type_sql};
-
-/// The newest version of the stored catalog's format. Version 2 adds dialects and time zones, and
-/// version 3 owners and materialized views. The lowest version that suffices is written.
-pub(crate) const CATALOG_VERSION: u32 = 3;
-/// The prefix of a catalog's first line, which the version follows. Version 1 is written without
-/// that line.
-pub(crate) const CATALOG_HEADER: &str = "-- rainstorm catalog ";
 
 /// Builds a batch of string columns.
 pub(crate) fn text_rows<const N: usize>(
@@ -140,37 +133,6 @@ pub(crate) fn describe_schema(schema: &Schema) -> RecordBatch {
         [field.name().clone(), type_sql(field.data_type()), nullable]
     });
     text_rows(["name", "type", "null"], rows)
-}
-
-impl Catalog {
-    /// Returns a script that recreates this catalog. It has the CREATE statements in creation
-    /// order, with absolute paths.
-    #[must_use]
-    pub fn to_script(&self) -> String {
-        let mut texts: Vec<(u64, String)> =
-            self.ordered_relations().map(|(order, relation)| (order, relation.to_sql())).collect();
-        texts.extend(self.ordered_functions().map(|(order, function)| (order, function.to_sql())));
-        texts.extend(self.ordered_unreadable().map(|(order, kept)| (order, kept.sql.clone())));
-        texts.sort_unstable();
-        let owners = self.owners_line();
-        let owners = owners.or_else(|| self.materialized_views().next().map(|_| String::new()));
-        let header = owners.map(|owners| format!("{CATALOG_HEADER}3\n{owners}"));
-        let header = header.or_else(|| self.has_pins().then(|| format!("{CATALOG_HEADER}2\n")));
-        texts
-            .into_iter()
-            .fold(header.unwrap_or_default(), |script, (_, text)| script + &text + ";\n\n")
-    }
-
-    /// Returns whether any definition names a dialect or a time zone.
-    fn has_pins(&self) -> bool {
-        let is_pinned = |relation: &Relation| match relation {
-            Relation::Table(table) => {
-                table.dialect() != Dialect::Default || table.expressions().any(has_pin)
-            }
-            Relation::View(view) => view.pin() != Pin::IMPLICIT,
-        };
-        self.relations().any(is_pinned) || self.functions().any(|function| has_pin(&function.body))
-    }
 }
 
 impl Relation {

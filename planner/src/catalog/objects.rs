@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{FunctionDefinition, Relation, inherited, owners};
+use super::{FunctionDefinition, Namespace, Relation, inherited, owners};
 use crate::statement::ObjectKind;
 
 /// A stored definition that could not be loaded. Its text is kept, so that loading a catalog and
@@ -32,6 +32,9 @@ impl Unreadable {
 ///
 /// A lookup prefers an exact match of the name. Otherwise it accepts a case-insensitive match, if
 /// there is exactly one.
+///
+/// Each object has an id, which it keeps if it is altered, renamed or replaced. Ids increase in the
+/// order of creation, and are not used again.
 ///
 /// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -65,16 +68,16 @@ impl Catalog {
         self.functions.values().map(|(_, function)| function)
     }
 
-    /// Returns the tables and views, each with its rank in creation order.
+    /// Returns the tables and views, each with its id.
     pub(crate) fn ordered_relations(&self) -> impl Iterator<Item = (u64, &Relation)> {
-        self.relations.values().map(|(order, relation)| (*order, relation))
+        self.relations.values().map(|(id, relation)| (*id, relation))
     }
 
-    /// Returns the functions, each with its rank in creation order.
+    /// Returns the functions, each with its id.
     pub(crate) fn ordered_functions(
         &self,
     ) -> impl Iterator<Item = (u64, &Arc<FunctionDefinition>)> {
-        self.functions.values().map(|(order, function)| (*order, function))
+        self.functions.values().map(|(id, function)| (*id, function))
     }
 
     /// Returns the definitions that could not be loaded, oldest first.
@@ -82,9 +85,27 @@ impl Catalog {
         self.unreadable.iter().map(|(_, unreadable)| unreadable)
     }
 
-    /// Returns the definitions that could not be loaded, each with its rank in creation order.
+    /// Returns the definitions that could not be loaded, each with its id.
     pub(crate) fn ordered_unreadable(&self) -> impl Iterator<Item = (u64, &Unreadable)> {
-        self.unreadable.iter().map(|(order, unreadable)| (*order, unreadable))
+        self.unreadable.iter().map(|(id, unreadable)| (*id, unreadable))
+    }
+
+    /// Returns the id of the object that a name refers to.
+    pub(crate) fn id(&self, namespace: Namespace, name: &str) -> Option<u64> {
+        match namespace {
+            Namespace::Relation => find(&self.relations, name).map(|(id, _)| *id),
+            Namespace::Function => find(&self.functions, name).map(|(id, _)| *id),
+        }
+    }
+
+    /// Returns the id that the next new object gets.
+    pub(crate) fn next_id(&self) -> u64 {
+        self.next
+    }
+
+    /// Chooses the id of the next new object. It must be greater than all ids so far.
+    pub(crate) fn set_next_id(&mut self, id: u64) {
+        self.next = id;
     }
 
     /// Keeps a definition that could not be loaded.
@@ -104,6 +125,14 @@ impl Catalog {
     pub fn put_relation(&mut self, relation: Relation) {
         self.remove_unreadable(ObjectKind::Table, relation.name());
         put(&mut self.relations, &mut self.next, relation.name().to_owned(), relation);
+    }
+
+    /// Replaces the table or view that has exactly this name with one that may have another.
+    pub(crate) fn replace_relation(&mut self, name: &str, relation: Relation) {
+        if let Some(entry) = self.relations.remove(name) {
+            self.relations.insert(relation.name().to_owned(), entry);
+        }
+        self.put_relation(relation);
     }
 
     /// Adds a function, replacing any that has exactly the same name.
@@ -135,11 +164,11 @@ impl Catalog {
     }
 }
 
-/// A replaced object keeps its rank in creation order, because others may depend on it.
+/// A replaced object keeps its id, because others may depend on it.
 fn put<T>(map: &mut BTreeMap<String, (u64, T)>, next: &mut u64, name: String, value: T) {
-    let order = map.get(&name).map_or(*next, |(order, _)| *order);
+    let id = map.get(&name).map_or(*next, |(id, _)| *id);
     *next += 1;
-    map.insert(name, (order, value));
+    map.insert(name, (id, value));
 }
 
 fn find<'a, T>(map: &'a BTreeMap<String, T>, name: &str) -> Option<&'a T> {

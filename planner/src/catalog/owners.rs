@@ -1,19 +1,9 @@
 //! The owners of a catalog's objects. An object without one belongs to the admins.
-//!
-//! A catalog with owners has version 3, and lists them in its second line:
-//!
-//! ```text
-//! -- owners {"relation":{"orders":"ada:5f1c…"}}
-//! ```
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-
 use super::{Catalog, Relation};
-
-const PREFIX: &str = "-- owners ";
 
 /// The identity of the owner, by the exact name of each object.
 pub(super) type Owners = Arc<BTreeMap<(Namespace, String), String>>;
@@ -25,17 +15,6 @@ pub enum Namespace {
     Relation,
     /// Functions.
     Function,
-}
-
-impl Namespace {
-    const EACH: [Self; 2] = [Self::Relation, Self::Function];
-
-    fn key(self) -> &'static str {
-        match self {
-            Self::Relation => "relation",
-            Self::Function => "function",
-        }
-    }
 }
 
 /// What has happened to an object.
@@ -54,8 +33,12 @@ impl Catalog {
     /// exactly this name, or `None` if it belongs to the admins.
     #[must_use]
     pub fn owner(&self, namespace: Namespace, name: &str) -> Option<&str> {
-        let owner = self.owners.get(&(namespace, name.to_owned()));
-        owner.filter(|_| self.definition(namespace, name).is_some()).map(String::as_str)
+        self.recorded_owner(namespace, name).filter(|_| self.definition(namespace, name).is_some())
+    }
+
+    /// Like [`owner`](Self::owner), also for a definition that could not be loaded.
+    pub(crate) fn recorded_owner(&self, namespace: Namespace, name: &str) -> Option<&str> {
+        self.owners.get(&(namespace, name.to_owned())).map(String::as_str)
     }
 
     /// Returns the objects that differ from those of an earlier clone of this catalog.
@@ -92,29 +75,6 @@ impl Catalog {
     pub(crate) fn names(&self) -> impl Iterator<Item = (Namespace, &str)> {
         let relations = self.relations.keys().map(|name| (Namespace::Relation, &**name));
         relations.chain(self.functions.keys().map(|name| (Namespace::Function, &**name)))
-    }
-
-    /// Returns the line that stores the owners, if any object has one.
-    pub(crate) fn owners_line(&self) -> Option<String> {
-        let mut owners = json!({});
-        for (space, name) in self.names() {
-            if let Some(owner) = self.owner(space, name) {
-                owners[space.key()][name] = owner.into();
-            }
-        }
-        (owners != json!({})).then(|| format!("{PREFIX}{owners}\n"))
-    }
-
-    /// Takes the owners from the result of [`owners_line`](Self::owners_line). Any other line
-    /// leaves all objects to the admins.
-    pub(crate) fn read_owners(&mut self, line: &str) {
-        let owners = line.strip_prefix(PREFIX).and_then(|text| serde_json::from_str(text).ok());
-        let owners: Value = owners.unwrap_or_default();
-        for space in Namespace::EACH {
-            for (name, owner) in owners[space.key()].as_object().into_iter().flatten() {
-                self.set_owner(space, name, owner.as_str());
-            }
-        }
     }
 
     /// Returns the address of a definition, which clones of a catalog share until it changes.

@@ -38,11 +38,8 @@ impl Definer<'_> {
             _ => self.redefined(session, table, alteration, span)?,
         });
         let mut after = session.clone();
-        let catalog = layer(&mut after, table.temporary);
-        if altered.name != table.name {
-            catalog.remove_exact_relation(&table.name);
-        }
-        catalog.put_relation(Relation::Table(Arc::clone(&altered)));
+        layer(&mut after, table.temporary)
+            .replace_relation(&table.name, Relation::Table(Arc::clone(&altered)));
         self.check_views(session, &after, span)?;
         *session = after;
         Ok(altered)

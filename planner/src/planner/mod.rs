@@ -115,11 +115,12 @@ impl Planner {
         Ok(steps)
     }
 
-    /// Loads a catalog from the output of [`Catalog::to_script`]. A definition that is no longer
-    /// valid does not prevent the others from loading: see [`Catalog::unreadable`].
+    /// Loads a catalog from the output of [`Catalog::to_document`] or [`Catalog::to_script`]. A
+    /// definition that is no longer valid does not prevent the others from loading: see
+    /// [`Catalog::unreadable`].
     ///
     /// # Errors
-    /// If the script has a newer format, or contains anything but CREATE statements.
+    /// If the text has a newer format, or is damaged outside its definitions.
     pub fn catalog(&self, script: &str) -> Result<Catalog, SqlErrors> {
         stored::catalog(&self.functions, script)
     }

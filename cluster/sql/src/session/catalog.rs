@@ -2,7 +2,8 @@
 //!
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
-//! committed only if that snapshot is still current.
+//! committed only if that snapshot is still current. A catalog in an older format is upgraded in
+//! memory, and is stored in the current format by the first commit.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -62,12 +63,13 @@ impl SharedCatalog {
     /// # Errors
     /// `Storage` if the catalog cannot be written.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
+        let stored = catalog.clone();
+        let body = planning_threads::on_thread(move || stored.to_document()).await?.into();
         let _io = self.io.lock().await;
         if !self.cached().as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
         }
         let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
-        let body = catalog.to_script().into();
         let written = self.store.put_opts(&Path::from(PATH), body, PutOptions::from(mode)).await;
         // After a failure the stored version is unknown, so it is read again.
         *self.cached() = written.as_ref().ok().map(|written| {
@@ -94,7 +96,7 @@ impl SharedCatalog {
         Ok(Snapshot { catalog, version: Some(version) })
     }
 
-    /// Parses the result of [`Catalog::to_script`].
+    /// Parses the result of [`Catalog::to_document`] or [`Catalog::to_script`].
     pub(crate) async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
         let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;

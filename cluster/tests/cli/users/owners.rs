@@ -12,8 +12,6 @@ use crate::quorum::eventually;
 #[tokio::test]
 async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
     let cluster = Cluster::with_users("CREATE TABLE theirs AS SELECT 1 AS n").await;
-    let catalog = cluster.command(&["fs", "cat", "/catalog/default"]).await.stdout;
-    assert!(catalog.starts_with("CREATE TABLE"), "{catalog}");
     let created = "CREATE TABLE first AS SELECT 1 AS n; ALTER TABLE first RENAME TO own;
         CREATE VIEW seen AS SELECT * FROM own; CREATE VIEW taken AS SELECT 1 AS n;
         CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x";

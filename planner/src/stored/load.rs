@@ -1,0 +1,55 @@
+//! Loads one stored definition.
+//!
+//! The objects that a definition refers to may have changed since it was stored. Such a definition
+//! is kept as text, because it must neither prevent a start nor be lost.
+
+use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::SemanticsVersion;
+
+use super::invalid;
+use crate::catalog::Namespace;
+use crate::define::Definer;
+use crate::error::SqlErrors;
+use crate::session::Session;
+use crate::statement::Statement;
+
+/// Adds the object of a CREATE statement to the session's catalog, and returns its name.
+pub(super) fn define<'a>(
+    functions: &Registry,
+    session: &mut Session,
+    statement: &'a Statement,
+) -> Result<(Namespace, &'a str), SqlErrors> {
+    let definer = Definer { functions, base_directory: "/", checked: false };
+    create(&definer, session, statement).or_else(|errors| {
+        // A job of an earlier release may need a definition that only its semantics accept.
+        session.settings.fix_semantics_version(SemanticsVersion::V1);
+        let created = create(&definer, session, statement);
+        session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+        created.map_err(|_| errors)
+    })
+}
+
+fn create<'a>(
+    definer: &Definer<'_>,
+    session: &mut Session,
+    statement: &'a Statement,
+) -> Result<(Namespace, &'a str), SqlErrors> {
+    let (created, namespace, name) = match statement {
+        Statement::CreateTable(it) => {
+            (definer.create_table(session, it), Namespace::Relation, &it.name)
+        }
+        Statement::CreateView(it) => {
+            (definer.create_view(session, it), Namespace::Relation, &it.name)
+        }
+        Statement::CreateFunction(it) => {
+            (definer.create_function(session, it), Namespace::Function, &it.name)
+        }
+        _ => return Err(invalid("it is not the stored form of a table, view or function".into())),
+    };
+    created.map(|_| (namespace, name.value.as_str()))
+}
+
+/// Returns why a definition could not be loaded.
+pub(super) fn reason(errors: &SqlErrors) -> String {
+    errors.0.iter().map(|error| error.message.as_str()).collect::<Vec<_>>().join("; ")
+}
