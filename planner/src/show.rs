@@ -16,6 +16,7 @@ use rainstorm_engine::semantics::Semantics;
 use crate::catalog::{
     Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
 };
+use crate::expression::expression_sql;
 use crate::parse::pin::Pin;
 use crate::query;
 use crate::session::Session;
@@ -107,7 +108,7 @@ pub(crate) fn filtered(rows: &RecordBatch, filter: &NameFilter) -> Result<Record
 pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
     let extras = |column: &Column| match &column.kind {
         ColumnKind::Physical => String::new(),
-        ColumnKind::Computed(expr) => format!("AS {expr}"),
+        ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };
     let key = |column: &Column| {
@@ -115,7 +116,7 @@ pub(crate) fn describe_table(table: &TableDefinition) -> RecordBatch {
         if is_key { format!("PRI({})", table.primary_key.join(", ")) } else { String::new() }
     };
     let watermark = |column: &Column| match &table.watermark {
-        Some((_, expr)) if table.event_time_path()[0] == column.name => expr.to_string(),
+        Some((_, expr)) if table.event_time_path()[0] == column.name => expression_sql(expr),
         _ => String::new(),
     };
     let rows = table.columns.iter().map(|column| {
@@ -185,7 +186,7 @@ impl TableDefinition {
         let mut lines: Vec<String> = self.columns.iter().map(column_sql).collect();
         if let Some((_, expr)) = &self.watermark {
             let path: Vec<_> = self.event_time_path().into_iter().map(identifier_sql).collect();
-            lines.push(format!("WATERMARK FOR {} AS {expr}", path.join(".")));
+            lines.push(format!("WATERMARK FOR {} AS {}", path.join("."), expression_sql(expr)));
         }
         if !self.primary_key.is_empty() {
             lines.push(format!("PRIMARY KEY ({}) NOT ENFORCED", names_sql(&self.primary_key)));
@@ -218,7 +219,7 @@ fn column_sql(column: &Column) -> String {
     let typed =
         format!("{name} {}{}", column.declared, if column.nullable { "" } else { " NOT NULL" });
     let mut sql = match &column.kind {
-        ColumnKind::Computed(expr) => format!("{name} AS {expr}"),
+        ColumnKind::Computed(expr) => format!("{name} AS {}", expression_sql(expr)),
         ColumnKind::Physical => typed,
         ColumnKind::Metadata(metadata) => format!("{typed} {}", metadata_sql(metadata)),
     };
@@ -270,7 +271,7 @@ impl FunctionDefinition {
             identifier_sql(&self.name),
             args.join(", "),
             type_sql(&self.return_type),
-            self.body
+            expression_sql(&self.body)
         )
     }
 }

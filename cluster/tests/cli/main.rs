@@ -35,6 +35,7 @@ mod script_catalog;
 mod scripts;
 mod statements;
 mod tables;
+mod stored_catalog;
 mod terminal;
 mod users;
 mod views;

@@ -1,4 +1,6 @@
-//! Type-checks standalone expressions: computed columns, watermarks and function bodies.
+//! Type-checks and prints standalone expressions: computed columns, watermarks and function bodies.
+
+mod print;
 
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::DFSchema;
@@ -6,6 +8,7 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr as BoundExpr;
 use sqlparser::ast::{Expr, Spanned};
 
+pub(crate) use self::print::expression_sql;
 use crate::analyzer::analyze_expression;
 use crate::bind::bind_expression;
 use crate::diagnose::from_datafusion_in;

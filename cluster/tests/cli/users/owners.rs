@@ -43,8 +43,8 @@ async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
     let of_admins = ["INSERT INTO theirs VALUES (2)", "DROP TABLE theirs", "DROP VIEW taken"];
     denied(&wes, "user 'wes' does not own", &of_admins).await;
     rows(&wes, &changes.join(";")).await;
-    let misprinted = r"CREATE FUNCTION f() RETURNS STRING RETURN 'a\''b'";
-    denied(&wes, "cannot be stored as SQL", &[misprinted]).await;
+    let quoted = r"CREATE FUNCTION f() RETURNS STRING RETURN 'a\''b'; SELECT f()";
+    assert_eq!(rows(&wes, quoted).await, [r"a\'b"]);
     // The name is free again.
     rows(&win, "CREATE TABLE own AS SELECT 5 AS n").await;
     denied(&wes, "does not own", &["DROP TABLE own"]).await;
