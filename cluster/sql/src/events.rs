@@ -53,6 +53,16 @@ pub(crate) fn failed_at_run_time(Failure { message, causes, kind }: Failure) -> 
     Failed { message, causes, sql_state: sql_state::of_kind(kind).to_owned(), ..Failed::default() }
 }
 
+/// Describes an error of the service itself. A lack of memory has a SQLSTATE of its own.
+pub(crate) fn failed_with(error: Error) -> Failed {
+    let is_memory = matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. });
+    let mut failed = failed_at_run_time(error.into());
+    if is_memory {
+        sql_state::OUT_OF_MEMORY.clone_into(&mut failed.sql_state);
+    }
+    failed
+}
+
 pub(crate) fn failed_in_text(errors: SqlErrors) -> Failed {
     let message = errors.to_string();
     let code = errors.0.first().map_or(SqlErrorCode::Internal, |error| error.code);

@@ -84,19 +84,19 @@ impl Fold {
     }
 
     /// Estimates its memory. The index has a second copy of each distinct row.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         const ENTRY_BYTES: usize = 96;
         let index = self.changes.as_ref().map(|it| self.bytes + ENTRY_BYTES * it.slots.len());
         self.bytes + index.unwrap_or(0)
     }
 
-    /// Returns a line that warns of the retractions that matched no row, if there were any.
+    /// Returns a warning about the retractions that matched no row, if there were any.
     pub fn warning(&self) -> Option<String> {
         let count = self.changes.as_ref().map(|it| it.unmatched).filter(|count| *count > 0)?;
         let noun = if count == 1 { "retraction" } else { "retractions" };
         Some(format!(
-            "warning: {count} {noun} matched no row of the result; if a deletion has only its key, \
-             set 'table.exec.source.cdc-events-duplicate'\n"
+            "{count} {noun} matched no row of the result; if a deletion has only its key, set \
+             'table.exec.source.cdc-events-duplicate'"
         ))
     }
 

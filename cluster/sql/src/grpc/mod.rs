@@ -1,6 +1,7 @@
 //! The gRPC services of a master. They answer `UNAVAILABLE` unless the node is the leader.
 
 mod client;
+mod final_rows;
 mod sessions;
 mod statements;
 mod users;
@@ -41,7 +42,7 @@ pub fn session_service(current: Current) -> SessionsServer<SessionApi> {
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
-/// Returns the service that describes statements.
+/// Returns the service that describes statements, and runs them to their final rows.
 pub fn statement_service(current: Current) -> StatementsServer<StatementApi> {
     StatementsServer::new(StatementApi(current))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)

@@ -1,21 +1,33 @@
-//! The service that describes statements without running them.
+//! The service that describes statements, and runs them to their final rows.
 
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema};
 use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::client_server::Client as _;
 use rainstorm_proto::session::statements_server::Statements;
-use rainstorm_proto::session::{Description, ParameterTypes};
+use rainstorm_proto::session::{Description, ParameterTypes, RunRequest};
 use tonic::{Request, Response, Status};
 
+use super::client::ClientApi;
+use super::final_rows::{RunEvents, with_final_rows};
 use super::{Current, leader};
 use crate::events::{Stop, encode_schema};
 
-/// Describes statements on the leader.
+/// Describes and runs statements on the leader.
 pub struct StatementApi(pub(crate) Current);
 
 #[tonic::async_trait]
 impl Statements for StatementApi {
+    type RunStream = RunEvents;
+
+    async fn run(&self, request: Request<RunRequest>) -> Result<Response<RunEvents>, Status> {
+        let mut request = request.into_inner();
+        let script = Request::new(request.script.take().unwrap_or_default());
+        let events = ClientApi(self.0.clone()).execute(script).await?.into_inner();
+        Ok(Response::new(with_final_rows(events, request)))
+    }
+
     async fn describe(
         &self,
         request: Request<ExecuteRequest>,

@@ -20,9 +20,11 @@ use rainstorm_proto::client::{
 };
 use rainstorm_proto::session::sessions_client::SessionsClient;
 use rainstorm_proto::session::sessions_server::Sessions;
+use rainstorm_proto::session::statements_client::StatementsClient;
+use rainstorm_proto::session::statements_server::Statements;
 use rainstorm_proto::session::{
-    CloseSessionReply, CloseSessionRequest, GetSessionRequest, OpenSessionReply,
-    OpenSessionRequest, SessionState,
+    CloseSessionReply, CloseSessionRequest, Description, GetSessionRequest, OpenSessionReply,
+    OpenSessionRequest, ParameterTypes, RunEvent, RunRequest, SessionState,
 };
 use tonic::{Request, Response, Status, Streaming};
 
@@ -52,19 +54,20 @@ impl Calls {
         Ok(SessionsClient::new(self.leader()?).max_decoding_message_size(MAX_MESSAGE_BYTES))
     }
 
-    async fn run(
-        &self,
-        user: Identity,
-        mut script: ExecuteRequest,
-    ) -> Reply<Streaming<ExecuteEvent>> {
-        // SQL cannot name the variables that have a space. They are the cluster's own.
-        script.variables.retain(|name, _| !name.contains(' '));
-        if !script.session.is_empty() {
-            script.session = session_of(&user, &script.session);
-        }
-        script.variables.insert(USER.to_owned(), user.0);
-        self.client()?.execute(script).await.map(anew)
+    fn statements(&self) -> Result<StatementsClient<Connection>, Status> {
+        Ok(StatementsClient::new(self.leader()?).max_decoding_message_size(MAX_MESSAGE_BYTES))
     }
+}
+
+/// Makes a script run with the rights of a user, and in a session of that user.
+fn script_of(user: Identity, mut script: ExecuteRequest) -> ExecuteRequest {
+    // SQL cannot name the variables that have a space. They are the cluster's own.
+    script.variables.retain(|name, _| !name.contains(' '));
+    if !script.session.is_empty() {
+        script.session = session_of(&user, &script.session);
+    }
+    script.variables.insert(USER.to_owned(), user.0);
+    script
 }
 
 /// Separates a request into its user and its message, and drops its headers.
@@ -87,7 +90,7 @@ impl Client for Calls {
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Reply<Self::ExecuteStream> {
         let (user, script) = parts(request)?;
-        self.run(user, script).await
+        self.client()?.execute(script_of(user, script)).await.map(anew)
     }
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
@@ -99,7 +102,7 @@ impl Client for Calls {
         let text = format!("STOP JOB '{}'", job_id.replace('\'', "''"));
         let variables = literal_variables(&text).into_iter().collect();
         let script = ExecuteRequest { text, variables, ..ExecuteRequest::default() };
-        let mut events = self.run(user, script).await?.into_inner();
+        let mut events = self.client()?.execute(script_of(user, script)).await?.into_inner();
         while let Some(ExecuteEvent { event }) = events.message().await? {
             match event {
                 Some(Event::Finished(_)) => return Ok(Response::new(CancelJobReply {})),
@@ -146,6 +149,25 @@ impl Client for Calls {
         &self,
         _: Request<ListAdminStatesRequest>,
     ) -> Reply<ListAdminStatesReply> {
+        Err(needs_key())
+    }
+}
+
+#[tonic::async_trait]
+impl Statements for Calls {
+    type RunStream = Streaming<RunEvent>;
+
+    async fn run(&self, request: Request<RunRequest>) -> Reply<Self::RunStream> {
+        let (user, RunRequest { script, changes, pipe_changes }) = parts(request)?;
+        let script = Some(script_of(user, script.unwrap_or_default()));
+        self.statements()?.run(RunRequest { script, changes, pipe_changes }).await.map(anew)
+    }
+
+    async fn describe(&self, _: Request<ExecuteRequest>) -> Reply<Description> {
+        Err(needs_key())
+    }
+
+    async fn infer_parameters(&self, _: Request<ExecuteRequest>) -> Reply<ParameterTypes> {
         Err(needs_key())
     }
 }

@@ -20,6 +20,7 @@ use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
+use rainstorm_proto::session::statements_server::StatementsServer;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tonic::service::Routes;
@@ -93,8 +94,11 @@ async fn serve(
     let leaders = Arc::new(Leaders::new(leader, Arc::clone(&clock)));
     let (calls, throttle) = (Calls(Arc::clone(&leaders)), Throttle::new(Arc::clone(&clock)));
     let client = ClientServer::new(calls.clone()).max_decoding_message_size(REQUEST_BYTES_MAX);
+    let statements =
+        StatementsServer::new(calls.clone()).max_decoding_message_size(REQUEST_BYTES_MAX);
     let sessions = SessionsServer::new(calls).max_decoding_message_size(REQUEST_BYTES_MAX);
-    let routes = Routes::new(client).add_service(sessions).into_axum_router();
+    let routes =
+        Routes::new(client).add_service(statements).add_service(sessions).into_axum_router();
     // The layer is added last, so that it covers every route.
     let routes = routes
         .fallback(|| ready(needs_key().into_http::<Body>()))

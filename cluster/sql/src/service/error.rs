@@ -6,7 +6,7 @@ use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::Failed;
 
-use crate::events::{failed_at_run_time, failed_in_text};
+use crate::events::{failed_in_text, failed_with};
 use crate::sql_state;
 
 pub(crate) type Result<T, E = StatementError> = std::result::Result<T, E>;
@@ -67,9 +67,7 @@ impl From<SqlErrors> for StatementError {
 
 impl From<Error> for StatementError {
     fn from(error: Error) -> Self {
-        let is_memory = matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. });
-        let error = Self::from(failed_at_run_time(error.into()));
-        if is_memory { Self { state: sql_state::OUT_OF_MEMORY.to_owned(), ..error } } else { error }
+        failed_with(error).into()
     }
 }
 

@@ -1,31 +1,25 @@
 //! Turns the events of a statement into its answer.
 //!
-//! A bounded result consists of its final rows: retractions, ORDER BY and LIMIT are applied here,
-//! within the memory limit of the process. An unbounded result consists of its changes.
+//! A bounded result consists of its final rows, and an unbounded result of its changes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, Int8Array, RecordBatch, StringArray};
-use arrow::datatypes::{DataType, Field, Int8Type, Schema, SchemaRef};
+use arrow::array::{ArrayRef, RecordBatch, StringArray};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::ipc::reader::StreamReader;
-use rainstorm_engine::batch::TARGET_BATCH_ROWS;
-use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT};
 use rainstorm_engine::time::{Zone, take_shown_zone};
-use rainstorm_engine::{Error, row_kinds, spawn_blocking};
+use rainstorm_engine::{Error, row_kinds};
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{ExecuteEvent, Progress, RowsStarted};
-use tokio::runtime::Handle;
+use rainstorm_proto::client::{ExecuteEvent, Progress, Rows, RowsStarted};
 use tonic::Streaming;
 
 use super::dropped_rows::dropped_row_notes;
 use super::error::{Result, StatementError};
 use super::leader::Leader;
-use crate::answer::fold::Fold;
-
-/// The name of the fold in errors about memory.
-const MEMORY_HOLDER: &str = "the result of the query";
+pub(super) use crate::answer::schema_of;
+use crate::answer::{FinalRows, PendingRows, split_weights};
 
 /// The columns of a result.
 #[derive(Debug, Clone)]
@@ -58,10 +52,6 @@ fn has_op(started: &RowsStarted) -> bool {
     started.retracts && !started.bounded
 }
 
-pub(super) fn schema_of(ipc: &[u8]) -> Result<SchemaRef> {
-    Ok(StreamReader::try_new(ipc, None)?.schema())
-}
-
 /// A part of an answer.
 pub(crate) enum Output {
     /// The statement returns rows, which follow.
@@ -91,8 +81,9 @@ struct OpenResult {
     started: RowsStarted,
     /// The number of columns, with those that only sort.
     width: usize,
-    fold: Option<Fold>,
-    memory: MemoryBudget,
+    pending: Option<PendingRows>,
+    /// Keeps the final rows within the memory limit until they have been read.
+    finished: Option<FinalRows>,
 }
 
 impl Execution {
@@ -156,7 +147,7 @@ impl Execution {
                 self.ready.push_back(Output::Columns(Columns::announced(&started)?));
                 self.result = Some(OpenResult::new(started)?);
             }
-            Some(Event::Rows(rows)) => self.push(&rows.batches)?,
+            Some(Event::Rows(rows)) => self.push(&rows)?,
             Some(Event::RowsFinished(_)) => self.finish_rows().await?,
             Some(Event::Finished(_)) => {
                 self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
@@ -167,24 +158,23 @@ impl Execution {
         Ok(())
     }
 
-    fn push(&mut self, ipc: &[u8]) -> Result<()> {
+    fn push(&mut self, rows: &Rows) -> Result<()> {
         let Some(result) = &mut self.result else { return Ok(()) };
-        for batch in StreamReader::try_new(ipc, None)? {
-            self.ready.extend(result.push(&batch?)?.map(Output::Rows));
+        if let Some(pending) = &mut result.pending {
+            return Ok(pending.push(rows)?);
+        }
+        for batch in StreamReader::try_new(&*rows.batches, None)? {
+            self.ready.push_back(Output::Rows(result.changes(&batch?)?));
         }
         Ok(())
     }
 
     async fn finish_rows(&mut self) -> Result<()> {
-        let Some(OpenResult { started, fold, .. }) = &mut self.result else { return Ok(()) };
-        let (Some(fold), started) = (fold.take(), started.clone()) else { return Ok(()) };
-        self.warn(&fold.warning().unwrap_or_default());
-        let rows = spawn_blocking(&Handle::current(), move || fold.result(&started)).await;
-        let rows = rows.map_err(|error| Error::Internal(error.to_string()))??;
-        for offset in (0..rows.num_rows()).step_by(TARGET_BATCH_ROWS) {
-            let length = TARGET_BATCH_ROWS.min(rows.num_rows() - offset);
-            self.ready.push_back(Output::Rows(rows.slice(offset, length)));
-        }
+        let Some(result) = &mut self.result else { return Ok(()) };
+        let Some(pending) = result.pending.take() else { return Ok(()) };
+        let rows = result.finished.insert(pending.finish().await?);
+        self.ready.extend(rows.warning.take().map(Output::Warning));
+        self.ready.extend(rows.batches().map(Output::Rows));
         Ok(())
     }
 
@@ -197,35 +187,20 @@ impl Execution {
 
 impl OpenResult {
     fn new(started: RowsStarted) -> Result<Self> {
-        let schema = schema_of(&started.schema)?;
-        let width = schema.fields().len();
-        let is_limited = started.limit.is_some() || started.offset > 0;
-        let waits = started.retracts || is_limited || !started.order_by.is_empty();
-        let fold = (started.bounded && waits).then(|| Fold::new(schema, started.retracts));
-        let (fold, memory) = (fold.transpose()?, MemoryBudget::in_process(NO_JOB_LIMIT));
-        Ok(Self { started, width, fold, memory })
+        let width = schema_of(&started.schema)?.fields().len();
+        Ok(Self { pending: PendingRows::of(&started)?, finished: None, started, width })
     }
 
-    /// Returns the rows of a batch, unless they must wait for the end of the result.
-    fn push(&mut self, batch: &RecordBatch) -> Result<Option<RecordBatch>> {
-        let weights = batch.columns().get(self.width);
-        let weights = weights.and_then(|weights| weights.as_primitive_opt::<Int8Type>());
-        let rows = batch.project(&(0..self.width).collect::<Vec<_>>())?;
-        let Some(fold) = &mut self.fold else { return self.changes(&rows, weights).map(Some) };
-        fold.push(rows, weights)?;
-        // The final rows are a second copy.
-        self.memory.resize(MEMORY_HOLDER, self.memory.held_bytes(), 2 * fold.memory_bytes())?;
-        Ok(None)
-    }
-
-    fn changes(&self, rows: &RecordBatch, weights: Option<&Int8Array>) -> Result<RecordBatch> {
+    /// Returns the visible columns of a batch, after the kinds of its changes if it has any.
+    fn changes(&self, batch: &RecordBatch) -> Result<RecordBatch> {
+        let (rows, weights) = split_weights(batch, self.width)?;
         let visible = rows.project(&(0..self.started.visible as usize).collect::<Vec<_>>())?;
         if !has_op(&self.started) {
             return Ok(visible);
         }
         let key = self.started.upsert_key.as_ref();
         let key: Option<Vec<_>> = key.map(|it| it.columns.iter().map(|it| *it as usize).collect());
-        let kinds = row_kinds(rows, weights, key.as_deref())?;
+        let kinds = row_kinds(&rows, weights, key.as_deref())?;
         let op: ArrayRef =
             Arc::new(StringArray::from_iter_values(kinds.iter().map(|it| it.symbol())));
         let names = visible.schema_ref().fields().iter().map(|field| field.name().as_str());

@@ -20,8 +20,10 @@ use super::Cluster;
 use crate::accounts::as_other_account;
 
 const ROUTES: [&str; 3] = ["/metrics", "/healthz", "/readyz"];
+const RUN: &str = "/rainstorm.session.v1.Statements/Run";
 /// What a reader may call. The leader then authorizes the SQL.
-const FOR_READERS: [&str; 5] = [
+const FOR_READERS: [&str; 6] = [
+    RUN,
     "/rainstorm.client.v1.Client/Execute",
     "/rainstorm.client.v1.Client/ListJobs",
     "/rainstorm.session.v1.Sessions/OpenSession",
@@ -66,7 +68,9 @@ fn request<T>(user: Option<&str>, message: T) -> Request<T> {
 async fn call(channel: &Channel, path: &str, user: Option<&str>) -> Code {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.unwrap();
-    let (message, codec) = (request(user, "any".to_owned()), ProstCodec::<String, ()>::default());
+    // In a RunRequest, field 1 is such a message.
+    let field = if path == RUN { "\x0a\x03any" } else { "any" };
+    let (message, codec) = (request(user, field.to_owned()), ProstCodec::<String, ()>::default());
     let reply = grpc.server_streaming(message, path.parse().unwrap(), codec).await;
     reply.map_or_else(|status| status.code(), |_| Code::Ok)
 }
