@@ -17,6 +17,7 @@ use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListReply, ListRequest, MemberStatus};
 use rainstorm_proto::session::sessions_client::SessionsClient;
+use rainstorm_proto::session::statements_client::StatementsClient;
 use rainstorm_proto::state::MemberRole;
 use tonic::Code;
 
@@ -36,6 +37,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ClusterClient {
     pub(crate) client: ClientClient<ClientConnection>,
     pub(crate) sessions: SessionsClient<ClientConnection>,
+    pub(crate) statements: StatementsClient<ClientConnection>,
     /// The leader's address.
     pub(crate) address: String,
     /// The nodes to ask for the next leader.
@@ -59,7 +61,7 @@ impl ClusterClient {
 
     /// Disconnects, and stops the cluster if it is embedded.
     pub(crate) async fn close(self) {
-        drop((self.client, self.sessions));
+        drop((self.client, self.sessions, self.statements));
         if let Some(cluster) = self.embedded {
             cluster.stop().await;
         }
@@ -180,8 +182,10 @@ async fn connect_client(address: String, context: &Context) -> Result<ClusterCli
     contacts.dedup();
     let sessions =
         SessionsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let statements =
+        StatementsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let client = ClientClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    Ok(ClusterClient { client, sessions, address: leader, contacts, embedded: None })
+    Ok(ClusterClient { client, sessions, statements, address: leader, contacts, embedded: None })
 }
 
 /// Returns the leader's address, or `None` if the node that sent `known` is the leader.

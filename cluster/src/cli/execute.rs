@@ -7,6 +7,7 @@ use std::time::Duration;
 use arrow::array::{AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use rainstorm_engine::connector::print;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
@@ -14,8 +15,9 @@ use rainstorm_proto::client::{
     CancelJobRequest, ExecuteEvent, ExecuteRequest, Failed, Job, JobStarted, ListJobsRequest,
     Progress, RowsStarted,
 };
+use rainstorm_proto::session::{RunEvent, RunRequest};
 use rainstorm_sql::dropped_row_notes;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status};
 
 use super::connect::ClusterClient;
 use super::error::{CliError, describe_failure};
@@ -25,6 +27,9 @@ use super::output::{Destination, Expanded, Format, RowWriter};
 use super::progress::ProgressLine;
 use super::sql_errors;
 use super::stderr::write_stderr;
+
+/// The events of a running script.
+type Events = BoxStream<'static, Result<RunEvent, Status>>;
 
 /// How the execution of statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -183,13 +188,10 @@ pub(crate) async fn execute(
     let text = request.text.clone();
     let mut operation = interrupt.begin();
     let grace = interrupt.delay_exit();
-    let ClusterClient { client, address, .. } = connection;
     let work = async {
-        let mut events = match client.execute(request).await {
-            Ok(response) => response.into_inner(),
-            Err(status) => return Err(lost(address, &status)),
-        };
-        follow(&mut events, address, &text, view).await
+        let events = start(connection, request, view.format).await;
+        let events = events.map_err(|status| lost(&connection.address, &status))?;
+        follow(events, &connection.address, &text, view).await
     };
     // The master cancels what still runs when the stream of events is dropped.
     let outcome = tokio::select! {
@@ -208,7 +210,7 @@ pub(crate) async fn execute(
         Ok(Outcome::Cancelled) => {
             write_stderr("cancelling\n");
             tokio::select! {
-                ended = cancel_jobs(client, &view.jobs) => view.note_checkpoints(&ended),
+                ended = cancel_jobs(&mut connection.client, &view.jobs) => view.note_checkpoints(&ended),
                 () = operation.interrupted_again() => {}
             }
             write_stderr(&(dropped_row_notes(&view.reports) + &view.resume_hint()));
@@ -229,6 +231,24 @@ pub(crate) async fn execute(
     }
 }
 
+/// Starts a script. The leader folds its bounded results, except those whose changes may be shown.
+async fn start(
+    connection: &mut ClusterClient,
+    script: ExecuteRequest,
+    format: Format,
+) -> Result<Events, Status> {
+    let changes = format == Format::Changelog;
+    let request = RunRequest { script: Some(script.clone()), changes, pipe_changes: true };
+    match connection.statements.run(request).await {
+        // The leader of an earlier release sends the changes of every result.
+        Err(status) if status.code() == Code::Unimplemented => {
+            let events = connection.client.execute(script).await?.into_inner();
+            Ok(events.map_ok(|event| RunEvent { event: Some(event), is_folded: false }).boxed())
+        }
+        response => Ok(response?.into_inner().boxed()),
+    }
+}
+
 /// Cancels `jobs`, then lists all jobs. A job that cannot be cancelled has already ended.
 async fn cancel_jobs(client: &mut ClientClient<ClientConnection>, jobs: &[String]) -> Vec<Job> {
     for job_id in jobs {
@@ -243,7 +263,7 @@ fn lost(address: &str, status: &Status) -> io::Error {
 }
 
 async fn follow(
-    events: &mut Streaming<ExecuteEvent>,
+    mut events: Events,
     address: &str,
     text: &str,
     view: &mut ResultView,
@@ -256,18 +276,20 @@ async fn follow(
             }
             // Buffered rows are printed if no further event arrives in time.
             Some(delay) => {
-                let next = tokio::time::timeout(delay, events.message()).await;
+                let next = tokio::time::timeout(delay, events.try_next()).await;
                 let Ok(next) = next else {
                     view.flush_buffered()?;
                     continue;
                 };
                 next
             }
-            None => events.message().await,
+            None => events.try_next().await,
         };
-        let event = match next {
-            Ok(Some(ExecuteEvent { event: Some(event) })) => event,
-            Ok(Some(ExecuteEvent { event: None })) => continue,
+        let (event, is_folded) = match next {
+            Ok(Some(RunEvent { event: Some(ExecuteEvent { event: Some(event) }), is_folded })) => {
+                (event, is_folded)
+            }
+            Ok(Some(_)) => continue,
             Ok(None) => {
                 return Err(io::Error::other(
                     "the master closed the result stream before the statement finished",
@@ -277,6 +299,9 @@ async fn follow(
         };
         if let Some(outcome) = view.show(event, text)? {
             return Ok(outcome);
+        }
+        if is_folded {
+            view.writer = view.writer.take().map(RowWriter::at_once);
         }
         // If events arrive faster than they are printed, this loop would starve the Ctrl-C handler.
         tokio::task::yield_now().await;
@@ -399,7 +424,9 @@ impl ResultView {
             let warning = writer.warning();
             writer.finish(&mut self.out)?;
             self.out.end()?;
-            write_stderr(&warning.unwrap_or_default());
+            if let Some(warning) = warning {
+                self.note(&format!("warning: {warning}"));
+            }
         }
         Ok(())
     }

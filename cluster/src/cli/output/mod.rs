@@ -99,7 +99,10 @@ pub(crate) struct RowWriter {
 }
 
 enum Mode {
-    /// Rows are collected, and written when the result is complete.
+    /// The leader sends all final rows at once. They are written together, in one layout.
+    Whole(Vec<RecordBatch>),
+    /// Changes are folded here, and the rows are written when the result is complete. This serves
+    /// the result of a pipe, which may be previewed, and the leader of an earlier release.
     Final(Fold),
     /// The first rows are buffered to compute column widths. The mode then becomes `Direct`.
     Buffered(Vec<RecordBatch>),
@@ -127,7 +130,7 @@ enum Layout {
 }
 
 impl RowWriter {
-    /// Begins a result. A bounded result is folded into its final rows, unless the format is
+    /// Begins a result. The changes of a bounded result are folded, unless the format is
     /// `changelog`. Rows that do not depend on the end of the input are written as they arrive.
     /// `width` is the terminal's width.
     ///
@@ -160,6 +163,11 @@ impl RowWriter {
 
     fn in_mode(mode: Mode, style: Style, started: RowsStarted, schema: SchemaRef) -> Self {
         Self { style, started, preview: None, mode, rows: 0, schema }
+    }
+
+    /// Writes the rows together, because the leader has folded them.
+    pub(crate) fn at_once(self) -> Self {
+        Self { mode: Mode::Whole(Vec::new()), ..self }
     }
 
     /// Adds a preview if the rows wait for the end of a pipe and a user watches.
@@ -226,6 +234,10 @@ impl RowWriter {
                 }
                 return fold.push(rows, weights).map_err(io::Error::other);
             }
+            Mode::Whole(batches) => {
+                batches.push(rows);
+                return Ok(());
+            }
             Mode::Buffered(buffered) => {
                 buffered.push(rows);
                 let count = buffered.iter().map(RecordBatch::num_rows).sum::<usize>();
@@ -271,7 +283,7 @@ impl RowWriter {
         matches!(self.mode, Mode::Direct { .. }) || self.previews_changes()
     }
 
-    /// Returns a line that warns of a doubt about the final rows, if there is one.
+    /// Returns a doubt about the final rows, if there is one.
     pub(crate) fn warning(&self) -> Option<String> {
         if let Mode::Final(fold) = &self.mode { fold.warning() } else { None }
     }
@@ -293,8 +305,10 @@ impl RowWriter {
                 self.rows = rows.num_rows();
                 self.style.inserted(&rows).map_err(io::Error::other)?
             }
-            Mode::Buffered(rows) => {
-                let rows = concat_batches(&self.schema, &rows).map_err(io::Error::other)?;
+            Mode::Whole(batches) | Mode::Buffered(batches) => {
+                let schema = batches.first().map_or(self.schema, RecordBatch::schema);
+                let rows = concat_batches(&schema, &batches).map_err(io::Error::other)?;
+                drop(batches);
                 let visible = (0..self.started.visible as usize).collect::<Vec<_>>();
                 let rows = rows.project(&visible).map_err(io::Error::other)?;
                 self.rows = rows.num_rows();
