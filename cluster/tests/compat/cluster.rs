@@ -22,20 +22,32 @@ pub(crate) struct Cluster {
     nodes: Vec<Child>,
     /// The nodes' addresses, in the order they were started.
     pub(crate) addresses: Vec<String>,
+    /// Whether the masters serve users.
+    pub(crate) has_users: bool,
+    /// Where the first master serves them, with `USER` in place of a name.
+    user_url: Option<String>,
     directory: TempDir,
 }
 
 impl Cluster {
     /// Creates the working directory and starts no node.
     pub(crate) fn new() -> Self {
-        Self { nodes: Vec::new(), addresses: Vec::new(), directory: tempfile::tempdir().unwrap() }
+        let directory = tempfile::tempdir().unwrap();
+        Self {
+            nodes: Vec::new(),
+            addresses: Vec::new(),
+            has_users: false,
+            user_url: None,
+            directory,
+        }
     }
 
     pub(crate) fn path(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Prepares a command that uses the first node, if one runs.
+    /// Prepares a command that uses the first node, if one runs. After a first word `@NAME`, it runs
+    /// as that user, whose password is `NAME-password`.
     pub(crate) fn command(&self, arguments: &[impl AsRef<str>]) -> Command {
         let program = std::env::var_os(PROGRAM);
         let mut command =
@@ -46,7 +58,12 @@ impl Cluster {
             }
         }
         command.envs(self.addresses.first().map(|address| ("RAINSTORM_MASTER", address)));
-        command.current_dir(self.path()).args(arguments.iter().map(AsRef::as_ref));
+        let mut words = arguments.iter().map(AsRef::as_ref).peekable();
+        if let Some(user) = words.next_if(|word| word.starts_with('@')).map(|word| &word[1..]) {
+            command.env("RAINSTORM_MASTER", self.user_url.as_ref().unwrap().replace("USER", user));
+            command.env("RAINSTORM_PASSWORD", format!("{user}-password"));
+        }
+        command.current_dir(self.path()).args(words);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
         command
@@ -62,6 +79,8 @@ impl Cluster {
         }
         if role == "worker" {
             command.args(["--slots", "2"]);
+        } else if self.has_users {
+            command.args(["--http-listen", "127.0.0.1:0"]);
         }
         let errors = self.path().join(format!("{name}.stderr"));
         let mut node = command.stderr(File::create(&errors).unwrap()).spawn().unwrap();
@@ -71,6 +90,11 @@ impl Cluster {
         };
         self.addresses.push(line.split_whitespace().nth(1).unwrap().to_owned());
         self.nodes.push(node);
+        if self.user_url.is_none() {
+            let errors = fs::read_to_string(errors).unwrap();
+            self.user_url =
+                errors.split_whitespace().find(|it| it.contains("USER@")).map(Into::into);
+        }
     }
 
     /// Runs a command and returns its output, or its error message.

@@ -17,6 +17,9 @@ struct Item {
     before_start: Vec<Vec<String>>,
     masters: Vec<String>,
     worker: String,
+    /// Whether any command runs as a user.
+    #[serde(default)]
+    has_users: bool,
     /// Output at the time of the stop.
     stored: BTreeMap<String, Check>,
     /// Commands that restore jobs and add the remaining input.
@@ -66,6 +69,7 @@ async fn wait_for(checks: &BTreeMap<String, Check>, cluster: &Cluster) {
 }
 
 /// Waits until each job has ended or has taken two more checkpoints, which publish any surplus rows.
+/// An idle view stores no checkpoints. Its surplus rows would have been published with its new ones.
 async fn wait_for_checkpoints(cluster: &Cluster) {
     let checkpoint = |job: &Value| job["checkpoint"].as_u64().unwrap_or(0);
     let before = eventually(async || cluster.jobs().await).await;
@@ -73,6 +77,7 @@ async fn wait_for_checkpoints(cluster: &Cluster) {
         let earlier = before.iter().find(|earlier| earlier["job"] == job["job"]);
         job["state"] == "finished"
             || job["state"] == "cancelled"
+            || job["name"].as_str().unwrap().starts_with("view-")
             || checkpoint(job) >= earlier.map_or(0, checkpoint) + 2
     };
     eventually(async || match cluster.jobs().await?.iter().find(|job| !is_done(job)) {
@@ -85,6 +90,7 @@ async fn wait_for_checkpoints(cluster: &Cluster) {
 /// Unpacks an item and starts its nodes.
 async fn open(name: &str, item: &Item) -> Cluster {
     let mut cluster = Cluster::new();
+    cluster.has_users = item.has_users;
     let mut tar = Command::new("tar");
     tar.arg("-xJf").arg(recorded(&format!("{name}.tar.xz"))).current_dir(cluster.path());
     assert!(tar.status().await.unwrap().success(), "unpacking {name} needs tar and xz");
@@ -130,6 +136,7 @@ macro_rules! items {
 }
 
 items! {
+    views_users_and_owners_of_0_2_0_are_kept: "0.2.0-views/views",
     inferred_and_added_columns_of_0_2_0_are_kept: "0.2.0-files/definitions",
     jobs_of_0_2_0_resume_inside_irregular_files: "0.2.0-files/inside_irregular_files",
     compacted_tables_and_kept_definitions_of_0_2_0_resume: "0.2.0-tables/maintained",

@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -40,15 +41,18 @@ class Cluster:
         }
         self.nodes: list[subprocess.Popen[str]] = []
         self.addresses: list[str] = []
+        # Where the first master serves users, with USER in place of a name.
+        self.user_url = ""
         # Nodes of adb8e90 have no names, and its workers have no data directory.
         self.has_names = "--name" in self.run("worker", "--help")
 
-    def start(self, masters: Sequence[str]) -> None:
+    def start(self, masters: Sequence[str], has_users: bool) -> None:
         """Starts the masters and the worker `w1`."""
         for name in masters:
             join = ["--join", self.addresses[0]] if self.addresses else []
             named = ["--name", name] if self.has_names else []
-            self.start_node("master", "--data", name, *named, *join)
+            public = ["--http-listen", LISTEN] if has_users else []
+            self.start_node("master", "--data", name, *named, *join, *public)
         self.environment["RAINSTORM_MASTER"] = self.addresses[0]
         named = ["--name", "w1", "--data", "w1"] if self.has_names else []
         self.start_node("worker", "--slots", "2", *named)
@@ -56,18 +60,21 @@ class Cluster:
             wait_until("all masters vote", lambda: self.voters() == len(masters))
 
     def start_node(self, *arguments: str) -> None:
-        node = subprocess.Popen(
-            [self.binary, *arguments, "--listen", LISTEN, "--end-with-stdin"],
-            cwd=self.directory,
-            env=self.environment,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-        )
-        self.nodes.append(node)
-        assert node.stdout is not None
-        line = node.stdout.readline()
+        with tempfile.NamedTemporaryFile() as errors:
+            node = subprocess.Popen(
+                [self.binary, *arguments, "--listen", LISTEN, "--end-with-stdin"],
+                cwd=self.directory,
+                env=self.environment,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                text=True,
+            )
+            self.nodes.append(node)
+            assert node.stdout is not None
+            line = node.stdout.readline()
+            urls = (word for word in Path(errors.name).read_text().split() if "USER@" in word)
+            self.user_url = self.user_url or next(urls, "")
         if not line:
             raise RuntimeError(f"rainstorm {' '.join(arguments)} did not start")
         self.addresses.append(line.split()[1])
@@ -89,11 +96,16 @@ class Cluster:
             node.wait()
 
     def attempt(self, *arguments: str) -> subprocess.CompletedProcess[bytes]:
-        """Runs a command that may fail."""
+        """Runs a command that may fail. After a first word `@NAME`, it runs as that user."""
+        environment = dict(self.environment)
+        if arguments[0].startswith("@"):
+            user, arguments = arguments[0][1:], arguments[1:]
+            environment["RAINSTORM_MASTER"] = self.user_url.replace("USER", user)
+            environment["RAINSTORM_PASSWORD"] = f"{user}-password"
         return subprocess.run(
             [self.binary, *arguments],
             cwd=self.directory,
-            env=self.environment,
+            env=environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=TIMEOUT_SECONDS,

@@ -34,7 +34,7 @@ def started(binary: Path, scenario: Scenario) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="compat-", dir="/tmp") as directory:
         cluster = Cluster(binary, Path(directory))
         try:
-            cluster.start(scenario.masters)
+            cluster.start(scenario.masters, scenario.has_users)
             yield cluster
         finally:
             cluster.kill()
@@ -55,7 +55,7 @@ def uninterrupted_results(binary: Path, scenario: Scenario) -> dict[str, dict[st
         scenario.begin(cluster, will_stop=False)
         for command in scenario.commands():
             cluster.run(*command)
-        cluster.settle()
+        scenario.settle(cluster)
         return record(cluster, scenario.final_checks())
 
 
@@ -112,6 +112,7 @@ def make_item(binary: Path, scenario: Scenario, entry: Path) -> None:
         "before_start": [["masters", "restore", "backup", "--data", "m1"]] if is_backup else [],
         "masters": scenario.masters,
         "worker": scenario.worker_after_restart,
+        "has_users": scenario.has_users,
         "state": state,
         "stored": stored,
         "commands": scenario.restores() + scenario.commands(),

@@ -9,6 +9,7 @@ import inputs
 import jobs
 import maintained
 import semantics
+import views
 from checkpoints import describe_state, latest_manifests
 from cluster import Cluster, checkpoint_of, wait_until
 from jobs import Job
@@ -31,6 +32,8 @@ class Scenario:
     compacts = False
     # Files of the working directory that are archived beside the data directories.
     kept: Sequence[str] = ()
+    # Whether any command runs as a user.
+    has_users = False
 
     def __init__(self, name: str, running: Sequence[Job] = ()) -> None:
         self.name = name
@@ -51,6 +54,10 @@ class Scenario:
     def commands(self) -> list[Command]:
         """Returns the commands that follow the restores, such as adding the remaining input."""
         return []
+
+    def settle(self, cluster: Cluster) -> None:
+        """Waits until the results are final."""
+        cluster.settle()
 
     def final_checks(self) -> dict[str, Command]:
         """Returns commands that read the final results."""
@@ -492,6 +499,68 @@ class Definitions(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in definitions.TABLES}
 
 
+class Views(Scenario):
+    """Materialized views over tables without a connector, and a job, which a user owns."""
+
+    has_users = True
+    compacts = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        def sql(text: str) -> None:
+            cluster.run("@wes", *query(text))
+
+        cluster.sql(views.USERS)
+        sql(views.TABLES)
+        for name, select in views.QUERIES.items():
+            sql(f"CREATE MATERIALIZED VIEW {name} AS {select}")
+        cluster.write("scripts/owned.sql", views.JOB)
+        cluster.run("@wes", "submit", "scripts/owned.sql")
+        sql(views.EARLIER_ROWS)
+        sql(views.LEASES)
+        self.catch_up(cluster, ["leased", "paused"])
+        sql("ALTER MATERIALIZED VIEW leased SUSPEND; ALTER MATERIALIZED VIEW paused SUSPEND")
+        sql(views.ROWS_WHILE_SUSPENDED)
+        self.catch_up(cluster, ["keyed", "unkeyed", "stacked", "copies"])
+        if "ending" not in self.rows(cluster, "SELECT * FROM leased"):
+            raise RuntimeError("the view `leased` was suspended too late")
+
+    def rows(self, cluster: Cluster, select: str) -> list[str]:
+        return sorted(cluster.run(*query(select)).splitlines())
+
+    def catch_up(self, cluster: Cluster, names: Sequence[str]) -> None:
+        """Waits until each table has the rows that its query gives in batch mode."""
+        queries = views.QUERIES | {"copies": "SELECT * FROM orders"}
+
+        def is_current(name: str) -> bool:
+            return self.rows(cluster, f"SELECT * FROM {name}") == self.rows(cluster, queries[name])
+
+        wait_until(f"{names} are current", lambda: all(map(is_current, names)))
+
+    def stored_checks(self) -> dict[str, Command]:
+        return self.final_checks() | {"job": query(views.RUNNING_JOB)}
+
+    def restores(self) -> list[Command]:
+        return [["@wes", "cancel", "owned"], ["@wes", "submit", "scripts/owned.sql", "--restore"]]
+
+    def commands(self) -> list[Command]:
+        return [["@wes", *query(views.LATER_ROWS)]]
+
+    def settle(self, cluster: Cluster) -> None:
+        leased = views.QUERIES["leased"]
+        wait_until("a lease has ended", lambda: "ending" not in self.rows(cluster, leased))
+        self.catch_up(cluster, [*views.QUERIES, "copies"])
+
+    def final_checks(self) -> dict[str, Command]:
+        names = ["orders", "copies", *views.QUERIES]
+        checks = {name: ["@rae", *query(f"SELECT * FROM {name}")] for name in names}
+        return checks | {"builds": query(views.BUILDS)}
+
+    def state(self, cluster: Cluster) -> dict[str, list[str]]:
+        rows = cluster.json_rows("sql", "-c", "SELECT * FROM rainstorm.materialized_views")
+        builds = {it["name"]: Job(it["job_id"], views.OPERATORS[it["name"]], []) for it in rows}
+        return {name: self.state_of(cluster, job) for name, job in builds.items()}
+
+
 def scenarios(is_adb8e90: bool) -> list[Scenario]:
     """Returns the items that a release can produce."""
     every_release = [Catalog("catalog"), InsideFiles("inside_files", jobs.LONG_FILES)]
@@ -512,6 +581,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Maintained("maintained"),
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
+        Views("views"),
         Restores("restores"),
         Corrections("corrections"),
         Dialects("dialects", semantics.PINNED),
