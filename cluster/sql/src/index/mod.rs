@@ -13,13 +13,15 @@ use std::time::Duration;
 
 use arrow::array::ArrayRef;
 use arrow::error::ArrowError;
+use futures::future::BoxFuture;
+use rainstorm_base::threads::spawn_blocking;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::feed::Feed;
 use rainstorm_engine::memory::{MemoryBudget, ProcessBudget, Reservation};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::prepared::lookup::Target;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, RwLock, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::rows::{Layer, Rows};
@@ -34,7 +36,8 @@ const IDLE_POLLS: usize = 24_000;
 const RETRY_DELAY: Duration = Duration::from_mins(1);
 /// The most indexes. Each has a thread.
 const INDEXES_MAX: usize = 64;
-/// All indexes together get at most the process's memory limit divided by this.
+/// All indexes together get at most the process's memory limit divided by this, and their copies
+/// half of that.
 const MEMORY_DIVISOR: usize = 4;
 const MEMORY_HOLDER: &str = "the indexes of materialized views";
 
@@ -45,6 +48,8 @@ pub(crate) struct Indexes {
     /// Counts the statements that may have returned rows of a view without its index.
     reads: AtomicU64,
     memory: Arc<MemoryBudget>,
+    /// The memory of the copies that clients are reading.
+    exports: Arc<MemoryBudget>,
     planner: Arc<ScriptPlanner>,
     context: ConnectorContext,
     runtime: Handle,
@@ -53,10 +58,21 @@ pub(crate) struct Indexes {
 
 struct Index {
     rows: Rows,
+    /// Written while the rows change, and read while they are copied.
+    changing: Arc<RwLock<()>>,
     state: watch::Sender<State>,
     is_used: AtomicBool,
     /// Ends the pause between two polls.
     is_awaited: Notify,
+}
+
+/// The rows of a view as of one checkpoint.
+pub(crate) struct Export {
+    /// Its bound is the reservation.
+    batches: mpsc::UnboundedReceiver<Result<Vec<ArrayRef>, ArrowError>>,
+    /// Tells whether all rows were copied.
+    copying: BoxFuture<'static, bool>,
+    _held: Reservation,
 }
 
 #[derive(Clone, Copy)]
@@ -78,6 +94,7 @@ impl Indexes {
             open: Mutex::default(),
             reads: AtomicU64::new(0),
             memory: Arc::new(MemoryBudget::in_process(limit_bytes / MEMORY_DIVISOR)),
+            exports: Arc::new(MemoryBudget::in_process(limit_bytes / MEMORY_DIVISOR / 2)),
             planner: Arc::clone(planner),
             context,
             runtime: Handle::current(),
@@ -97,6 +114,29 @@ impl Indexes {
         target: &Target,
         key: &[ArrayRef],
     ) -> Option<Vec<ArrayRef>> {
+        let index = self.settled(target).await?;
+        // The rows of an index that has ended may be gone, so its state is read after them.
+        index.rows.get(key).ok().filter(|_| index.is_current())
+    }
+
+    /// Starts to copy all rows of a view. Returns `None` if the view must be scanned.
+    pub(crate) async fn export(self: &Arc<Self>, target: &Target) -> Option<Export> {
+        let index = self.settled(target).await?;
+        let unchanged = Arc::clone(&index.changing).read_owned().await;
+        let held = self.exports.hold(MEMORY_HOLDER, index.rows.memory_bytes()).ok()?;
+        // The copy does not wait for the client, because it delays the view's changes.
+        let (sender, batches) = mpsc::unbounded_channel();
+        index.is_current().then(|| {
+            let copying = spawn_blocking(&self.runtime, move || {
+                index.rows.export(|columns| sender.send(columns).is_ok());
+                drop(unchanged);
+            });
+            Export { batches, copying: Box::pin(async { copying.await.is_ok() }), _held: held }
+        })
+    }
+
+    /// Returns the index of a view once it has ended, or has what earlier statements could see.
+    async fn settled(self: &Arc<Self>, target: &Target) -> Option<Arc<Index>> {
         let (index, reads) = (self.index_of(target)?, self.reads.load(Ordering::SeqCst));
         index.is_used.store(true, Ordering::Relaxed);
         let is_settled = |state: &State| match *state {
@@ -108,9 +148,7 @@ impl Indexes {
             index.is_awaited.notify_one();
             index.state.subscribe().wait_for(is_settled).await.ok()?;
         }
-        // The rows of an index that has ended may be gone, so its state is read after them.
-        let row = index.rows.get(key).ok()?;
-        matches!(*index.state.borrow(), State::Current(_)).then_some(row)
+        Some(index)
     }
 
     fn index_of(self: &Arc<Self>, target: &Target) -> Option<Arc<Index>> {
@@ -123,6 +161,7 @@ impl Indexes {
         }
         let index = Arc::new(Index {
             rows: Rows::new(&target.files).ok()?,
+            changing: Arc::default(),
             state: watch::Sender::new(State::Loading),
             is_used: AtomicBool::new(true),
             is_awaited: Notify::new(),
@@ -138,6 +177,7 @@ impl Indexes {
         let work = on_own_thread(async move {
             let ended = own.follow(&target, &followed).await;
             followed.state.send_replace(State::Ended);
+            let _changing = followed.changing.write().await;
             followed.rows.clear();
             ended
         });
@@ -165,9 +205,14 @@ impl Indexes {
             }
             let Some(changes) = changes? else { break };
             let visible = || _ = index.state.send_replace(State::Current(reads));
-            let bytes = index.rows.publish(changes, visible);
-            drop(held);
-            held = self.memory.hold(MEMORY_HOLDER, bytes)?;
+            if changes.is_empty() {
+                visible();
+            } else {
+                let _changing = index.changing.write().await;
+                index.rows.publish(changes, visible);
+                drop(held);
+                held = self.memory.hold(MEMORY_HOLDER, index.rows.memory_bytes())?;
+            }
             let is_used = index.is_used.swap(false, Ordering::Relaxed);
             idle_polls = if is_used { 0 } else { idle_polls + 1 };
             tokio::select! {
@@ -184,7 +229,22 @@ impl Indexes {
     }
 }
 
+impl Export {
+    /// Returns the columns of the next rows, or `None` after the last.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<ArrayRef>>> {
+        match self.batches.recv().await {
+            Some(columns) => columns.map(Some).map_err(failed),
+            None if (&mut self.copying).await => Ok(None),
+            None => Err(Error::Internal("the copy of a view's rows has failed".to_owned())),
+        }
+    }
+}
+
 impl Index {
+    fn is_current(&self) -> bool {
+        matches!(*self.state.borrow(), State::Current(_))
+    }
+
     /// Reads the changes of the new commits. Returns `None` if some are lost.
     async fn read(&self, feed: &mut Feed, held: &Reservation) -> Result<Option<Layer>> {
         if feed.advance().await?.is_none() {

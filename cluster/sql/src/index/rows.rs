@@ -12,10 +12,13 @@ use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
 use rainstorm_engine::RowKind;
+use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::connector::TableOptions;
 
 /// How many changes are merged while the lock is held.
 const MERGE_STEP: usize = 128;
+/// Up to this many rows are exported in the order of their keys, for people who read them.
+const SORTED_ROWS_MAX: usize = 10_000;
 /// The memory of an entry beyond its bytes: its slot in a half-empty table, and the allocator's.
 const ENTRY_BYTES: usize = 64;
 
@@ -68,6 +71,10 @@ pub(super) struct Layer {
 }
 
 impl Layer {
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
     fn put(&mut self, entry: Entry) {
         self.memory_bytes += entry.memory_bytes();
         self.memory_bytes -= self.entries.replace(entry).map_or(0, |old| old.memory_bytes());
@@ -93,7 +100,7 @@ struct Layers {
 pub(super) struct Rows {
     key_columns: Vec<usize>,
     keys: RowConverter,
-    rows: RowConverter,
+    values: RowConverter,
     layers: RwLock<Layers>,
 }
 
@@ -105,7 +112,7 @@ impl Rows {
         Ok(Self {
             key_columns: files.primary_key.clone(),
             keys: RowConverter::new(files.primary_key.iter().copied().map(field).collect())?,
-            rows: RowConverter::new((1..fields.len()).map(field).collect())?,
+            values: RowConverter::new((1..fields.len()).map(field).collect())?,
             layers: RwLock::default(),
         })
     }
@@ -118,14 +125,35 @@ impl Rows {
         let entry = layers.recent.entries.get(key).or_else(|| layers.base.entries.get(key));
         let row = entry.and_then(Entry::row).map(<[u8]>::to_vec);
         drop(layers);
-        let parser = self.rows.parser();
-        self.rows.convert_rows(row.iter().map(|row| parser.parse(row)))
+        let parser = self.values.parser();
+        self.values.convert_rows(row.iter().map(|row| parser.parse(row)))
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.layers.read().unwrap_or_else(PoisonError::into_inner).base.memory_bytes
+    }
+
+    /// Passes the columns of all rows to `emit`, a batch at a time, while that returns `true`. It
+    /// must not run beside [`publish`](Self::publish).
+    pub(super) fn export(&self, mut emit: impl FnMut(Result<Vec<ArrayRef>, ArrowError>) -> bool) {
+        let (layers, parser) =
+            (self.layers.read().unwrap_or_else(PoisonError::into_inner), self.values.parser());
+        let mut entries: Vec<_> = layers.base.entries.iter().collect();
+        if entries.len() <= SORTED_ROWS_MAX {
+            entries.sort_unstable_by_key(|entry| entry.key());
+        }
+        for batch in entries.chunks(TARGET_BATCH_ROWS) {
+            let rows = batch.iter().filter_map(|entry| entry.row());
+            if !emit(self.values.convert_rows(rows.map(|row| parser.parse(row)))) {
+                return;
+            }
+        }
     }
 
     /// Adds lines to the changes that are not visible yet.
     pub(super) fn collect(&self, lines: &RecordBatch, into: &mut Layer) -> Result<(), ArrowError> {
         let keys = self.keys.convert_columns(lines.project(&self.key_columns)?.columns())?;
-        let rows = self.rows.convert_columns(&lines.columns()[1..])?;
+        let rows = self.values.convert_columns(&lines.columns()[1..])?;
         for ((key, row), kind) in keys.iter().zip(&rows).zip(lines.column(0).as_string_view()) {
             let row = if kind == Some(RowKind::Delete.symbol()) { &[] } else { row.data() };
             into.put(Entry {
@@ -136,14 +164,13 @@ impl Rows {
         Ok(())
     }
 
-    /// Makes changes visible, calls `visible`, and merges them. Returns the memory of all rows.
-    pub(super) fn publish(&self, mut changes: Layer, visible: impl FnOnce()) -> usize {
+    /// Makes changes visible, calls `visible`, and merges them.
+    pub(super) fn publish(&self, mut changes: Layer, visible: impl FnOnce()) {
         if self.write().base.entries.is_empty() {
             let freed = changes.entries.extract_if(|entry| entry.row().is_none());
             changes.memory_bytes -= freed.map(|entry| entry.memory_bytes()).sum::<usize>();
             self.write().base = changes;
-            visible();
-            return self.write().base.memory_bytes;
+            return visible();
         }
         let changes = Arc::new(changes);
         self.write().recent = Arc::clone(&changes);
@@ -156,9 +183,7 @@ impl Rows {
                 layers.base.apply(entry);
             }
         }
-        let mut layers = self.write();
-        layers.recent = Arc::default();
-        layers.base.memory_bytes
+        self.write().recent = Arc::default();
     }
 
     /// Frees all rows.

@@ -1,28 +1,34 @@
-//! Answers a lookup by key from the index of its view.
+//! Answers a lookup from the index of its view: one row by its key, or all rows.
 //!
 //! The first lookup of a shape in a session is planned like any query, which checks it and names its
 //! columns. That result is kept until the catalog or the session changes.
 
 use std::num::NonZero;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::error::ArrowError;
 use lru::LruCache;
+use rainstorm_engine::Error;
 use rainstorm_engine::time::{Zone, with_shown_zone};
+use rainstorm_jobs::JobState;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::lookup::{KeyValue, Lookup, Shape, Target};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::user::USER;
-use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
 
 use super::Scripts;
-use crate::events::{Events, Stop, show};
+use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::planning::session_of;
 use crate::session::catalog::Snapshot;
 use crate::session::state::SessionState;
+use crate::statements::{LISTING_DELAY, Listing};
 
 const PLANS_MAX: NonZero<usize> = NonZero::new(10_000).expect("not zero");
 /// A longer script is not tokenized to see whether it is a lookup.
@@ -70,6 +76,14 @@ impl Scripts {
             None => Box::pin(self.plan_lookup(request, lookup.shape)).await,
         };
         let Some(plan) = plan else { return Ok(false) };
+        if lookup.values.is_empty() {
+            let _permit = self.statements.queries.admit()?;
+            let (state, rows_out) = (JobState::Running, &AtomicU64::new(0));
+            let listing = Listing { name: None, state, delay: LISTING_DELAY, rows_out };
+            let work = Box::pin(self.send_all(&plan, rows_out, events));
+            let work = self.statements.with_timeout(plan.timeout, work);
+            return self.statements.supervise(listing, events, work).await;
+        }
         let found = tokio::select! {
             biased;
             found = self.find(&plan, &lookup.values) => found?,
@@ -80,16 +94,33 @@ impl Scripts {
         Ok(true)
     }
 
-    /// Answers a lookup if its session has run one of the same shape.
+    /// Sends all rows of a view, unless it has no index.
+    async fn send_all(
+        &self,
+        plan: &LookupPlan,
+        rows_out: &AtomicU64,
+        events: &Events,
+    ) -> Result<bool, Stop> {
+        let Some(mut export) = self.indexes.export(&plan.target).await else { return Ok(false) };
+        send(events, rows_started(&with_shown_zone(&plan.schema, plan.zone), None, true)?).await?;
+        while let Some(columns) = export.next().await? {
+            let rows =
+                plan.result(&columns).map_err(|error| Error::compute("read a view", error))?;
+            send_rows(events, &rows).await?;
+            rows_out.fetch_add(rows.num_rows() as u64, Ordering::Relaxed);
+        }
+        send(events, Event::RowsFinished(RowsFinished {})).await.map(|()| true)
+    }
+
+    /// Answers a lookup by key if its session has run one of the same shape.
     pub(crate) async fn repeat_lookup(
         &self,
         session: &str,
         user: Option<&str>,
         lookup: Lookup,
     ) -> Result<Option<Found>, Stop> {
-        let Some(plan) = self.cached_plan(session, user, lookup.shape).await else {
-            return Ok(None);
-        };
+        let plan = self.cached_plan(session, user, lookup.shape).await;
+        let Some(plan) = plan.filter(|_| !lookup.values.is_empty()) else { return Ok(None) };
         self.find(&plan, &lookup.values).await
     }
 
@@ -141,17 +172,22 @@ impl Scripts {
     }
 
     async fn find(&self, plan: &LookupPlan, values: &[KeyValue]) -> Result<Option<Found>, Stop> {
-        let LookupPlan { target, schema, zone, timeout, .. } = plan;
+        let LookupPlan { target, zone, timeout, .. } = plan;
         let columns = target.files.primary_key.iter();
         let types = columns.map(|column| target.files.table_schema.field(*column).data_type());
         let key = types.zip(&target.key).map(|(of, value)| array_of(&values[*value], of));
         let Some(key) = key.collect::<Option<Vec<_>>>() else { return Ok(None) };
         let row = async { Ok(self.indexes.get(target, &key).await) };
         let row = self.statements.with_timeout(*timeout, row).await?;
-        Ok(row.and_then(|row| {
-            let columns = target.columns.iter().map(|column| Arc::clone(&row[*column]));
-            Some((RecordBatch::try_new(Arc::clone(schema), columns.collect()).ok()?, *zone))
-        }))
+        Ok(row.and_then(|row| Some((plan.result(&row).ok()?, *zone))))
+    }
+}
+
+impl LookupPlan {
+    /// Selects its result from the columns of the view.
+    fn result(&self, view: &[ArrayRef]) -> Result<RecordBatch, ArrowError> {
+        let columns = self.target.columns.iter().map(|column| Arc::clone(&view[*column]));
+        RecordBatch::try_new(Arc::clone(&self.schema), columns.collect())
     }
 }
 

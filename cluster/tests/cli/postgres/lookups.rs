@@ -44,6 +44,13 @@ async fn a_lookup_returns_what_a_scan_does_without_reading_the_view() {
         }
         raw.rows("RESET 'state.memory-budget'").await;
     }
+    let mut scanned = raw.rows("SELECT counts, x.* FROM v x WHERE 1 = 1").await;
+    raw.rows("SET 'state.memory-budget' = '1 b'").await;
+    let mut copied = raw.rows("SELECT counts, x.* FROM v x").await;
+    raw.rows("RESET 'state.memory-budget'").await;
+    scanned.sort();
+    copied.sort();
+    assert_eq!((copied.len(), copied), (5, scanned));
     for (rest, rows) in [
         ("id = 1", &["1"][..]),
         ("id = 1 AND id = 3 AND name = 'a'", &[]),

@@ -1,8 +1,8 @@
-//! Recognizes a query that reads one row of a materialized view by its key.
+//! Recognizes a query that reads one row of a materialized view by its key, or all of its rows.
 //!
 //! ```text
 //! SELECT {* | column [AS name]}, … FROM view [[AS] alias]
-//! WHERE column = value [AND …] [LIMIT count]
+//! [WHERE column = value [AND …] [LIMIT count]]
 //! ```
 //!
 //! The tokens are enough for this, so a repeated lookup needs no planning. It does not replace the
@@ -24,7 +24,7 @@ use crate::session::Session;
 pub struct Lookup {
     /// The query without its values.
     pub shape: Shape,
-    /// The values of its comparisons.
+    /// The values of its comparisons. Without any, it reads all rows.
     pub values: Vec<KeyValue>,
 }
 
@@ -74,15 +74,13 @@ impl Lookup {
 }
 
 impl Shape {
-    /// Resolves its names. Returns `None` unless it compares exactly the key of a materialized view,
-    /// and each name can have only one meaning.
+    /// Resolves its names. Returns `None` unless it compares nothing or exactly the key of an updating
+    /// materialized view, and each name can have only one meaning.
     #[must_use]
     pub fn target(&self, session: &Session) -> Option<Target> {
         let view = session.table(&self.view)?;
         view.materialization()?.served?;
-        if view.primary_key.is_empty() {
-            return None;
-        }
+        let files = Some(view.served_files()).filter(|files| !files.primary_key.is_empty())?;
         let all = || view.columns.iter().map(|column| &column.name).enumerate();
         let similar = |name: &str| {
             all().filter(|(_, it)| it.eq_ignore_ascii_case(name)).map(|it| it.0).collect::<Vec<_>>()
@@ -107,7 +105,12 @@ impl Shape {
         let compared: Vec<_> = self.compared.iter().map(|it| find(it)).collect::<Option<_>>()?;
         let position = |column: usize| compared.iter().position(|it| *it == column);
         let key = view.physical_indices(&view.primary_key).into_iter().map(position);
-        let key = key.collect::<Option<Vec<_>>>().filter(|key| key.len() == compared.len())?;
-        Some(Target { view: Arc::clone(view), files: view.served_files(), columns, key })
+        let key = key.collect::<Option<Vec<_>>>().unwrap_or_default();
+        (key.len() == compared.len()).then(|| Target {
+            view: Arc::clone(view),
+            files,
+            columns,
+            key,
+        })
     }
 }

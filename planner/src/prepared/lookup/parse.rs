@@ -15,20 +15,17 @@ pub(super) fn lookup(tokens: &[&Token], parameters: &[Value]) -> Option<Lookup> 
     }
     parser.keyword(Keyword::FROM)?;
     let view = parser.name()?;
-    let mut visible = view;
-    if parser.keyword(Keyword::WHERE).is_none() {
-        let _optional = parser.keyword(Keyword::AS);
-        visible = parser.name()?;
-        parser.keyword(Keyword::WHERE)?;
-    }
+    let _optional = parser.keyword(Keyword::AS);
+    let visible = parser.name().unwrap_or(view);
     let (mut compared, mut values) = (Vec::new(), Vec::new());
-    while compared.is_empty() || parser.keyword(Keyword::AND).is_some() {
+    while parser.keyword(if compared.is_empty() { Keyword::WHERE } else { Keyword::AND }).is_some()
+    {
         parser.qualifier();
         compared.push(parser.name()?.to_owned());
         parser.token(&Token::Eq)?;
         values.push(parser.value()?);
     }
-    if parser.keyword(Keyword::LIMIT).is_some() {
+    if !compared.is_empty() && parser.keyword(Keyword::LIMIT).is_some() {
         parser.simple_value().filter(|count| matches!(count, KeyValue::Integer(1..)))?;
     }
     let Parser { tokens: [], qualifier, .. } = parser else { return None };
@@ -63,7 +60,9 @@ impl<'a> Parser<'a> {
 
     fn name(&mut self) -> Option<&'a str> {
         self.read(|token| match token {
-            Token::Word(word) if word.keyword == Keyword::NoKeyword || !is_value(&word.value) => {
+            Token::Word(word)
+                if word.keyword == Keyword::NoKeyword || !is_reserved(&word.value) =>
+            {
                 Some(word.value.as_str())
             }
             _ => None,
@@ -158,10 +157,10 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Returns whether a keyword is a literal or a function without parentheses.
-fn is_value(keyword: &str) -> bool {
+/// Returns whether a keyword is WHERE, a literal, or a function without parentheses.
+fn is_reserved(keyword: &str) -> bool {
     let keyword = keyword.to_ascii_uppercase();
-    matches!(&*keyword, "TRUE" | "FALSE" | "NULL" | "UNKNOWN" | "USER" | "SESSION_USER")
+    matches!(&*keyword, "WHERE" | "TRUE" | "FALSE" | "NULL" | "UNKNOWN" | "USER" | "SESSION_USER")
         || keyword.starts_with("CURRENT_")
         || keyword.starts_with("LOCALTIME")
 }
