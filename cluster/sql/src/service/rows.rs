@@ -105,10 +105,12 @@ impl Execution {
         Ok(self)
     }
 
-    /// Returns a statement that has finished with these rows.
-    pub(super) fn of_batch(rows: RecordBatch, zone: Zone) -> Self {
-        let columns = Columns { schema: rows.schema(), zone, is_bounded: true };
-        Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
+    /// Returns the result of a statement that has finished with one batch and no warning.
+    pub(super) fn only_batch(&self) -> Option<(Columns, RecordBatch)> {
+        match self.ready.iter().collect::<Vec<_>>()[..] {
+            [Output::Columns(columns), Output::Rows(rows)] => Some((columns.clone(), rows.clone())),
+            _ => None,
+        }
     }
 
     /// Returns the number of rows that its job has written.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
 use object_store::ObjectStore;
 use rainstorm_base::ids::unique_id;
@@ -22,6 +23,7 @@ use rainstorm_proto::session::{
     CloseSessionRequest, Description, GetSessionRequest, OpenSessionRequest, SessionState,
 };
 use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 use tokio::runtime::Handle;
 
 use super::error::{Result, StatementError};
@@ -37,6 +39,8 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const LEADER_INTERVAL: Duration = Duration::from_millis(100);
 /// The column in which an unbounded INSERT returns the id of its job.
 const JOB_ID: &str = "job_id";
+/// The longest query of literals whose answer is kept.
+const CONSTANT_BYTES_MAX: usize = 256;
 
 /// A session on the shared catalog. It is closed when it is dropped.
 pub(crate) struct Session {
@@ -48,12 +52,21 @@ pub(crate) struct Session {
     is_unsaved: bool,
     /// The leader that has the session, if any.
     opened_at: Option<Leader>,
+    /// The last query of literals, with its answer. Pools send one to check each connection.
+    constant: Option<(String, Columns, RecordBatch)>,
 }
 
 impl Session {
     pub(crate) fn open(leaders: &Arc<Leaders>) -> Self {
         let (leaders, name) = (Arc::clone(leaders), unique_id().simple().to_string());
-        Self { leaders, name, saved: SessionState::default(), is_unsaved: false, opened_at: None }
+        Self {
+            leaders,
+            name,
+            saved: SessionState::default(),
+            is_unsaved: false,
+            opened_at: None,
+            constant: None,
+        }
     }
 
     /// Returns SDFS, and the current time in milliseconds.
@@ -126,6 +139,9 @@ impl Session {
         if let Some(answered) = self.repeat_lookup(statement, values).await {
             return answered;
         }
+        if let Some(answered) = self.repeat_constant(statement).await {
+            return Ok(answered);
+        }
         let (text, first) = (statement.bind(values)?, statement.keyword(0));
         let leader = self.leader().await?;
         if may_write(statement) && self.plan(&leader, &text).await?.writes_unbounded {
@@ -141,7 +157,13 @@ impl Session {
         );
         self.is_unsaved = changes_session;
         let mut execution = start(leader.clone(), self.request(&text.text), text).await?;
+        if is_constant(statement) {
+            execution.finish().await?;
+            let answer = execution.only_batch();
+            self.constant = answer.map(|(columns, rows)| (statement.text().into(), columns, rows));
+        }
         if changes_session {
+            self.constant = None;
             let finished = execution.finish().await;
             let saved = self.save(&leader).await;
             finished.and(saved)?;
@@ -157,12 +179,27 @@ impl Session {
     ) -> Option<Result<Execution>> {
         let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
         match scripts.repeat_lookup(&self.name, self.leaders.user.as_deref(), lookup).await {
-            Ok(found) => found.map(|(rows, zone)| Ok(Execution::of_batch(rows, zone))),
+            Ok(found) => found.map(|(rows, zone)| {
+                Ok(Execution::of_rows(
+                    Columns { schema: rows.schema(), zone, is_bounded: true },
+                    rows,
+                ))
+            }),
             Err(Stop::Failed(failed)) => {
                 Some(Err(StatementError::of_statement(failed, &BoundText::default())))
             }
             Err(Stop::Cancelled(_) | Stop::Disconnected) => None,
         }
+    }
+
+    /// Repeats the answer of a query of literals, if this process leads and would still run it.
+    async fn repeat_constant(&self, statement: &StatementText) -> Option<Execution> {
+        let (_, columns, rows) = self.constant.as_ref().filter(|it| it.0 == statement.text())?;
+        let scripts = self.local_leader().and(self.leaders.local())?;
+        if let Some(user) = &self.leaders.user {
+            scripts.planner.users.role_of(user).await.ok()??;
+        }
+        Some(Execution::of_rows(columns.clone(), rows.clone()))
     }
 
     /// Submits a statement as a script of its own, which has the session's settings and temporary
@@ -288,6 +325,18 @@ impl Drop for Session {
             drop(sessions(&leader).close_session(CloseSessionRequest { session }).await);
         });
     }
+}
+
+/// Returns whether a statement selects nothing but numbers and strings.
+fn is_constant(statement: &StatementText) -> bool {
+    let is_literal = |(index, token): (usize, &Token)| {
+        matches!(token, Token::Number(..) | Token::SingleQuotedString(_) | Token::Comma)
+            || statement.keyword(index) == Keyword::AS
+            || statement.keyword(index - 1) == Keyword::AS
+    };
+    statement.keyword(0) == Keyword::SELECT
+        && statement.text().len() <= CONSTANT_BYTES_MAX
+        && statement.tokens().enumerate().skip(1).all(is_literal)
 }
 
 /// Returns whether a statement may start a job that writes a table.

@@ -115,9 +115,12 @@ async fn copy_and_lookups_run_with_the_rights_of_their_user() {
         };
         assert_eq!(*error_of(copied.await, user).code(), SqlState::INSUFFICIENT_PRIVILEGE);
         let lookup = "SELECT c FROM v WHERE n = 1";
-        assert_eq!(rows(&client, lookup).await, ["1"]);
+        let repeated = format!("{lookup}; SELECT 2; SELECT 2; SELECT 3; SELECT 2");
+        assert_eq!(rows(&client, &repeated).await, ["1", "2", "2", "3", "2"]);
         cluster.as_owner(&format!("DROP USER {user}")).await;
-        let error = error_of(client.batch_execute(lookup).await, lookup);
-        assert_eq!(*error.code(), SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
+        for sql in [lookup, "SELECT 2"] {
+            let error = error_of(client.batch_execute(sql).await, sql);
+            assert_eq!(*error.code(), SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
+        }
     }
 }
