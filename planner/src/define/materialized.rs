@@ -107,7 +107,8 @@ impl Definer<'_> {
 
 fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -> Materialization {
     let freshness_ms = freshness.unwrap_or(DEFAULT_FRESHNESS).as_millis() as u64;
-    let settings = of.for_view(freshness_ms.min(CHECKPOINT_INTERVAL_MAX_MS));
+    // The rest of the freshness is for taking the checkpoint and publishing it.
+    let settings = of.for_view((freshness_ms / 4 * 3).min(CHECKPOINT_INTERVAL_MAX_MS));
     let unique = unique_id().simple().to_string();
     Materialization {
         id: format!("view-{}-{}", plain_name(&create.name.value), &unique[..ID_DIGITS]),
