@@ -114,6 +114,8 @@ async fn copy_and_lookups_run_with_the_rights_of_their_user() {
             sink.finish().await
         };
         assert_eq!(*error_of(copied.await, user).code(), SqlState::INSUFFICIENT_PRIVILEGE);
+        // The driver sends a second Sync after a refused COPY, and is confused by its answer.
+        let client = cluster.login(user).await;
         let lookup = "SELECT c FROM v WHERE n = 1";
         let repeated = format!("{lookup}; SELECT 2; SELECT 2; SELECT 3; SELECT 2");
         assert_eq!(rows(&client, &repeated).await, ["1", "2", "2", "3", "2"]);
