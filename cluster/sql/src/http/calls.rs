@@ -1,6 +1,6 @@
 //! Passes the calls of a user on to the leader.
 //!
-//! The leader trusts this master. So each request is built anew: it names the user, and a session
+//! The leader trusts this master. So each request is rebuilt: it names the user, and a session
 //! that only this user can name. Whatever changes something goes as SQL, which the leader authorizes.
 
 use std::sync::Arc;
@@ -76,7 +76,8 @@ fn parts<T>(request: Request<T>) -> Result<(Identity, T), Status> {
     Ok((user.ok_or_else(|| Status::unauthenticated("there is no user"))?, request.into_inner()))
 }
 
-fn anew<T>(response: Response<T>) -> Response<T> {
+/// Drops the headers of a response.
+fn bare<T>(response: Response<T>) -> Response<T> {
     Response::new(response.into_inner())
 }
 
@@ -90,11 +91,11 @@ impl Client for Calls {
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Reply<Self::ExecuteStream> {
         let (user, script) = parts(request)?;
-        self.client()?.execute(script_of(user, script)).await.map(anew)
+        self.client()?.execute(script_of(user, script)).await.map(bare)
     }
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
-        self.client()?.list_jobs(request.into_inner()).await.map(anew)
+        self.client()?.list_jobs(request.into_inner()).await.map(bare)
     }
 
     async fn cancel_job(&self, request: Request<CancelJobRequest>) -> Reply<CancelJobReply> {
@@ -160,7 +161,7 @@ impl Statements for Calls {
     async fn run(&self, request: Request<RunRequest>) -> Reply<Self::RunStream> {
         let (user, RunRequest { script, changes, pipe_changes }) = parts(request)?;
         let script = Some(script_of(user, script.unwrap_or_default()));
-        self.statements()?.run(RunRequest { script, changes, pipe_changes }).await.map(anew)
+        self.statements()?.run(RunRequest { script, changes, pipe_changes }).await.map(bare)
     }
 
     async fn describe(&self, _: Request<ExecuteRequest>) -> Reply<Description> {
@@ -177,13 +178,13 @@ impl Sessions for Calls {
     async fn open_session(&self, request: Request<OpenSessionRequest>) -> Reply<OpenSessionReply> {
         let (user, OpenSessionRequest { session, state }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.open_session(OpenSessionRequest { session, state }).await.map(anew)
+        self.sessions()?.open_session(OpenSessionRequest { session, state }).await.map(bare)
     }
 
     async fn get_session(&self, request: Request<GetSessionRequest>) -> Reply<SessionState> {
         let (user, GetSessionRequest { session }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.get_session(GetSessionRequest { session }).await.map(anew)
+        self.sessions()?.get_session(GetSessionRequest { session }).await.map(bare)
     }
 
     async fn close_session(
@@ -192,6 +193,6 @@ impl Sessions for Calls {
     ) -> Reply<CloseSessionReply> {
         let (user, CloseSessionRequest { session }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.close_session(CloseSessionRequest { session }).await.map(anew)
+        self.sessions()?.close_session(CloseSessionRequest { session }).await.map(bare)
     }
 }

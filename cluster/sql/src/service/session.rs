@@ -93,7 +93,7 @@ impl Session {
         } else {
             saved.settings.remove(key);
         }
-        // The next statement creates the session anew from the copy.
+        // The next statement recreates the session from the copy.
         *self = Self::open(&self.leaders);
         self.saved = saved;
         Ok(())
