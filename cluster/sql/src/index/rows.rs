@@ -1,12 +1,13 @@
 //! The rows of a view by their keys, in Arrow's row format.
 //!
 //! The changes of a checkpoint are collected apart, and become visible at once as a layer above the
-//! older rows. The layer is then merged in small steps, so a reader never waits long.
+//! older rows. The layer is then merged into them. They are divided into shards with a lock each, so
+//! a reader rarely meets the writer.
 
 use std::borrow::Borrow;
 use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
 use arrow::error::ArrowError;
@@ -15,8 +16,7 @@ use rainstorm_engine::RowKind;
 use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::connector::TableOptions;
 
-/// How many changes are merged while the lock is held.
-const MERGE_STEP: usize = 128;
+const SHARDS: usize = 256;
 /// Up to this many rows are exported in the order of their keys, for people who read them.
 const SORTED_ROWS_MAX: usize = 10_000;
 /// The memory of an entry beyond its bytes: its slot in a half-empty table, and the allocator's.
@@ -90,18 +90,14 @@ impl Layer {
     }
 }
 
-#[derive(Default)]
-struct Layers {
-    base: Layer,
-    recent: Arc<Layer>,
-}
-
 /// The rows of one view. Only one task may change them.
 pub(super) struct Rows {
     key_columns: Vec<usize>,
     keys: RowConverter,
     values: RowConverter,
-    layers: RwLock<Layers>,
+    recent: RwLock<Arc<Layer>>,
+    shards: Vec<RwLock<Layer>>,
+    hasher: ahash::RandomState,
 }
 
 impl Rows {
@@ -113,7 +109,9 @@ impl Rows {
             key_columns: files.primary_key.clone(),
             keys: RowConverter::new(files.primary_key.iter().copied().map(field).collect())?,
             values: RowConverter::new((1..fields.len()).map(field).collect())?,
-            layers: RwLock::default(),
+            recent: RwLock::default(),
+            shards: (0..SHARDS).map(|_| RwLock::default()).collect(),
+            hasher: ahash::RandomState::new(),
         })
     }
 
@@ -121,24 +119,23 @@ impl Rows {
     pub(super) fn get(&self, key: &[ArrayRef]) -> Result<Vec<ArrayRef>, ArrowError> {
         let key = self.keys.convert_columns(key)?;
         let key = key.row(0).data();
-        let layers = self.layers.read().unwrap_or_else(PoisonError::into_inner);
-        let entry = layers.recent.entries.get(key).or_else(|| layers.base.entries.get(key));
-        let row = entry.and_then(Entry::row).map(<[u8]>::to_vec);
-        drop(layers);
+        let row_in = |layer: &Layer| layer.entries.get(key).map(|it| it.row().map(<[u8]>::to_vec));
+        let recent = row_in(&read(&self.recent));
+        let row = recent.or_else(|| row_in(&read(self.shard_of(key)))).flatten();
         let parser = self.values.parser();
         self.values.convert_rows(row.iter().map(|row| parser.parse(row)))
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.layers.read().unwrap_or_else(PoisonError::into_inner).base.memory_bytes
+        self.shards.iter().map(|shard| read(shard).memory_bytes).sum()
     }
 
     /// Passes the columns of all rows to `emit`, a batch at a time, while that returns `true`. It
     /// must not run beside [`publish`](Self::publish).
     pub(super) fn export(&self, mut emit: impl FnMut(Result<Vec<ArrayRef>, ArrowError>) -> bool) {
-        let (layers, parser) =
-            (self.layers.read().unwrap_or_else(PoisonError::into_inner), self.values.parser());
-        let mut entries: Vec<_> = layers.base.entries.iter().collect();
+        let (shards, parser) =
+            (self.shards.iter().map(read).collect::<Vec<_>>(), self.values.parser());
+        let mut entries: Vec<_> = shards.iter().flat_map(|shard| &shard.entries).collect();
         if entries.len() <= SORTED_ROWS_MAX {
             entries.sort_unstable_by_key(|entry| entry.key());
         }
@@ -165,33 +162,32 @@ impl Rows {
     }
 
     /// Makes changes visible, calls `visible`, and merges them.
-    pub(super) fn publish(&self, mut changes: Layer, visible: impl FnOnce()) {
-        if self.write().base.entries.is_empty() {
-            let freed = changes.entries.extract_if(|entry| entry.row().is_none());
-            changes.memory_bytes -= freed.map(|entry| entry.memory_bytes()).sum::<usize>();
-            self.write().base = changes;
-            return visible();
-        }
+    pub(super) fn publish(&self, changes: Layer, visible: impl FnOnce()) {
         let changes = Arc::new(changes);
-        self.write().recent = Arc::clone(&changes);
+        *write(&self.recent) = Arc::clone(&changes);
         visible();
-        let mut entries = changes.entries.iter();
-        while entries.len() > 0 {
-            let step: Vec<_> = entries.by_ref().take(MERGE_STEP).cloned().collect();
-            let mut layers = self.write();
-            for entry in step {
-                layers.base.apply(entry);
-            }
+        for entry in changes.entries.iter().cloned() {
+            write(self.shard_of(entry.key())).apply(entry);
         }
-        self.write().recent = Arc::default();
+        *write(&self.recent) = Arc::default();
     }
 
     /// Frees all rows.
     pub(super) fn clear(&self) {
-        drop(std::mem::take(&mut *self.write()));
+        for shard in &self.shards {
+            *write(shard) = Layer::default();
+        }
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, Layers> {
-        self.layers.write().unwrap_or_else(PoisonError::into_inner)
+    fn shard_of(&self, key: &[u8]) -> &RwLock<Layer> {
+        &self.shards[self.hasher.hash_one(key) as usize % SHARDS]
     }
+}
+
+fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+    lock.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    lock.write().unwrap_or_else(PoisonError::into_inner)
 }
