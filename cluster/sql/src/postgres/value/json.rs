@@ -65,10 +65,37 @@ fn is_in_range(data_type: &DataType, text: &str) -> Option<bool> {
 
 /// Returns an instant in UTC. Without an offset, the text is a local time.
 fn instant(text: &str, zone: Zone) -> Option<String> {
-    let mut instant = string_to_datetime(&Utc, text).ok()?;
-    if without_offset(text) == text && text.ends_with(|last: char| last.is_ascii_digit()) {
-        let seconds = zone.to_instant(instant.timestamp(), 1)?;
-        instant = DateTime::from_timestamp(seconds, instant.timestamp_subsec_nanos())?;
+    let local = without_offset(text);
+    let offset = text[local.len()..].trim_start();
+    // Arrow reads no seconds in an offset, which old dates have in some zones.
+    let (text, offset_seconds) = match offset.split(':').collect::<Vec<_>>()[..] {
+        [hours, _, seconds] if seconds.len() == 2 => {
+            let seconds = i64::from(seconds.parse::<u8>().ok().filter(|it| *it < 60)?);
+            (
+                &text[..text.len() - ":ss".len()],
+                if hours.starts_with('-') { -seconds } else { seconds },
+            )
+        }
+        _ => (text, 0),
+    };
+    let parsed = string_to_datetime(&Utc, text).ok()?;
+    let mut seconds = parsed.timestamp() - offset_seconds;
+    if local == text && text.ends_with(|last: char| last.is_ascii_digit()) {
+        seconds = zone.to_instant(seconds, 1)?;
     }
-    Some(format!("{instant:?}"))
+    Some(format!("{:?}", DateTime::from_timestamp(seconds, parsed.timestamp_subsec_nanos())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offset_may_have_seconds() {
+        let utc = |text| instant(text, Zone::default());
+        assert_eq!(utc("1900-01-01 00:19:32+00:19:32").unwrap(), "1900-01-01T00:00:00Z");
+        assert_eq!(utc("1880-01-01 00:00:00.5-04:56:02").unwrap(), "1880-01-01T04:56:02.500Z");
+        assert_eq!(utc("2024-01-01 02:00:00+02").unwrap(), "2024-01-01T00:00:00Z");
+        assert_eq!(utc("1900-01-01 00:00:00+00:19:60"), None);
+    }
 }
