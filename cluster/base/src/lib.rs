@@ -10,6 +10,7 @@ pub mod disk;
 pub mod format;
 pub mod ids;
 pub mod log_target;
+pub mod runtime;
 pub mod threads;
 pub mod time;
 pub mod timeline;

@@ -2,8 +2,9 @@
 
 use std::future::Future;
 
+use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_engine::{Error, Result};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 
 /// Expressions are evaluated recursively, and the planner accepts deep ones. Only the used part of
@@ -11,22 +12,14 @@ use tokio::task::JoinHandle;
 const STACK_BYTES: usize = 64 << 20;
 
 /// A separate runtime with one thread per slot. Dropping it stops its tasks without waiting.
-pub(crate) struct Compute {
-    runtime: Option<Runtime>,
-    handle: Handle,
-}
+pub(crate) struct Compute(OwnRuntime);
 
 impl Compute {
     pub(crate) fn new(slots: usize) -> Result<Self> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(slots.max(1))
-            .thread_name("compute")
-            .thread_stack_size(STACK_BYTES)
-            .enable_all()
-            .build()
-            .map_err(|error| Error::io("start the compute threads", error))?;
-        let handle = runtime.handle().clone();
-        Ok(Self { runtime: Some(runtime), handle })
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(slots.max(1)).thread_name("compute").thread_stack_size(STACK_BYTES);
+        let runtime = OwnRuntime::start(&mut builder);
+        runtime.map(Self).map_err(|error| Error::io("start the compute threads", error))
     }
 
     /// Runs a task.
@@ -34,14 +27,6 @@ impl Compute {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.handle.spawn(task)
-    }
-}
-
-impl Drop for Compute {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
+        self.0.spawn(task)
     }
 }

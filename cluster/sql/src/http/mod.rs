@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::middleware::from_fn_with_state;
+use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_net::route::Route;
@@ -22,7 +23,7 @@ use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
@@ -41,7 +42,7 @@ const THREADS: usize = 2;
 /// Serves users until it is dropped. It has threads of its own, so that they delay neither Raft nor
 /// gossip.
 pub struct HttpServer {
-    runtime: Option<Runtime>,
+    _runtime: OwnRuntime,
     address: SocketAddr,
 }
 
@@ -61,27 +62,19 @@ impl HttpServer {
         let (listener, tls) = (listener.into_std().map_err(failed)?, tls.map(ServerTls::for_http2));
         let mut builder = Builder::new_multi_thread();
         builder.thread_name("http").worker_threads(THREADS).max_blocking_threads(THREADS);
-        let runtime = builder.enable_all().build().map_err(failed)?;
+        let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
         runtime.spawn(async move {
             if let Err(error) = serve(listener, tls, leader, clock).await {
                 tracing::error!(%error, "the HTTP server has stopped");
             }
         });
-        Ok(Self { runtime: Some(runtime), address })
+        Ok(Self { _runtime: runtime, address })
     }
 
     /// Returns the address that it listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-}
-
-impl Drop for HttpServer {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
     }
 }
 

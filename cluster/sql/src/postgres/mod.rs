@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStore;
+use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_net::local::LocalAccess;
@@ -40,7 +41,7 @@ use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 use tokio::sync::Semaphore;
 
 use self::backends::Backends;
@@ -60,7 +61,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 ///
 /// It has threads of its own, so that converting results delays neither Raft nor gossip.
 pub struct PostgresServer {
-    runtime: Option<Runtime>,
+    _runtime: OwnRuntime,
     address: SocketAddr,
 }
 
@@ -82,7 +83,7 @@ impl PostgresServer {
         let failed = |error| Error::io("start the PostgreSQL server", error);
         let address = listener.local_addr().map_err(failed)?;
         let listener = listener.into_std().map_err(failed)?;
-        let runtime = Builder::new_multi_thread().thread_name("postgres").enable_all().build();
+        let runtime = OwnRuntime::start(Builder::new_multi_thread().thread_name("postgres"));
         let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let admission = Admission {
             local: address.ip().is_loopback().then_some(access),
@@ -98,21 +99,13 @@ impl PostgresServer {
                 tracing::error!(%error, "the PostgreSQL server has stopped");
             }
         });
-        Ok(Self { runtime: Some(runtime), address })
+        Ok(Self { _runtime: runtime, address })
     }
 
     /// Returns the address that it listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-}
-
-impl Drop for PostgresServer {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
     }
 }
 
