@@ -12,7 +12,8 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, stream};
-use tokio::runtime::{Builder, Handle, Runtime};
+use rainstorm_base::runtime::OwnRuntime;
+use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -35,8 +36,7 @@ const QUEUED_BATCHES: usize = 1;
 
 /// Runs one query. Dropping it cancels the query without waiting for it.
 pub(super) struct QueryThreads {
-    runtime: Option<Runtime>,
-    handle: Handle,
+    runtime: OwnRuntime,
     cancelled: CancellationToken,
 }
 
@@ -46,16 +46,15 @@ impl QueryThreads {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let cancelled = CancellationToken::new();
         let owner = cancelled.clone();
-        let runtime = Builder::new_multi_thread()
+        let mut builder = Builder::new_multi_thread();
+        builder
             .worker_threads(query.parallelism.clamp(1, cores))
             .thread_name("query")
             .thread_stack_size(stack_bytes(&query.plan)?)
-            .on_thread_start(move || own_thread(&owner))
-            .enable_all()
-            .build()
+            .on_thread_start(move || own_thread(&owner));
+        let runtime = OwnRuntime::start(&mut builder)
             .map_err(|error| external(Error::io("start the threads of a query", error)))?;
-        let handle = runtime.handle().clone();
-        Ok(Self { runtime: Some(runtime), handle, cancelled })
+        Ok(Self { runtime, cancelled })
     }
 
     /// Returns the token that is cancelled when these threads are dropped.
@@ -68,7 +67,7 @@ impl QueryThreads {
         &self,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        join(self.handle.spawn(work.in_current_span())).await?
+        join(self.runtime.spawn(work.in_current_span())).await?
     }
 
     /// Computes `rows` on these threads, which live as long as the returned stream.
@@ -83,7 +82,7 @@ impl QueryThreads {
                 }
             }
         };
-        let task = self.handle.spawn(forward.in_current_span());
+        let task = self.runtime.spawn(forward.in_current_span());
         let batches = stream::try_unfold((receiver, task, self), |mut query| async move {
             match query.0.recv().await {
                 Some(batch) => Ok(Some((batch?, query))),
@@ -98,9 +97,6 @@ impl QueryThreads {
 impl Drop for QueryThreads {
     fn drop(&mut self) {
         self.cancelled.cancel();
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
     }
 }
 
