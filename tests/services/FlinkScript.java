@@ -7,7 +7,9 @@ import org.apache.flink.table.api.TableResult;
 
 /**
  * Runs a script that ends with an INSERT on Flink, in this JVM. The arguments are the script's path
- * and settings as KEY=VALUE. It prints the CPU time that starting and planning took, in ms.
+ * and settings as KEY=VALUE. It prints the CPU time that starting and planning took, in ms, and a
+ * marker when the job has finished. It exits when its standard input ends, so that the caller can
+ * read its use of resources first.
  */
 public class FlinkScript {
     public static void main(String[] arguments) throws Exception {
@@ -24,6 +26,8 @@ public class FlinkScript {
         }
         System.out.println(ProcessHandle.current().info().totalCpuDuration().get().toMillis());
         last.await();
+        System.out.println("{\"marker\":\"finished\"}");
+        System.in.readAllBytes();
         System.exit(0);
     }
 }

@@ -35,7 +35,9 @@ class Usage(NamedTuple):
 def measure(command: Sequence[str | Path], directory: Path) -> tuple[Usage, str]:
     """Runs a program, and returns the resources that it used and its output."""
     start = time.monotonic()
-    with subprocess.Popen(command, cwd=directory, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True
+    ) as process:
         output = process.stdout.read() if process.stdout else ""
         _, status, usage = os.wait4(process.pid, 0)
     if status != 0:
@@ -99,7 +101,7 @@ class Benchmark:
             "taskmanager.bind-host=127.0.0.1",
         ]
         usage, output = measure([*java, "FlinkScript", script, *settings], self.directory)
-        return usage._replace(cpu_seconds=usage.cpu_seconds - int(output) / 1000)
+        return usage._replace(cpu_seconds=usage.cpu_seconds - int(output.split()[0]) / 1000)
 
     def run(self, query: str, engine: Callable[[Path], Usage]) -> tuple[Usage, int]:
         """Returns what a query used, and the number of rows that it committed."""
@@ -121,6 +123,7 @@ class Benchmark:
 def compare(benchmark: Benchmark, queries: Sequence[str], events: int) -> None:
     benchmark.load(events)
     print("| query | rows | µs per event | Flink | ratio | peak MB | Flink | seconds | Flink |")
+    print("| --- " * 9 + "|")
     ratios = []
     for query in queries:
         ours, rows = benchmark.run(query, benchmark.on_rainstorm)

@@ -1,0 +1,80 @@
+"""Runs a query as a streaming job, through the standard input of `rainstorm sql`."""
+
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Self, TextIO
+
+from ..options import PARALLELISM, Options
+from ..process import Process, Usage, stopping
+from ..queries import BLACKHOLE, Query
+
+HASHING_SINK = f"{BLACKHOLE}, 'hash-rows' = 'true'"
+# A query waits for the INSERTs before it. In batch mode it starts no job of its own.
+PRINT_FINISHED = """
+SET 'execution.runtime-mode' = 'batch'; SELECT 'finished' AS marker;
+"""
+STREAMING = "SET 'execution.runtime-mode' = 'streaming';"
+
+
+@dataclass(frozen=True)
+class Rainstorm:
+    """A program and the way to run it. Without `workers`, the cluster is embedded."""
+
+    options: Options
+    program: Path
+    checkpoint_interval: str
+    parallelism: int = PARALLELISM
+    cores: int | None = None
+    workers: int | None = None
+    memory_limit_mib: int | None = None
+    may_spill: bool = True
+    sink: str = HASHING_SINK
+
+    def but(self, **changes: object) -> Self:
+        return replace(self, **changes)  # type: ignore[arg-type]
+
+    def time(self, query: Query) -> Usage:
+        with self.options.new_directory() as directory:
+            return self.run(query, directory)
+
+    def run(self, query: Query, directory: Path, copy: TextIO | None = None) -> Usage:
+        with self.session(query, directory) as process:
+            return process.measure(query.insert + PRINT_FINISHED, copy)
+
+    @contextmanager
+    def session(self, query: Query, directory: Path) -> Iterator[Process]:
+        """Starts a cluster, and a session that has run the query's definitions."""
+        command: list[str | Path] = [self.program, "sql", "--format", "json"]
+        command += ["--parallelism", str(self.parallelism)]
+        command += ["--set", f"execution.checkpointing.interval={self.checkpoint_interval}"]
+        command += ["--set", "restart-strategy.type=none"]
+        if self.cores:
+            cores = sorted(os.sched_getaffinity(0))[: self.cores]
+            command = ["taskset", "--cpu-list", ",".join(map(str, cores)), *command]
+        variables = {"RAINSTORM_SPILL_DIR": str(directory)}
+        if not self.may_spill:
+            variables["RAINSTORM_SPILL_LIMIT"] = "0"
+        if self.memory_limit_mib:
+            variables["RAINSTORM_MEMORY_LIMIT"] = f"{self.memory_limit_mib} mb"
+        definitions = query.with_sink(self.sink).definitions
+        definitions = definitions.replace("${OUTPUT}", str(directory / "output"))
+        with ExitStack() as stack:
+            if self.workers:
+                cluster = stack.enter_context(self.local_cluster(self.workers, directory))
+                command += ["--master", cluster]
+            process = Process(command, directory, self.options.timeout, variables)
+            stack.enter_context(closing(process))
+            process.send(definitions + PRINT_FINISHED + STREAMING)
+            process.wait_until_finished()
+            yield process
+
+    @contextmanager
+    def local_cluster(self, workers: int, directory: Path) -> Iterator[str]:
+        """Starts a master and workers that share the slots, and yields the master's address."""
+        slots = str(self.parallelism // workers)
+        command = [str(self.program), "local", "--workers", str(workers), "--slots", slots]
+        with stopping(Process(command, directory, self.options.timeout)) as cluster:
+            yield cluster.read_line().split()[1]

@@ -1,0 +1,55 @@
+"""Runs two jobs in turns."""
+
+from collections.abc import Callable
+from statistics import median
+
+from ..engines.rainstorm import Rainstorm
+from ..options import Options
+from ..process import UnfinishedError, Usage
+from ..queries import BLACKHOLE, Query
+from ..results import Figure
+
+Job = Callable[[], Usage]
+
+
+def rate_ratio(first: Usage, second: Usage) -> float:
+    return second.seconds / first.seconds
+
+
+def in_turns(
+    options: Options,
+    case: str,
+    rows: int,
+    jobs: tuple[Job, Job],
+    ratio: Callable[[Usage, Usage], float] = rate_ratio,
+) -> Figure:
+    """Returns the ratio of the first job to the second. They alternate in which runs first."""
+    runs: tuple[list[Usage], list[Usage]] = [], []
+    try:
+        for turn in range(options.runs):
+            for side in (turn % 2, 1 - turn % 2):
+                runs[side].append(jobs[side]())
+    except UnfinishedError as error:
+        return Figure(case, rows, details=str(error), failed=True)
+    seconds = " and ".join(f"{median(it.seconds for it in side):.2f}" for side in runs)
+    return Figure(case, rows, list(map(ratio, *runs)), f"{seconds} s")
+
+
+def beside_baseline(
+    rainstorm: Rainstorm, query: Query, case: str, rows: int, cost: Callable[[Usage], float]
+) -> Figure:
+    """Returns a cost of each run, and compares it with the cost of --baseline if there is one.
+
+    The sink only counts, because the baseline may be too old to hash.
+    """
+    options = rainstorm.options
+    programs = filter(None, [rainstorm.program, options.baseline])
+    engines = [rainstorm.but(program=it, sink=BLACKHOLE, may_spill=False) for it in programs]
+    try:
+        turns = [[cost(it.time(query)) for it in engines] for _ in range(options.runs)]
+    except UnfinishedError as error:
+        return Figure(case, rows, details=str(error), failed=True)
+    figure = Figure(case, rows, [turn[0] for turn in turns])
+    if options.baseline and (theirs := median(turn[1] for turn in turns)):
+        figure.details = f"{median(figure.values) / theirs:.2f} of {options.baseline_name}"
+    return figure

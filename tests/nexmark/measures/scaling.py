@@ -1,0 +1,55 @@
+"""How the rate over generated events depends on cores, processes, checkpoints and size."""
+
+from collections.abc import Iterator
+from functools import partial
+
+from ..engines.rainstorm import Rainstorm
+from ..events import Events
+from ..process import Usage
+from ..results import Figure
+from .pairs import in_turns
+
+EXCHANGING = ["q4", "q5", "q7", "q20"]
+GROWING = ["q0", "q4", "q5", "q7", "q8", "q11", "q17", "q20"]
+GROWTH = 10
+
+
+def compare(name: str, queries: list[str], first: Rainstorm, second: Rainstorm) -> Iterator[Figure]:
+    options = first.options
+    events = Events(options.size_of(name), first)
+    for case in options.measure_queries or queries:
+        query = events.query(case, "generator")
+        jobs = partial(first.time, query), partial(second.time, query)
+        yield in_turns(options, case, events.count, jobs)
+
+
+def cores(rainstorm: Rainstorm) -> Iterator[Figure]:
+    one = rainstorm.but(cores=1, parallelism=1)
+    return compare("cores", EXCHANGING, rainstorm.but(cores=2), one)
+
+
+def workers(rainstorm: Rainstorm) -> Iterator[Figure]:
+    return compare("workers", EXCHANGING, rainstorm.but(workers=2), rainstorm.but(workers=1))
+
+
+def checkpoints(rainstorm: Rainstorm) -> Iterator[Figure]:
+    often, never = (rainstorm.but(checkpoint_interval=it) for it in ("1 s", "0"))
+    return compare("checkpoints", ["q20"], often, never)
+
+
+def subtasks(rainstorm: Rainstorm) -> Iterator[Figure]:
+    two_cores = rainstorm.but(cores=2)
+    return compare("subtasks", EXCHANGING, two_cores.but(parallelism=64), two_cores)
+
+
+def growth(rainstorm: Rainstorm) -> Iterator[Figure]:
+    options, rainstorm = rainstorm.options, rainstorm.but(may_spill=False)
+    few = Events(options.size_of("growth"), rainstorm)
+    many = Events(few.count * GROWTH, rainstorm)
+
+    def time_per_event(large: Usage, small: Usage) -> float:
+        return large.seconds / GROWTH / small.seconds
+
+    for case in options.measure_queries or GROWING:
+        large, small = (partial(rainstorm.time, it.query(case, "generator")) for it in (many, few))
+        yield in_turns(options, case, many.count, (large, small), time_per_event)

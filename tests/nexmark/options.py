@@ -1,0 +1,175 @@
+"""The command line."""
+
+import argparse
+import os
+import shlex
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from benchmark import QUERIES as KAFKA_QUERIES
+from broker import CACHE
+
+from .queries import NAMES
+
+COMMAND = "tests/services/run nexmark"
+PARALLELISM = 2
+ENGINES = ["rainstorm", "duckdb", "flink"]
+MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
+MEASURES += ["hot-key", "subtasks", "growth", "spill"]
+SPILL_CASES = ["q17", "q18", "q20", "random"]
+KAFKA_PARTS = [*KAFKA_QUERIES, "latency"]
+# The default input of each measure, as a multiple of --events.
+SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", "growth"], 1.0)
+SIZES |= {"json-lines": 1.2, "checkpoints": 5, "delay": 0.05, "hot-key": 2, "kafka": 1}
+SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
+MAX_CHECK_EVENTS = 1_000_000
+
+DESCRIPTION = """Runs Nexmark on Rainstorm, DuckDB and Flink, further measures of Rainstorm, and the
+Kafka benchmark. Without an option that selects parts, it runs all three parts."""
+
+
+class Options(argparse.Namespace):
+    engines: list[str]
+    queries: list[str]
+    measures: list[str]
+    kafka: list[str]
+    report: bool
+    program: Path | None
+    baseline: Path | None
+    baseline_name: str
+    events: int
+    check_events: int
+    runs: int
+    flink_runs: int
+    flink_queries: list[str]
+    flink_set: list[str]
+    timeout: int
+    checkpoint_interval: str
+    measure_queries: list[str] | None
+    size: list[tuple[str, int]]
+    spill_cases: list[str]
+    memory_limit: int
+    results: Path
+    write_docs: bool
+    scratch: Path
+
+    def size_of(self, name: str) -> int:
+        return dict(self.size).get(name, max(1, round(SIZES[name] * self.events)))
+
+    def engines_for(self, query: str) -> list[str]:
+        return [it for it in self.engines if it != "flink" or query in self.flink_queries]
+
+    @contextmanager
+    def new_directory(self) -> Iterator[Path]:
+        with tempfile.TemporaryDirectory(dir=self.scratch) as directory:
+            yield Path(directory)
+
+
+def list_of(known: Sequence[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        names = list(known) if text == "all" else text.split(",")
+        if unknown := [name for name in names if name not in known]:
+            raise argparse.ArgumentTypeError(f"{unknown[0]} is not one of {', '.join(known)}")
+        return [name for name in known if name in names]
+
+    return parse
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("expected a positive integer")
+    return int(text)
+
+
+def non_negative(text: str) -> int:
+    if int(text) < 0:
+        raise argparse.ArgumentTypeError("expected 0 or a positive integer")
+    return int(text)
+
+
+def size(text: str) -> tuple[str, int]:
+    name, _, number = text.partition("=")
+    if name not in SIZES:
+        raise argparse.ArgumentTypeError(f"{name} is not one of {', '.join(SIZES)}")
+    return name, positive(number)
+
+
+def program(text: str) -> Path:
+    if not os.path.isfile(text) or not os.access(text, os.X_OK):
+        raise argparse.ArgumentTypeError(f"{text} is not a program")
+    return Path(text).resolve()
+
+
+def add_parts(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("parts; a LIST has commas, or is `all`").add_argument
+    add("--engines", type=list_of(ENGINES), metavar="LIST", help=", ".join(ENGINES))
+    add("--queries", type=list_of(NAMES), metavar="LIST", help="compare the engines on these")
+    add("--measures", type=list_of(MEASURES), metavar="LIST", help=", ".join(MEASURES))
+    kafka = f"the Kafka benchmark: {', '.join(KAFKA_PARTS)}"
+    add("--kafka", type=list_of(KAFKA_PARTS), metavar="LIST", help=kafka)
+    add("--report", action="store_true", help="run nothing, and report the stored results")
+
+
+def add_settings(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("settings").add_argument
+    default = os.environ.get("TEST_PROGRAM") or None
+    add("--program", type=program, default=default, help="default: a new release build")
+    add("--events", type=positive, default=10_000_000, metavar="N", help="default: %(default)s")
+    check = f"events of the untimed check; 0 skips it; default: at most {MAX_CHECK_EVENTS}"
+    add("--check-events", type=non_negative, metavar="N", help=check)
+    runs = "timed runs; 0 only checks the results; default: %(default)s"
+    add("--runs", type=non_negative, default=3, metavar="N", help=runs)
+    add("--flink-queries", type=list_of(NAMES), default=NAMES, metavar="LIST", help="default: all")
+    add("--flink-runs", type=positive, metavar="N", help="fewer runs for Flink")
+    add("--flink-set", action="append", default=[], metavar="KEY=VALUE", help="a Flink setting")
+    add("--timeout", type=positive, default=900, metavar="SECONDS", help="default: %(default)s")
+    add("--checkpoint-interval", default="10 s", metavar="DURATION", help="default: %(default)s")
+    add("--results", type=Path, metavar="FILE", help=f"default: a file in {CACHE / 'nexmark'}")
+    add("--write-docs", action="store_true", help="update docs/performance.md and its chart")
+    add = parser.add_argument_group("settings of the measures").add_argument
+    add("--baseline", type=program, metavar="PROGRAM", help="for nested-json and memory")
+    add("--baseline-name", default="an older build", metavar="TEXT", help="such as its commit")
+    add("--measure-queries", type=list_of(NAMES), metavar="LIST", help="instead of their own")
+    sizes = ", ".join(f"{name} {factor:g}" for name, factor in SIZES.items())
+    sizes = f"rows of input; the defaults are multiples of --events: {sizes}"
+    add("--size", type=size, action="append", default=[], metavar="NAME=N", help=sizes)
+    cases = ", ".join(SPILL_CASES)
+    add("--spill-cases", type=list_of(SPILL_CASES), default=SPILL_CASES, metavar="LIST", help=cases)
+    limit = "for spill; default: %(default)s"
+    add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
+
+
+def command_line(arguments: Sequence[str]) -> str:
+    """Returns a command that repeats a call, without the paths of this machine."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    for name in ["--program", "--results", "--baseline"]:
+        parser.add_argument(name)
+    parser.add_argument("--write-docs", action="store_true")
+    paths, rest = parser.parse_known_args(arguments)
+    return shlex.join(
+        [*COMMAND.split(), *rest, *(["--baseline", "PROGRAM"] if paths.baseline else [])]
+    )
+
+
+def parse_options(arguments: Sequence[str]) -> Options:
+    parser = argparse.ArgumentParser(COMMAND, description=DESCRIPTION, allow_abbrev=False)
+    add_parts(parser)
+    add_settings(parser)
+    options = parser.parse_args(arguments, namespace=Options())
+    selected = options.engines or options.queries or options.measures or options.kafka
+    if selected and options.report:
+        parser.error("--report runs nothing, so it cannot be combined with another part")
+    if not selected and not options.report:
+        options.engines, options.measures, options.kafka = ENGINES, MEASURES, KAFKA_PARTS
+    if options.measures and options.runs == 0:
+        parser.error("the measures need --runs of at least 1; select --queries to only check")
+    options.engines = options.engines or (ENGINES if options.queries else [])
+    options.queries = options.queries or NAMES
+    options.measures = options.measures or []
+    options.flink_runs = options.flink_runs or options.runs
+    if options.check_events is None:
+        options.check_events = min(options.events, MAX_CHECK_EVENTS)
+    options.results = options.results or CACHE / "nexmark" / f"results-{options.events}.json"
+    return options

@@ -1,0 +1,123 @@
+"""A child process whose work is timed between two lines of its output. It needs Linux's /proc."""
+
+import contextlib
+import os
+import re
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple, TextIO
+
+# Every engine prints this line when it has done what it was asked to do.
+FINISHED = '{"marker":"finished"}\n'
+STOP_SECONDS = 30
+
+
+class UnfinishedError(Exception):
+    """An engine refused a query, failed or ran out of time."""
+
+
+class Usage(NamedTuple):
+    seconds: float
+    cpu_seconds: float
+    peak_mib: float
+
+
+class Process:
+    """Runs in `directory`, and is killed after `timeout` seconds. Closing its input ends it."""
+
+    def __init__(
+        self,
+        command: Sequence[str | Path],
+        directory: Path,
+        timeout: float,
+        variables: Mapping[str, str] | None = None,
+    ) -> None:
+        inherited = {k: v for k, v in os.environ.items() if not k.startswith("RAINSTORM_")}
+        self.log = directory / "stderr.log"
+        with self.log.open("a") as log:
+            self.child = subprocess.Popen(
+                command,
+                cwd=directory,
+                env={**inherited, "TMPDIR": str(directory), **(variables or {})},
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+            )
+        assert self.child.stdin and self.child.stdout
+        self.input, self.output = self.child.stdin, self.child.stdout
+        self.proc = Path(f"/proc/{self.child.pid}")
+        self.timeout, self.deadline = timeout, time.monotonic() + timeout
+        self.timer = threading.Timer(timeout, self.child.kill)
+        self.timer.start()
+
+    def send(self, text: str) -> None:
+        try:
+            self.input.write(text + "\n")
+            self.input.flush()
+        except BrokenPipeError:
+            raise self.failure() from None
+
+    def read_line(self) -> str:
+        if line := self.output.readline():
+            return line
+        raise self.failure()
+
+    def wait_until_finished(self, copy: TextIO | None = None) -> None:
+        """Reads up to the next FINISHED, and copies the lines before it."""
+        while (line := self.read_line()) != FINISHED:
+            if copy:
+                copy.write(line)
+
+    def measure(self, request: str, copy: TextIO | None = None) -> Usage:
+        """Sends a request, and returns the usage until FINISHED. The peak includes the start."""
+        cpu_seconds, start = self.cpu_seconds(), time.perf_counter()
+        self.send(request)
+        self.wait_until_finished(copy)
+        seconds = time.perf_counter() - start
+        peak_mib = self.counter("status", "VmHWM") / 1024
+        return Usage(seconds, self.cpu_seconds() - cpu_seconds, peak_mib)
+
+    def cpu_seconds(self) -> float:
+        user, system = (self.proc / "stat").read_text().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+    def counter(self, file: str, name: str) -> int:
+        """Returns the number after `name:` in a file of the process under /proc."""
+        found = re.search(rf"^{name}:\s*(\d+)", (self.proc / file).read_text(), re.MULTILINE)
+        if not found:
+            raise UnfinishedError(f"{self.proc / file} has no {name}")
+        return int(found[1])
+
+    def failure(self) -> UnfinishedError:
+        """Explains why the process ended: its last error, or the last cause in a stack trace."""
+        status = self.child.wait()
+        if time.monotonic() >= self.deadline:
+            return UnfinishedError(f"not finished after {self.timeout:g} s")
+        pattern = r'^(?:error.*?: |Caused by: |Exception in thread "main" )(.*)'
+        errors = re.findall(pattern, self.log.read_text(errors="replace"), re.MULTILINE)
+        return UnfinishedError(errors[-1][:300] if errors else f"exit status {status}")
+
+    def close(self) -> None:
+        self.timer.cancel()
+        with contextlib.suppress(BrokenPipeError):
+            self.input.close()
+        self.output.close()
+        try:
+            self.child.wait(STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            self.child.kill()
+            self.child.wait()
+
+
+@contextlib.contextmanager
+def stopping(process: Process) -> Iterator[Process]:
+    """Ends a server, which does not read its input, with SIGTERM."""
+    with contextlib.closing(process):
+        try:
+            yield process
+        finally:
+            process.child.terminate()

@@ -1,0 +1,178 @@
+"""The check of results and the report of tests/nexmark, without Flink."""
+
+import os
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from xml.etree import ElementTree
+
+import duckdb
+import pytest
+from nexmark import agreement, report
+from nexmark.engines.duckdb import timed_statement
+from nexmark.measures import MEASURES, delay
+from nexmark.options import MEASURES as MEASURE_NAMES
+from nexmark.options import command_line
+from nexmark.process import Usage
+from nexmark.queries import CLOCK_QUERY, NAMES, Query
+from nexmark.results import Call, Checksum, Figure, Kafka, Measure, Results, Timing
+
+CALL = Call("2025-01-01T00:00:00+00:00", "build", "tests/services/run nexmark")
+SUMS = Checksum(CALL, events=1000, rows=2, exact=10, without_ties=20)
+
+
+@pytest.fixture
+def printed_sums(tmp_path, monkeypatch):
+    """Returns the sums of printed changes to a sink of two columns."""
+    monkeypatch.setattr(agreement, "definitions", lambda _: "")
+
+    def sums(*lines, key=""):
+        sink = f"CREATE TABLE sink (\n id BIGINT,\n ts TIMESTAMP(3)\n {key}) WITH ()"
+        (tmp_path / agreement.CHANGES).write_text("".join(f"{line}\n" for line in lines))
+        events = SimpleNamespace(directory=tmp_path)
+        return agreement.sums(Query("test", sink, "sink", ""), events, tmp_path)
+
+    return sums
+
+
+def timing(*seconds):
+    return Timing(CALL, [Usage(it, 2 * it, 100) for it in seconds])
+
+
+@pytest.fixture
+def results():
+    results = Results(1000, "10 s", "2 cores of a test", {"DuckDB": "2", "Flink": "3"})
+    results.timings = {
+        "q0": {"rainstorm": timing(1, 9, 1), "duckdb": timing(2), "flink": timing(10)},
+        "q1": {"rainstorm": timing(1), "duckdb": timing(8), "flink": Timing(CALL, error="no heap")},
+    }
+    results.checksums = {"q0": {"rainstorm": SUMS, "duckdb": replace(SUMS)}}
+    return results
+
+
+def test_checksums_ignore_order_retracted_rows_and_the_way_an_engine_prints(printed_sums):
+    ours = printed_sums("+I[1, 2024-01-01 10:00:00.000]", "+I[2, 2024-01-01 10:00:01.500]")
+    flink = printed_sums(
+        "2> +I[2, 2024-01-01T09:00]",
+        "2> -U[2, 2024-01-01T09:00]",
+        "2> +U[2, 2024-01-01T10:00:01.500]",
+        "1> +I[1, 2024-01-01T10:00]",
+    )
+    assert ours == flink
+    assert ours[0] == 2
+
+
+def test_checksums_notice_a_changed_value_and_values_in_other_rows(printed_sums):
+    rows = printed_sums("+I[1, 2024-01-01 10:00:00]", "+I[2, 2024-01-01 11:00:00]")
+    changed = printed_sums("+I[1, 2024-01-01 10:00:00.001]", "+I[2, 2024-01-01 11:00:00]")
+    swapped = printed_sums("+I[2, 2024-01-01 10:00:00]", "+I[1, 2024-01-01 11:00:00]")
+    assert len({rows, changed, swapped}) == 3
+
+
+def test_the_last_change_of_a_primary_key_counts(printed_sums):
+    changes = ["+I[1, 2024-01-01]", "+I[2, 2024-01-01]", "+U[1, 2024-01-02]", "-D[2, 2024-01-01]"]
+    upserted = printed_sums(*changes, key=", PRIMARY KEY (id) NOT ENFORCED")
+    assert upserted == printed_sums("+I[1, 2024-01-02]")
+
+
+@pytest.mark.parametrize(
+    ("change", "verdicts"),
+    [
+        ({}, {"duckdb": True, "flink": True}),
+        ({"exact": 11}, {"duckdb": False, "flink": True}),
+        ({"without_ties": 21}, {"duckdb": False, "flink": False}),
+        ({"rows": 3}, {"duckdb": False, "flink": False}),
+        ({"events": 2000}, {}),
+        ({"error": "failed"}, {}),
+    ],
+)
+def test_only_flink_may_break_ties_differently_and_missing_rows_do_not_agree(change, verdicts):
+    theirs = replace(SUMS, **change)
+    assert agreement.compare({"rainstorm": SUMS, "duckdb": theirs, "flink": theirs}) == verdicts
+
+
+@pytest.mark.parametrize("name", [name for name in NAMES if name != CLOCK_QUERY])
+def test_each_query_has_a_statement_for_duckdb_and_the_columns_that_the_check_names(name):
+    assert len(duckdb.extract_statements(timed_statement(name))) == 1
+    query = Query.nexmark(name)
+    assert {*query.key, *agreement.TIED_COLUMNS.get(name, [])} < set(query.columns)
+
+
+def test_the_report_has_ratios_of_medians_and_says_what_is_missing(results):
+    text = report.markdown(results)
+    assert "| q0 | 1.00 | 2.00 | 10.00 | 2.00 | 10.00 | 100 | 100 | 100 | DuckDB |" in text
+    assert "| **4.00** (of 2) | **10.00** (of 1) |" in text
+    assert "- Flink has no time for q1: `no heap`" in text
+    assert "DuckDB was timed only on q0, q1." in " ".join(text.split())
+    assert "2 cores of a test" in text
+    assert report.problems(results) == []
+
+
+def test_the_report_says_if_engines_did_not_run_in_turns_or_builds_differ(results):
+    assert "**These" not in report.markdown(results)
+    results.timings["q1"]["rainstorm"].call = Call("2025-01-02", "other", "again")
+    text = " ".join(report.markdown(results).split())
+    assert "DuckDB ran in a separate call, not in turns, for q1." in text
+    assert "several builds" in text
+    assert f"{CALL.command} again" in text
+
+
+def test_different_rows_and_failures_of_rainstorm_are_problems(results):
+    results.checksums["q0"]["duckdb"].rows = 3
+    results.timings["q1"]["rainstorm"].error = "out of memory"
+    results.measures["spill"] = Measure(CALL, "", [Figure("q17", 1, details="full", failed=True)])
+    assert "**not DuckDB**" in report.markdown(results)
+    assert report.problems(results) == [
+        "Rainstorm has no time for q1: `out of memory`",
+        "Rainstorm and DuckDB differ on q0, with 2 and 3 rows",
+        "spill, q17: full",
+    ]
+
+
+def test_results_are_read_as_they_were_saved(results, tmp_path):
+    results.measures["cores"] = Measure(CALL, "cores", [Figure("q4", 1000, [1.5])])
+    results.kafka = Kafka(CALL, 1000, "| q0 |")
+    results.save(tmp_path / "results.json")
+    assert Results.load(tmp_path / "results.json") == results
+
+
+def test_writing_the_page_replaces_only_the_parts_that_have_results(results, tmp_path):
+    page, original = tmp_path / "performance.md", report.PAGE.read_text()
+    page.write_text(original)
+    report.write_docs(results, page)
+    end = report.END.format("comparison")
+    assert page.read_text().partition(end)[2] == original.partition(end)[2]
+    chart = ElementTree.parse(tmp_path / report.CHART).getroot()
+    assert "Rainstorm's rate over DuckDB's (geometric mean of 2: 4.00)" in chart.itertext()
+
+    results.measures["cores"] = Measure(CALL, "cores", [Figure("q4", 1000, [1.5, 1.9, 1.6])])
+    results.kafka = Kafka(CALL, 1000, "| q0 | 0.2 |\nlatency: 5 ms\n")
+    report.write_docs(results, page)
+    for text in ["| **4.00** (of 2) |", "| 3 | 1.60 (1.50 to 1.90) |", "- latency: 5 ms"]:
+        assert page.read_text().count(text) == 1
+
+
+def test_reported_commands_have_no_local_paths():
+    arguments = ["--program", "/a", "--runs", "1", "--results=/b", "--baseline", "/c"]
+    assert command_line(arguments) == "tests/services/run nexmark --runs 1 --baseline PROGRAM"
+
+
+def test_the_command_line_offers_every_measure():
+    assert list(MEASURES) == MEASURE_NAMES
+
+
+def test_an_update_ends_the_delay_of_every_row_that_it_counts():
+    written = [float(second) for second in range(2 * delay.KEYS // delay.ROWS_PER_WRITE)]
+    output = [(30.0, b"+I[0, 2]\n+I[1, "), (31.0, b"1]\n-U[1, 1]\n")]
+    assert delay.delays(written, output) == {0: 30_000, delay.KEYS: 10_000, 1: 31_000}
+
+
+def test_the_command_finds_the_same_rows_in_rainstorm_and_duckdb(tmp_path):
+    command = [Path(__file__).with_name("run"), "nexmark", "--engines", "rainstorm,duckdb"]
+    command += ["--queries", "q4", "--events", "5000", "--runs", "0"]
+    command += ["--program", Path(os.environ["TEST_PROGRAM"]).resolve()]
+    subprocess.run([*command, "--results", tmp_path / "results.json"], check=True)
+    checksums = Results.load(tmp_path / "results.json").checksums["q4"]
+    assert checksums["rainstorm"].rows > 0
+    assert agreement.compare(checksums) == {"duckdb": True}
