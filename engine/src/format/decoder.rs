@@ -1,6 +1,7 @@
 //! The interface of the decoders of text files, and their results.
 
 use arrow::array::{BinaryArray, Int8Array, RecordBatch};
+use bytes::Bytes;
 
 use super::notes::InputNotes;
 use crate::Result;
@@ -12,6 +13,11 @@ use crate::Result;
 pub(crate) trait RowDecoder: Send {
     /// Consumes input and returns the number of bytes consumed: all, unless the batch is full.
     fn push(&mut self, input: &[u8]) -> usize;
+
+    /// Like [`push`](Self::push), but the decoder may refer to the input instead of copying it.
+    fn push_shared(&mut self, input: &Bytes) -> usize {
+        self.push(input)
+    }
 
     /// Makes the decoder return the bytes of records too.
     fn keep_bytes(&mut self);

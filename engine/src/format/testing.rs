@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use bytes::{Buf, Bytes};
 
 use super::{CsvStyle, RowDecoder};
 
@@ -71,11 +72,11 @@ pub(crate) fn decode_all(
     content: &[u8],
     block: usize,
 ) -> (Vec<String>, Vec<String>) {
-    for mut block in content.chunks(block) {
+    for mut block in content.chunks(block).map(Bytes::copy_from_slice) {
         while !block.is_empty() {
-            let taken = decoder.push(block);
+            let taken = decoder.push_shared(&block);
             assert!(taken > 0, "the decoder takes nothing");
-            block = &block[taken..];
+            block.advance(taken);
         }
     }
     decoder.finish();

@@ -62,7 +62,7 @@ pub(crate) fn members(object: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 #[inline]
-pub(super) fn skip_space(bytes: &[u8], mut at: usize) -> usize {
+pub(crate) fn skip_space(bytes: &[u8], mut at: usize) -> usize {
     while let Some(b' ' | b'\t' | b'\n' | b'\r') = bytes.get(at) {
         at += 1;
     }
@@ -96,7 +96,7 @@ fn skip_nested(bytes: &[u8], at: usize, depth: usize) -> Option<usize> {
 
 /// Skips an opening bracket, items that are separated by commas, and the bracket `close`.
 #[inline]
-pub(super) fn skip_list(
+pub(crate) fn skip_list(
     bytes: &[u8],
     at: usize,
     close: u8,

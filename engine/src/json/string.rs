@@ -12,7 +12,14 @@ pub(crate) fn unquoted<'a>(string: &'a str, buffer: &'a mut String) -> &'a str {
         return content;
     }
     buffer.clear();
-    buffer.extend(characters(string));
+    let mut rest = content;
+    while let Some(at) = next_special(rest.as_bytes(), 0) {
+        let Some((character, after)) = first_character(&rest[at..]) else { break };
+        buffer.push_str(&rest[..at]);
+        buffer.push(character);
+        rest = after;
+    }
+    buffer.push_str(rest);
     buffer
 }
 
@@ -23,26 +30,31 @@ fn content(string: &str) -> &str {
 /// Iterates over the characters of a valid JSON string. An unpaired surrogate is a question mark,
 /// as in Java.
 pub(super) fn characters(string: &str) -> impl Iterator<Item = char> {
-    let mut rest = content(string).chars();
+    let mut rest = content(string);
     std::iter::from_fn(move || {
-        let first = rest.next()?;
-        if first != '\\' {
-            return Some(first);
-        }
-        Some(match rest.next()? {
+        let (character, after) = first_character(rest)?;
+        rest = after;
+        Some(character)
+    })
+}
+
+/// Decodes the character or the escape that begins a text. Also returns the text after it.
+#[inline]
+fn first_character(text: &str) -> Option<(char, &str)> {
+    let mut rest = text.chars();
+    let character = match rest.next()? {
+        '\\' => match rest.next()? {
             'b' => '\u{8}',
             'f' => '\u{c}',
             'n' => '\n',
             'r' => '\r',
             't' => '\t',
-            'u' => {
-                let (character, after) = unicode_escape(rest.as_str())?;
-                rest = after.chars();
-                character
-            }
+            'u' => return unicode_escape(rest.as_str()),
             other => other,
-        })
-    })
+        },
+        other => other,
+    };
+    Some((character, rest.as_str()))
 }
 
 /// Decodes what follows `\u`. Returns the character and the text after it.

@@ -1,5 +1,7 @@
 //! Replaces parts of JSON objects before they are decoded.
 
+use std::borrow::Cow;
+
 use arrow::datatypes::{DataType, Field, Fields};
 
 use crate::json::scan::{Kind, elements, members, validated};
@@ -66,6 +68,24 @@ pub(super) fn valid_object(text: &str) -> Option<&str> {
     validated(text).filter(|value| Kind::of(value) == Kind::Object)
 }
 
+/// Overwrites the tokens that Arrow accepts although JSON does not: control characters in strings,
+/// and numbers such as `007`. Every value keeps its position.
+pub(super) fn with_strict_tokens(text: &str) -> String {
+    let (mut is_in_string, mut is_escaped, mut is_in_number) = (false, false, false);
+    let strict = |character: char| {
+        if is_in_string {
+            is_in_string = is_escaped || character != '"';
+            is_escaped = !is_escaped && character == '\\';
+            return if character < ' ' { '\x7f' } else { character };
+        }
+        is_in_string = character == '"';
+        is_in_number = matches!(character, '-' | '0'..='9')
+            || (is_in_number && matches!(character, '+' | '.' | 'e' | 'E'));
+        if is_in_number { '1' } else { character }
+    };
+    text.chars().map(strict).collect()
+}
+
 /// Calls `visit` with the column, the type and the text of each declared value that has no parts.
 /// An invalid object has no values.
 pub(super) fn each_value(
@@ -74,9 +94,13 @@ pub(super) fn each_value(
     mut visit: impl FnMut(&Field, &DataType, &str),
 ) {
     let mut buffer = String::new();
-    for (key, value) in valid_object(text).into_iter().flat_map(members) {
+    let valid = valid_object(text);
+    let strict = if valid.is_some() { Cow::from(text) } else { with_strict_tokens(text).into() };
+    for (key, value) in valid.or_else(|| valid_object(&strict)).into_iter().flat_map(members) {
         if let Some((_, column)) = columns.find(unquoted(key, &mut buffer)) {
-            let mut visit = |data_type: &DataType, value: &str| visit(column, data_type, value);
+            let mut visit = |data_type: &DataType, value: &str| {
+                visit(column, data_type, &text[range_in(&strict, value)])
+            };
             descend(value, column.data_type(), &mut buffer, &mut visit);
         }
     }

@@ -2,16 +2,18 @@
 
 mod edit;
 mod epoch;
-mod flat;
 mod irregular;
 mod message;
 mod missing;
 mod nested_text;
 mod null_fields;
+mod one_pass;
 pub(crate) mod options;
 pub(crate) mod reader;
 mod reason;
+mod records;
 pub(crate) mod rows;
+mod surrogates;
 mod text_first;
 pub(crate) mod values;
 pub(crate) mod writer;

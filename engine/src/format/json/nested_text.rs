@@ -2,28 +2,38 @@
 //!
 //! Arrow rejects such a value, so it is turned into a JSON string first.
 
+use std::borrow::Cow;
+
 use arrow::datatypes::{DataType, Fields};
 
+use super::edit::with_strict_tokens;
 use crate::json::scan::{Kind, elements, members, validated};
 use crate::json::string::{quote, unquoted};
 use crate::json::write::range_in;
 
 /// Quotes the objects and arrays that are the values of string fields, at any depth. Invalid rows
-/// are unchanged. Returns `None` if there is nothing to quote.
+/// and values are unchanged. Returns `None` if there is nothing to quote.
 pub(super) fn quote_nested(rows: &[&[u8]], fields: &Fields) -> Option<Vec<Vec<u8>>> {
     let row_type = DataType::Struct(fields.clone());
-    let (mut values, mut string, mut has_changed) = (Vec::new(), String::new(), false);
+    let (mut string, mut has_changed) = (String::new(), false);
     let mut quoted = Vec::with_capacity(rows.len());
     for row in rows {
         let text = std::str::from_utf8(row).unwrap_or_default();
-        if let Some(row) = validated(text) {
+        let valid = validated(text);
+        let strict =
+            if valid.is_some() { Cow::from(text) } else { with_strict_tokens(text).into() };
+        let mut values = Vec::new();
+        if let Some(row) = valid.or_else(|| validated(&strict)) {
             find_nested(row, &row_type, &mut string, &mut values);
         }
         let (mut out, mut copied) = (Vec::with_capacity(row.len() + row.len() / 4), 0);
-        for value in values.drain(..) {
-            let range = range_in(text, value);
+        for value in values {
+            let range = range_in(&strict, value);
+            if valid.is_none() && validated(&text[range.clone()]).is_none() {
+                continue;
+            }
             string.clear();
-            quote(value, &mut string);
+            quote(&text[range.clone()], &mut string);
             out.extend_from_slice(&row[copied..range.start]);
             out.extend_from_slice(string.as_bytes());
             (copied, has_changed) = (range.end, true);

@@ -2,10 +2,12 @@
 
 use arrow::array::BinaryArray;
 use arrow::datatypes::SchemaRef;
+use bytes::Bytes;
 
 use super::irregular::framer::{Framer, Start};
 use super::irregular::{FileRows, JsonFile, lines_before_error};
 use super::options::JsonLayout;
+use super::records::Records;
 use super::rows::{DecodedObjects, JsonRows};
 use crate::Result;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
@@ -33,9 +35,7 @@ pub(crate) struct JsonDecoder {
     file: Option<FileRows>,
     documents: Option<Documents>,
     keeps_bytes: bool,
-    records: Vec<u8>,
-    /// Where each complete record ends, and the line on which it begins.
-    ends: Vec<(usize, u64)>,
+    records: Records,
     line: u64,
     /// Whether the current record exceeds the limit, so that the rest of it is dropped.
     is_oversized: bool,
@@ -60,8 +60,7 @@ impl JsonDecoder {
             file: None,
             documents: None,
             keeps_bytes: false,
-            records: Vec::new(),
-            ends: Vec::new(),
+            records: Records::default(),
             line,
             is_oversized: false,
             dropped: Vec::new(),
@@ -82,7 +81,8 @@ impl JsonDecoder {
             Documents { framer, starts: Vec::new(), is_last }
         });
         let plain = Self::new(schema, line);
-        let rows = plain.rows.with_nulled_misfits(rules.nulls_misfits);
+        let rows =
+            plain.rows.with_nulled_misfits(rules.nulls_misfits).with_inferred(rules.is_inferred);
         Self {
             rows: rows.with_required(file.required()).with_epoch_unit(file.epoch_unit),
             file: Some(FileRows::new(file, schema.fields(), rules)),
@@ -91,47 +91,32 @@ impl JsonDecoder {
         }
     }
 
-    /// Returns the size of the complete records, which is where the current one begins.
-    fn complete_bytes(&self) -> usize {
-        self.ends.last().map_or(0, |(end, _)| *end)
-    }
-
     /// Appends to the current record, unless that exceeds the limit.
     fn extend_record(&mut self, text: &[u8]) {
-        let begin = self.complete_bytes();
         let added = text.strip_suffix(b"\n").unwrap_or(text).len();
-        self.is_oversized |= self.records.len() - begin + added > JSON_LINE_BYTES_MAX;
+        self.is_oversized |= self.records.current().len() + added > JSON_LINE_BYTES_MAX;
         if self.is_oversized {
-            self.records.truncate(begin);
-            return;
+            self.records.drop_current();
+        } else {
+            self.records.extend_current(text);
         }
-        if self.records.len() - begin > JSON_LINE_BYTES_MAX / 8 {
-            // Doubling the buffer would take twice the limit, and copy it several times.
-            self.records.reserve_exact(begin + JSON_LINE_BYTES_MAX + 1 - self.records.len());
-        }
-        self.records.extend_from_slice(text);
     }
 
-    /// Ends the current record, which began on `line`. A blank line is not a row.
+    /// Ends the current record, which began on `line`.
     fn end_record(&mut self, line: u64) {
         self.dropped.extend(self.oversized().map(|it| Malformed { line, ..it }));
         self.is_oversized = false;
-        let begin = self.complete_bytes();
-        if self.records[begin..].iter().all(u8::is_ascii_whitespace) {
-            self.records.truncate(begin);
-        } else {
-            self.ends.push((self.records.len(), line));
-        }
+        self.records.end_current(line);
     }
 
     fn end_document(&mut self, start: Start) {
         // Arrow takes a number at the end of its input to be cut off.
-        if self.records[self.complete_bytes()..].last().is_some_and(u8::is_ascii_digit) {
+        if self.records.current().last().is_some_and(u8::is_ascii_digit) {
             self.extend_record(b"\n");
         }
         self.end_record(start.line);
         if let Some(documents) = &mut self.documents {
-            documents.starts.resize(self.ends.len(), start);
+            documents.starts.resize(self.records.lines().len(), start);
         }
     }
 
@@ -192,6 +177,18 @@ impl RowDecoder for JsonDecoder {
         at
     }
 
+    fn push_shared(&mut self, input: &Bytes) -> usize {
+        if self.documents.is_some() || input.len() > JSON_LINE_BYTES_MAX || self.is_full() {
+            return self.push(input);
+        }
+        let mut at = if self.is_inside_record() { self.push_record(input) } else { 0 };
+        if !self.is_full() {
+            let rows = TARGET_BATCH_ROWS - self.dropped.len();
+            at += self.records.share_lines(&input.slice(at..), &mut self.line, rows);
+        }
+        at + self.push(&input[at..])
+    }
+
     fn keep_bytes(&mut self) {
         self.keeps_bytes = true;
     }
@@ -209,12 +206,12 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn is_full(&self) -> bool {
-        self.ends.len() + self.dropped.len() >= TARGET_BATCH_ROWS
-            || self.complete_bytes() >= TARGET_BATCH_BYTES
+        self.records.lines().len() + self.dropped.len() >= TARGET_BATCH_ROWS
+            || self.records.complete_bytes() >= TARGET_BATCH_BYTES
     }
 
     fn is_inside_record(&self) -> bool {
-        self.is_oversized || self.records.len() > self.complete_bytes()
+        self.is_oversized || !self.records.current().is_empty()
     }
 
     fn oversized(&self) -> Option<Malformed> {
@@ -236,17 +233,15 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.records.capacity() + self.ends.capacity() * size_of::<(usize, u64)>()
+        self.records.memory_bytes()
     }
 
     fn take(&mut self) -> Result<Decoded> {
-        let mut begin = 0;
-        let line =
-            |(end, _): &(usize, u64)| &self.records[std::mem::replace(&mut begin, *end)..*end];
-        let objects: Vec<_> = self.ends.iter().map(line).collect();
-        let lines: Vec<_> = self.ends.iter().map(|(_, line)| *line).collect();
+        let (objects, lines) = (self.records.objects(), self.records.lines().to_vec());
         let DecodedObjects { rows, mut malformed, nulled } = match &mut self.file {
-            Some(file) => file.decode(&self.rows, &objects, &lines)?,
+            Some(file) => {
+                file.decode(&self.rows, &objects, self.records.texts().as_deref(), &lines)?
+            }
             None => self.rows.decode(&objects)?,
         };
         for (index, reason) in &mut malformed {
@@ -263,7 +258,6 @@ impl RowDecoder for JsonDecoder {
         malformed.append(&mut self.dropped);
         malformed.sort_by_key(|malformed| malformed.line);
         self.records.clear();
-        self.ends.clear();
         if let Some(documents) = &mut self.documents {
             documents.starts.clear();
         }
@@ -282,7 +276,7 @@ mod tests {
 
     fn decode(content: &str, columns: &str) -> (Vec<String>, Vec<String>) {
         let mut all = Vec::new();
-        for block in [1, 3, 1000] {
+        for block in [1, 3, 20, 1000] {
             all.push(decode_all(JsonDecoder::new(&schema(columns), 1), content.as_bytes(), block));
         }
         assert!(all.iter().all(|found| *found == all[0]), "{all:?}");

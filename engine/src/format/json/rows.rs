@@ -11,12 +11,13 @@ use arrow::json::reader::Decoder;
 
 use super::edit::Edited;
 use super::epoch::{EpochUnit, converted};
-use super::flat::{self, KeyUse};
 use super::missing::missing_field;
 use super::nested_text::quote_nested;
 use super::null_fields::with_nulls;
+use super::one_pass::{self, Seen};
 use super::options::{check_columns, epoch_unit, fails_on_missing_field, refuse_file_options};
 use super::reason::reason;
+use super::surrogates::with_even_planes_unescaped;
 use super::text_first::{decoded_field, parse_numbers};
 use crate::batch::map_entries::{has_maps, last_entries};
 use crate::format::limits::{ExceededLimit, is_nested_too_deeply};
@@ -45,6 +46,8 @@ pub(crate) struct JsonRows {
     required: Option<Fields>,
     /// The unit of numbers in date and time columns, unless it is the unit of their type.
     epoch_unit: Option<EpochUnit>,
+    /// Whether the fast path looks for objects that deviate from a sample.
+    is_inferred: bool,
 }
 
 /// The rows of some objects.
@@ -93,6 +96,7 @@ impl JsonRows {
             has_loose_booleans,
             required: None,
             epoch_unit: None,
+            is_inferred: false,
         }
     }
 
@@ -111,24 +115,43 @@ impl JsonRows {
         Self { epoch_unit, ..self }
     }
 
+    /// Sets whether the columns were inferred from a sample.
+    pub(super) fn with_inferred(self, is_inferred: bool) -> Self {
+        Self { is_inferred, ..self }
+    }
+
     pub(super) fn nulls_misfits(&self) -> bool {
         self.nulls_misfits
     }
 
-    /// Returns the rows of objects, unless one is malformed. The fast path also
-    /// returns how each column occurred.
+    /// Returns the rows of objects, unless one is malformed. The fast path also returns what it
+    /// has seen. `texts` are the same objects, unless one is not UTF-8.
     pub(super) fn decode_valid(
         &self,
         objects: &[&[u8]],
-    ) -> Option<(RecordBatch, Option<Vec<KeyUse>>)> {
+        texts: Option<&[&str]>,
+    ) -> Option<(RecordBatch, Option<Seen>)> {
         if self.required.is_some() && objects.iter().any(|it| self.missing_field(it).is_some()) {
             return None;
         }
-        if let Some((rows, keys)) = flat::decode(&self.schema, objects) {
-            return Some((self.output_of(&rows).ok()?, Some(keys)));
-        }
-        let rows = self.in_stored_units(objects, |objects| self.decode_all(objects));
-        Some((self.output_of(&rows.ok()?).ok()?, None))
+        let with_arrow = |objects: &[&[u8]]| self.decode_all(objects).ok();
+        let (rows, seen) = match texts.and_then(|texts| self.in_one_pass(texts)) {
+            Some((_, seen)) if seen.has_numeric_times && self.epoch_unit.is_some() => {
+                let rows = self.in_stored_units(objects, |objects| {
+                    let decoded = as_texts(objects).and_then(|texts| self.in_one_pass(&texts));
+                    decoded.map(|(rows, _)| rows).or_else(|| with_arrow(objects))
+                });
+                (rows?, Some(seen))
+            }
+            Some((rows, seen)) => (rows, Some(seen)),
+            None => (self.in_stored_units(objects, with_arrow)?, None),
+        };
+        Some((self.output_of(&rows).ok()?, seen))
+    }
+
+    fn in_one_pass(&self, texts: &[&str]) -> Option<(RecordBatch, Seen)> {
+        let (rows, seen) = one_pass::decode(&self.schema, texts, self.is_inferred)?;
+        Some((self.with_last_entries(rows).ok()?, seen))
     }
 
     /// Calls `decode` with objects whose dates and times count the units of their types.
@@ -139,7 +162,7 @@ impl JsonRows {
 
     /// Decodes objects. A malformed one does not affect the others.
     pub(crate) fn decode(&self, objects: &[&[u8]]) -> Result<DecodedObjects> {
-        if let Some((rows, _)) = self.decode_valid(objects) {
+        if let Some((rows, _)) = self.decode_valid(objects, as_texts(objects).as_deref()) {
             return Ok(DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() });
         }
         let decoded = self.in_stored_units(objects, |objects| self.sort_out(objects));
@@ -160,7 +183,7 @@ impl JsonRows {
     }
 
     /// Decodes objects, and fails if one is malformed.
-    fn decode_all(&self, objects: &[&[u8]]) -> Result<RecordBatch, ArrowError> {
+    pub(super) fn decode_all(&self, objects: &[&[u8]]) -> Result<RecordBatch, ArrowError> {
         self.decode_with_arrow(objects).or_else(|error| {
             let quoted = quote_nested(objects, self.decoded.fields()).ok_or(error)?;
             self.decode_with_arrow(&quoted)
@@ -243,6 +266,10 @@ impl JsonRows {
     }
 }
 
+fn as_texts<'a>(objects: &[&'a [u8]]) -> Option<Vec<&'a str>> {
+    objects.iter().map(|object| std::str::from_utf8(object).ok()).collect()
+}
+
 /// Feeds objects to Arrow's decoder, and returns whether input is left over. They are fed one by
 /// one, so that no value can span two of them and evade the nesting limit.
 fn tokenize(decoder: &mut Decoder, objects: &[impl AsRef<[u8]>]) -> Result<bool, ArrowError> {
@@ -253,45 +280,11 @@ fn tokenize(decoder: &mut Decoder, objects: &[impl AsRef<[u8]>]) -> Result<bool,
         if is_nested_too_deeply(object) {
             return Err(ArrowError::JsonError(ExceededLimit::JsonDepth.to_string()));
         }
-        let taken = decoder.decode(object)?;
+        let object = with_even_planes_unescaped(object);
+        let taken = decoder.decode(&object)?;
         if taken < object.len() {
             return Ok(count + 1 < objects.len() || !object[taken..].trim_ascii().is_empty());
         }
     }
     Ok(false)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_read_in_one_pass_is_what_arrow_reads() {
-        let values = r#"1|-0|007|1.|-.5|1e3|1.005|-|1e999|99999999999999999999|true|null|nul|""|"7"|" é"|"a\"b"|"\x"|"\ud800"|"1969-12-31 23:59:59.9999"|"2001-02-03T04:05:06+01:00"|" 2001-02-03"|[]|[1,{"a":"}"}]|[1,]|{"a"}"#;
-        let lines = [
-            "{\"a\":$}",
-            " { \"x\" : $ , \"a\" : null }\r\n",
-            "{\"a\":1,\"a\":$}",
-            "{\"a\":$",
-            "{\"a\":$}{}",
-            "$",
-        ];
-        let mut read = 0;
-        for kind in ["int", "float", "text", "bool", "ts", "dec"] {
-            let schema = crate::operator::testing::schema(&format!("a:{kind}"));
-            for line in
-                values.split('|').flat_map(|value| lines.map(|line| line.replace('$', value)))
-            {
-                if let Some((rows, _)) = flat::decode(&schema, &[line.as_bytes()]) {
-                    assert_eq!(
-                        Some(rows),
-                        JsonRows::new(&schema).decode_all(&[line.as_bytes()]).ok(),
-                        "{kind} {line}"
-                    );
-                    read += 1;
-                }
-            }
-        }
-        assert!(read > 150, "{read}");
-    }
 }

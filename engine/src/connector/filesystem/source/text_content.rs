@@ -12,8 +12,6 @@ use crate::Result;
 /// The buffered blocks of a text file, and the source of the remaining ones.
 pub(crate) struct TextContent {
     blocks: VecDeque<Bytes>,
-    /// The number of bytes consumed from the first block.
-    taken: usize,
     rest: Option<Box<TextBlocks>>,
     /// The offset of the next byte in the content.
     byte: u64,
@@ -31,7 +29,7 @@ impl TextContent {
         byte: u64,
         lines: u64,
     ) -> Self {
-        Self { blocks, taken: 0, rest, byte, lines, dropped_rows: 0 }
+        Self { blocks, rest, byte, lines, dropped_rows: 0 }
     }
 
     /// Returns the offset of the next byte.
@@ -55,17 +53,17 @@ impl TextContent {
     }
 
     /// Returns the next bytes without consuming them, or `None` at the end. Cancel safe.
-    pub(crate) async fn peek(&mut self) -> Result<Option<&[u8]>> {
+    pub(crate) async fn peek(&mut self) -> Result<Option<&Bytes>> {
         if self.blocks.is_empty()
             && let Some(rest) = &mut self.rest
         {
             self.blocks.extend(rest.next().await?);
         }
-        Ok(self.blocks.front().map(|block| &block[self.taken..]))
+        Ok(self.blocks.front())
     }
 
     /// Like [`peek`](Self::peek), but returns `None` instead of waiting.
-    pub(crate) fn peek_at_once(&mut self) -> Option<Result<Option<&[u8]>>> {
+    pub(crate) fn peek_at_once(&mut self) -> Option<Result<Option<&Bytes>>> {
         self.peek().now_or_never()
     }
 
@@ -77,19 +75,17 @@ impl TextContent {
     /// Consumes bytes that [`peek`](Self::peek) has returned.
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.byte += bytes as u64;
-        self.taken += bytes;
-        if self.blocks.front().is_some_and(|block| block.len() == self.taken) {
-            self.blocks.pop_front();
-            self.taken = 0;
+        if let Some(block) = self.blocks.front_mut() {
+            block.advance(bytes);
         }
+        self.blocks.pop_front_if(|block| block.is_empty());
     }
 
     /// Consumes the next block. Cancel safe.
     pub(crate) async fn block(&mut self) -> Result<Option<Bytes>> {
-        let Some(bytes) = self.peek().await?.map(<[u8]>::len) else { return Ok(None) };
-        let block = self.blocks.front().map(|block| block.slice(self.taken..));
-        self.advance(bytes);
-        Ok(block)
+        let Some(block) = self.peek().await?.cloned() else { return Ok(None) };
+        self.advance(block.len());
+        Ok(Some(block))
     }
 
     /// Takes the remaining content and prepends `blocks`, which start at offset `byte` after
@@ -100,9 +96,6 @@ impl TextContent {
         byte: u64,
         lines: u64,
     ) -> Self {
-        if let Some(first) = self.blocks.front_mut() {
-            first.advance(std::mem::take(&mut self.taken));
-        }
         blocks.append(&mut self.blocks);
         Self::new(blocks, self.rest.take(), byte, lines)
     }

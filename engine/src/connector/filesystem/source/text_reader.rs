@@ -418,7 +418,7 @@ impl TextRows {
                 self.ended = true;
                 break;
             };
-            let taken = self.decoder.push(block);
+            let taken = self.decoder.push_shared(block);
             self.content.advance(taken);
             file.check_unfinished(self.decoder.oversized())?;
         }

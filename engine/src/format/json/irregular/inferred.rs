@@ -79,10 +79,11 @@ impl InferredColumns {
         Self(Shape::Row(columns))
     }
 
-    pub(super) fn compare(&self, objects: &[&[u8]]) -> Deviations {
+    /// Compares the objects that have the indexes `suspects`, or else all.
+    pub(super) fn compare(&self, objects: &[&[u8]], suspects: Option<&[usize]>) -> Deviations {
         let (mut found, mut buffer) = (Deviations::default(), String::new());
-        for (object, text) in objects.iter().enumerate() {
-            let Ok(text) = std::str::from_utf8(text) else { continue };
+        for object in suspects.map_or_else(|| (0..objects.len()).collect(), <[usize]>::to_vec) {
+            let Ok(text) = std::str::from_utf8(objects[object]) else { continue };
             Scanner { text, at: 0, object, found: &mut found, buffer: &mut buffer }
                 .value(&self.0, "");
         }

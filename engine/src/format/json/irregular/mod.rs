@@ -23,7 +23,7 @@ use self::not_finite::quote_not_finite;
 use self::remarks::{Observed, Remarks, implausible_number};
 use super::edit::{Edited, each_value};
 use super::epoch::EpochUnit;
-use super::flat::KeyUse;
+use super::one_pass::Seen;
 use super::rows::{DecodedObjects, JsonRows};
 use crate::Result;
 use crate::format::ValueRules;
@@ -100,26 +100,27 @@ impl FileRows {
         std::mem::take(&mut self.remarks.notes)
     }
 
-    /// Decodes objects that begin on `lines`.
+    /// Decodes objects that begin on `lines`. `texts` are the same, unless one is not UTF-8.
     pub(super) fn decode(
         &mut self,
         decoder: &JsonRows,
         objects: &[&[u8]],
+        texts: Option<&[&str]>,
         lines: &[u64],
     ) -> Result<DecodedObjects> {
         let name = self.name.clone();
         let place = |object: usize| format!("{name}:{}", lines[object]);
-        if let Some((rows, keys)) = decoder.decode_valid(objects)
-            && !self.has_other_case(&rows, keys.as_deref(), objects)
-            && !self.deviations(objects, &place).has_misfits()
+        if let Some((rows, seen)) = decoder.decode_valid(objects, texts)
+            && !self.has_other_case(&rows, seen.as_ref(), objects)
+            && !self.deviations(objects, seen.as_ref(), &place).has_misfits()
         {
-            let keys = keys.as_deref();
-            self.remarks.observe(Observed { objects, rows: &rows, keys, place: &place });
+            let seen = seen.as_ref();
+            self.remarks.observe(Observed { objects, rows: &rows, seen, place: &place });
             return Ok(DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() });
         }
         let (edited, findings) = self.repaired(objects);
         let objects = edited.as_ref().map_or_else(|| objects.to_vec(), Edited::objects);
-        let deviations = self.deviations(&objects, &place);
+        let deviations = self.deviations(&objects, None, &place);
         let invalidated = deviations.has_misfits().then(|| deviations.invalidate(&objects));
         let mut objects = invalidated.as_ref().map_or(objects, Edited::objects);
         self.note_spellings(&findings, decoder.nulls_misfits(), &place);
@@ -146,13 +147,20 @@ impl FileRows {
             }
         }
         let rows = &decoded.rows;
-        self.remarks.observe(Observed { objects: &objects, rows, keys: None, place: &place });
+        self.remarks.observe(Observed { objects: &objects, rows, seen: None, place: &place });
         Ok(decoded)
     }
 
     /// Compares objects with the columns if they were inferred, and warns of an unknown key.
-    fn deviations(&mut self, objects: &[&[u8]], place: &dyn Fn(usize) -> String) -> Deviations {
-        let found = self.inferred.as_ref().map(|it| it.compare(objects)).unwrap_or_default();
+    fn deviations(
+        &mut self,
+        objects: &[&[u8]],
+        seen: Option<&Seen>,
+        place: &dyn Fn(usize) -> String,
+    ) -> Deviations {
+        let suspects = seen.map(|seen| seen.suspects.as_slice());
+        let found =
+            self.inferred.as_ref().map(|it| it.compare(objects, suspects)).unwrap_or_default();
         if let Some((object, key)) = &found.unknown_key {
             self.remarks.notes.add_unsampled(&place(*object), key);
         }
@@ -160,16 +168,10 @@ impl FileRows {
     }
 
     /// Returns whether a key in another letter case would fill a NULL in `rows`.
-    fn has_other_case(
-        &self,
-        rows: &RecordBatch,
-        keys: Option<&[KeyUse]>,
-        objects: &[&[u8]],
-    ) -> bool {
+    fn has_other_case(&self, rows: &RecordBatch, seen: Option<&Seen>, objects: &[&[u8]]) -> bool {
         let Some(respeller) = &self.respeller else { return false };
-        let is_possible = match keys {
-            Some(keys) => (keys.iter().zip(rows.columns()))
-                .any(|(key, column)| key.has_other_case && column.null_count() > 0),
+        let is_possible = match seen {
+            Some(seen) => seen.keys.iter().any(|key| key.has_other_case),
             None => may_have_other_case(rows, objects),
         };
         // The search ends at the first such key, so it is long only if it saves decoding again.

@@ -7,7 +7,7 @@ use memchr::memmem::Finder;
 use super::keys::is_plain;
 use crate::format::json::edit::{each_value, valid_object};
 use crate::format::json::epoch::{EpochUnit, complaint, has_implausible_time};
-use crate::format::json::flat::KeyUse;
+use crate::format::json::one_pass::Seen;
 use crate::format::limits::shortened;
 use crate::format::notes::{InputNotes, Note};
 use crate::json::scan::members;
@@ -21,8 +21,8 @@ const LISTED_KEYS: usize = 20;
 pub(super) struct Observed<'a> {
     pub(super) objects: &'a [&'a [u8]],
     pub(super) rows: &'a RecordBatch,
-    /// How each column occurred, if the fast path has decoded the objects.
-    pub(super) keys: Option<&'a [KeyUse]>,
+    /// What the fast path has seen, if it has decoded the objects.
+    pub(super) seen: Option<&'a Seen>,
     /// Returns the file and line of an object.
     pub(super) place: &'a dyn Fn(usize) -> String,
 }
@@ -56,18 +56,17 @@ impl Remarks {
             return;
         }
         self.note_absent_columns(batch);
-        // The fast path reads no number as a time.
-        if batch.keys.is_none() {
+        if batch.seen.is_none_or(|seen| seen.has_numeric_times) {
             self.note_implausible_numbers(batch);
         }
     }
 
-    fn note_absent_columns(&mut self, Observed { objects, rows, keys, place }: Observed<'_>) {
+    fn note_absent_columns(&mut self, Observed { objects, rows, seen, place }: Observed<'_>) {
         let is_first_batch = std::mem::take(&mut self.is_first_batch);
         self.unseen.retain(|at| {
             let name = rows.schema_ref().field(*at).name();
             let occurs = rows.column(*at).null_count() < rows.num_rows()
-                || keys.map_or_else(|| has_key(objects, name), |keys| keys[*at].is_exact);
+                || seen.map_or_else(|| has_key(objects, name), |it| it.keys[*at].is_exact);
             let topic = || format!("absence of {name}");
             if occurs {
                 self.notes.add(topic(), Note::Settled);
