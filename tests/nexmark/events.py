@@ -1,5 +1,9 @@
-"""The input files, which are written when an engine first needs them."""
+"""The input files, which are written when an engine first needs them.
 
+They are synced at once, so that the kernel does not write them during a timed run.
+"""
+
+import os
 import tempfile
 from dataclasses import dataclass
 from functools import cached_property
@@ -36,6 +40,7 @@ class Events:
     def rows(self) -> Path:
         """A directory for each type of event, in the binary format that Flink reads."""
         write_row_files(self.parquet, self.directory / "rows")
+        os.sync()
         return self.directory / "rows"
 
     @cached_property
@@ -61,4 +66,5 @@ class Events:
         sink = example("write_parquet").replace("'parquet'", options)
         script = generator(self.count) + sink.replace("${OUTPUT}", str(path))
         self.writer.but(checkpoint_interval="0").time(Query.parse("write", script))
+        os.sync()
         return path

@@ -3,6 +3,7 @@
 import os
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import uuid
@@ -57,7 +58,8 @@ def maven_jars(name: str, *arguments: str) -> Path:
         with tempfile.TemporaryDirectory(dir=CACHE) as download:
             output = Path(download, "jars")
             command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={output}"]
-            subprocess.run(command, cwd=download, check=True)
+            # Maven prints escape codes, which would end up in the tables of a benchmark.
+            subprocess.run(command, cwd=download, check=True, stdout=sys.stderr)
             output.rename(jars)
     return jars
 

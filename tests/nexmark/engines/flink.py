@@ -20,6 +20,7 @@ from ..row_files import EVENT_TYPES
 JAVA = ROOT / "tests" / "nexmark" / "java"
 INITIAL_HEAP_MIB = 4096
 
+# Splitting DISTINCT aggregates is left off: at this parallelism it slows down q15 and q16.
 SETTINGS = [
     f"parallelism.default={PARALLELISM}",
     "pipeline.object-reuse=true",

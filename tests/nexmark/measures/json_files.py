@@ -1,5 +1,6 @@
 """The speed of decoding JSON files."""
 
+import os
 from collections.abc import Iterator
 from functools import partial
 
@@ -40,6 +41,7 @@ def lines(rainstorm: Rainstorm) -> Iterator[Figure]:
     with options.new_directory() as directory:
         path = directory / "clicks.json"
         duckdb.execute(GENERATE.format(rows=rows, path=path))
+        os.sync()
         columns = ", ".join(f"{name} {type_name}" for name, type_name in READ_FIELDS.items())
         definitions = f"""CREATE TABLE clicks ({columns})
             WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'json');
