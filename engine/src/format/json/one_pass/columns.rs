@@ -34,7 +34,8 @@ pub(super) enum Values<'a> {
     Doubles(Vec<f64>),
     Booleans(Vec<bool>),
     Timestamps(Vec<i64>, Box<TimestampParser>),
-    /// The index of each row's string among those that were found.
+    /// The index of each row's string among those that were found. That of a NULL is out of range,
+    /// which gives it an empty view: the size of a batch counts the views of NULLs too.
     Strings(Vec<u32>, Box<StringViewBuilder>),
     /// Numbers and strings that are parsed like CSV fields at the end.
     Deferred(Vec<&'a str>),
@@ -137,7 +138,7 @@ impl<'a> Columns<'a> {
             Values::Integers(values) | Values::Timestamps(values, _) => values.resize(rows, 0),
             Values::Doubles(values) => values.resize(rows, 0.0),
             Values::Booleans(values) => values.resize(rows, false),
-            Values::Strings(indexes, _) => indexes.resize(rows, 0),
+            Values::Strings(indexes, _) => indexes.resize(rows, u32::MAX),
             Values::Deferred(texts) => texts.resize(rows, ""),
             Values::List(items) | Values::Map(items) => items.lengths.resize(rows, 0),
             Values::Struct(fields) => fields.clone().for_each(|field| self.grow(field, rows)),

@@ -255,6 +255,13 @@ fn nested_columns_take_the_fast_path() {
 }
 
 #[test]
+fn nulls_refer_to_no_string() {
+    let lines = [&format!(r#"{{"s":"{LONG_KEY}"}}"#), "{}", r#"{"s":null}"#];
+    let (rows, _) = decoded(&schema("s STRING"), &lines).unwrap();
+    assert_eq!(rows.column(0).as_string_view().total_buffer_bytes_used(), LONG_KEY.len());
+}
+
+#[test]
 fn long_lists_of_rows_take_the_fast_path() {
     let list = DataType::new_list(row_of(vec![DataType::Int64, DataType::Utf8View]), true);
     let element = |number| format!(r#"{{"a":{number},"é":"{number}"}},{{}},null"#);
