@@ -1,7 +1,9 @@
 //! Reading Apache Parquet, with projection and predicate pushdown.
 
 pub(super) mod columns;
+mod direct;
 pub(super) mod fetch;
 pub(crate) mod predicate;
 mod pruning;
 pub(crate) mod reader;
+mod scan;

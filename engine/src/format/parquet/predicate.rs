@@ -69,10 +69,19 @@ impl RecordingFilter {
 
     /// Evaluates the predicate on the next rows of the file.
     pub(crate) fn choose(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
-        let chosen = self.predicate.evaluate(rows)?;
-        let mut queue = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.push_back(chosen.values().clone());
+        let chosen = self.evaluate(rows)?;
+        self.record([chosen.values().clone()]);
         Ok(chosen)
+    }
+
+    /// Evaluates the predicate without recording the results, which have no NULLs.
+    pub(crate) fn evaluate(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
+        self.predicate.evaluate(rows)
+    }
+
+    /// Records the results for the next rows of the file.
+    pub(crate) fn record(&self, results: impl IntoIterator<Item = BooleanBuffer>) {
+        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).extend(results);
     }
 
     /// Removes the rows that do not match.

@@ -7,13 +7,8 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use futures::StreamExt;
-use futures::stream::BoxStream;
 use object_store::{ObjectMeta, ObjectStore};
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{
-    ArrowPredicateFn, ArrowReaderMetadata, ArrowReaderOptions, RowFilter, RowSelection,
-};
-use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
 
@@ -23,7 +18,8 @@ use super::columns::{
 use super::fetch::ParquetBytes;
 use super::predicate::{Predicate, RecordingFilter, RowCursor};
 use super::pruning::candidates;
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use super::scan::{Rows, Scan, rows_by_group, within};
+use crate::batch::TARGET_BATCH_ROWS;
 use crate::error::PARQUET_STORE;
 use crate::format::notes::InputNotes;
 use crate::wording::tidy;
@@ -32,9 +28,6 @@ use crate::{Error, Result};
 /// An upper estimate of a column's decoded data at any time, from typical page and dictionary
 /// sizes.
 const DECODED_BYTES: i64 = 2 << 20;
-
-/// The cache size for predicate columns that are also projected, to avoid decoding them twice.
-const CHOSEN_BYTES: usize = 16 << 20;
 
 /// Row groups with fewer rows are read together.
 const PIECE_ROWS_MIN: u64 = 8 * TARGET_BATCH_ROWS as u64;
@@ -66,8 +59,6 @@ pub(crate) struct ParquetRows {
     /// The warnings about the file, until they are taken.
     notes: InputNotes,
 }
-
-type Rows = BoxStream<'static, ParquetResult<RecordBatch>>;
 
 impl ParquetFile {
     /// Opens a file to read the columns of `schema`, from the rows that match `predicate`. `name`
@@ -150,9 +141,9 @@ impl ParquetFile {
             return;
         }
         let metadata = self.metadata.metadata();
-        let (groups, _) = groups_of(metadata, &within(&self.candidates, rows));
+        let groups = rows_by_group(metadata, &within(&self.candidates, rows));
         let leaves = self.all_leaves();
-        let request = |group| {
+        let request = |(group, _)| {
             let columns =
                 leaves.iter().map(|leaf| metadata.row_group(group).column(*leaf).byte_range());
             columns.map(|(start, length)| start..start + length).collect()
@@ -238,23 +229,9 @@ impl ParquetFile {
         let (metadata, descriptor) = (self.metadata.metadata(), self.metadata.parquet_schema());
         let schema = as_read(self.metadata.schema(), descriptor, unit);
         let options = ArrowReaderOptions::new().with_schema(schema);
-        let as_read = ArrowReaderMetadata::try_new(Arc::clone(metadata), options)?;
-        let mask = |leaves: &[usize]| ProjectionMask::leaves(descriptor, leaves.iter().copied());
-        let (groups, selection) = groups_of(metadata, rows);
-        let mut builder =
-            ParquetRecordBatchStreamBuilder::new_with_metadata(self.file.clone(), as_read)
-                .with_row_groups(groups)
-                .with_projection(mask(leaves))
-                .with_batch_size(batch_rows(metadata, leaves))
-                .with_max_predicate_cache_size(CHOSEN_BYTES);
-        if let Some(selection) = selection {
-            builder = builder.with_row_selection(selection);
-        }
-        if let (Some(chooser), Some((_, leaves))) = (chooser, &self.predicate) {
-            let choose = ArrowPredicateFn::new(mask(leaves), move |rows| chooser.choose(&rows));
-            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(choose)]));
-        }
-        Ok(builder.build()?.boxed())
+        let metadata = ArrowReaderMetadata::try_new(Arc::clone(metadata), options)?;
+        let filter = chooser.zip(self.predicate.as_ref().map(|(_, leaves)| leaves.clone()));
+        Scan { file: self.file.clone(), metadata, leaves: leaves.to_vec(), filter }.start(rows)
     }
 }
 
@@ -323,17 +300,6 @@ fn opened(name: &str, error: ParquetError) -> Error {
     }
 }
 
-/// Returns the number of rows per batch, which is smaller for wide rows.
-fn batch_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
-    let groups = metadata.row_groups().iter();
-    let group_rows = |group: &RowGroupMetaData| {
-        let bytes = leaves.iter().map(|leaf| group.column(*leaf).uncompressed_size()).sum::<i64>();
-        (TARGET_BATCH_BYTES as i64).saturating_mul(group.num_rows()) / bytes.max(1)
-    };
-    let rows = groups.filter(|group| group.num_rows() > 0).map(group_rows).min();
-    rows.unwrap_or(i64::MAX).clamp(1, TARGET_BATCH_ROWS as i64) as usize
-}
-
 /// Returns the memory needed to read leaf columns: their encoded chunks in one row group, plus a
 /// decoded page and dictionary for each.
 fn held_bytes(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
@@ -358,34 +324,4 @@ fn checked(rows: Rows, seconds: Rows) -> Rows {
         Err(ParquetError::General("timestamp out of range for TIMESTAMP(9)".to_owned()))
     };
     rows.zip(seconds).map(check).boxed()
-}
-
-/// Intersects row ranges with a range.
-fn within(rows: &[Range<u64>], range: &Range<u64>) -> Vec<Range<u64>> {
-    let parts = rows.iter().map(|part| part.start.max(range.start)..part.end.min(range.end));
-    parts.filter(|part| !part.is_empty()).collect()
-}
-
-/// Returns the row groups that contain any of the rows, and a selection within them unless all
-/// their rows are included.
-fn groups_of(
-    metadata: &ParquetMetaData,
-    rows: &[Range<u64>],
-) -> (Vec<usize>, Option<RowSelection>) {
-    let (mut groups, mut wanted) = (Vec::new(), Vec::new());
-    let (mut begin, mut in_groups) = (0, 0);
-    for (index, group) in metadata.row_groups().iter().enumerate() {
-        let count = group.num_rows() as u64;
-        let found = within(rows, &(begin..begin + count));
-        if !found.is_empty() {
-            let place = |row| in_groups + (row - begin) as usize;
-            wanted.extend(found.into_iter().map(|part| place(part.start)..place(part.end)));
-            groups.push(index);
-            in_groups += count as usize;
-        }
-        begin += count;
-    }
-    let selection = RowSelection::from_consecutive_ranges(wanted.into_iter(), in_groups);
-    let is_part = selection.row_count() < in_groups;
-    (groups, is_part.then_some(selection))
 }
