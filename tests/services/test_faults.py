@@ -9,6 +9,7 @@ import random
 import signal
 import time
 from collections import Counter
+from typing import Any
 
 from broker import wait_until
 
@@ -43,6 +44,12 @@ FROM TABLE(TUMBLE(TABLE joined, DESCRIPTOR(ts), INTERVAL '10' SECOND))
 GROUP BY window_start, window_end, customer;
 END;
 """
+
+
+def place(record: Any) -> str:
+    """Returns a record's partition, offset and time."""
+    clock = time.strftime("%T", time.localtime(record.timestamp // 1000))
+    return f"{record.partition}:{record.offset} at {clock}.{record.timestamp % 1000:03}"
 
 
 class Shop:
@@ -100,6 +107,26 @@ class Shop:
     def output(self, table, at_least):
         records = self.broker.records(self.topics[table], at_least)
         return [tuple(json.loads(record.value).values()) for record in records]
+
+    def print_evidence(self) -> None:
+        """Prints what tells a repeated input, publication and read apart."""
+        for table, topic in self.topics.items():
+            copies: dict[bytes, list[str]] = {}
+            for record in self.broker.records(topic):
+                if b'"id": -' not in record.value:
+                    copies.setdefault(record.value, []).append(place(record))
+            repeated = [it for it in copies.items() if len(it[1]) > 1]
+            print(f"{table} has {len(repeated)} repeated rows")
+            for value, places in repeated[:5] + repeated[5:][-5:]:
+                print(" ", value.decode(), places)
+        for table in ("paid", "totals"):
+            print(f"committed progress of {table}")
+            for record in self.broker.records(f"_rainstorm-progress-{self.topics[table]}"):
+                if record.key.startswith(b"progress/"):
+                    writer = record.key.decode().split("@")[0].split("/")[-1]
+                    print(" ", place(record), "writer", writer, record.value.decode())
+        for node in self.rainstorm.addresses:
+            print(f"log of {node}", *self.rainstorm.log(node).splitlines()[-20:], sep="\n  ")
 
     def restart(self, node):
         self.rainstorm.kill_node(node)
@@ -174,5 +201,9 @@ def test_each_row_arrives_once_through_random_faults(broker, rainstorm):
     shop.output("paid", len(paid))
     shop.output("totals", len(totals))
     rainstorm.run("cancel", "shop")
-    assert_each_once(shop.output("paid", 0), paid)
-    assert_each_once(shop.output("totals", 0), totals)
+    try:
+        assert_each_once(shop.output("paid", 0), paid)
+        assert_each_once(shop.output("totals", 0), totals)
+    except AssertionError:
+        shop.print_evidence()
+        raise

@@ -53,6 +53,12 @@ impl MockBroker {
         self.cluster.broker_round_trip_time(1, Duration::from_millis(500)).unwrap();
     }
 
+    /// Refuses one request for offsets as a broker does that is not the leader yet.
+    pub(crate) fn refuse_next_request_for_offsets(&self) {
+        let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION;
+        self.cluster.request_errors(RDKafkaApiKey::ListOffsets, &[error]);
+    }
+
     pub(crate) fn stop(&self) {
         self.cluster.broker_down(1).unwrap();
     }

@@ -18,6 +18,6 @@ pub(crate) use self::consuming::{
     Cluster, Consumer, Contents, LogEnd, MessageTime, Messages, OffsetQuery, PartitionId, Stop,
 };
 pub(crate) use self::error::{ClientError, ClientErrorKind, ClientResult};
-pub(crate) use self::producing::{Admin, LogReader, Outgoing, Producer, ProducerMode};
+pub(crate) use self::producing::{Admin, Changes, LogReader, Outgoing, Producer, ProducerMode};
 pub(crate) use self::properties::Properties;
 pub(crate) use self::settings::Settings;

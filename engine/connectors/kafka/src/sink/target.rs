@@ -5,19 +5,19 @@
 
 use std::fmt::{self, Debug};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use rainstorm_engine::connector::outbox::{Entries, Lane, Session, Target, Visibility};
 use rainstorm_engine::option::OptionResult;
 use rainstorm_engine::{Error, Result};
+use uuid::Uuid;
 
 use super::definition::SinkTable;
 use super::limits::Limits;
 use super::sender::{Sender, await_topic, check_topics};
 use crate::client::{
-    Admin, ClientError, ClientErrorKind, ClientResult, LogReader, Outgoing, Producer, ProducerMode,
-    Settings,
+    Admin, Changes, ClientError, ClientErrorKind, ClientResult, LogReader, Outgoing, Producer,
+    ProducerMode, Settings,
 };
 use crate::options::sink::{PROGRESS_TOPIC, TRANSACTIONAL_ID_PREFIX};
 use crate::table::is_topic_name;
@@ -26,9 +26,6 @@ use crate::table::is_topic_name;
 const TOPIC_PREFIX: &str = "_rainstorm-progress-";
 /// How many characters of the prefix that name has.
 const NAMED_CHARACTERS_MAX: usize = 200;
-/// How long one read waits for open transactions.
-const OPEN_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(5);
-const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Where the entries of one table are.
 #[derive(Debug, Clone)]
@@ -38,10 +35,15 @@ struct Ledger {
 }
 
 impl Ledger {
-    /// Sends an entry, and waits until it is acknowledged.
-    async fn send(&self, producer: &Producer, key: &str, value: &str) -> ClientResult<()> {
-        let key = format!("{key}@{}", self.prefix);
-        let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+    /// Returns the key of an entry's messages.
+    fn message_key(&self, key: &str) -> String {
+        format!("{key}@{}", self.prefix)
+    }
+
+    /// Sends an entry or its tombstone, and waits until it is acknowledged.
+    async fn send(&self, producer: &Producer, key: &str, value: Option<&str>) -> ClientResult<()> {
+        let key = self.message_key(key);
+        let (key, value) = (Some(key.as_bytes()), value.map(str::as_bytes));
         let message =
             Outgoing { topic: &self.topic, partition: Some(0), key, value, ..Outgoing::default() };
         while !producer.try_send(&message)? {
@@ -50,14 +52,9 @@ impl Ledger {
         producer.flush().await
     }
 
-    /// Applies the messages at these offsets to `entries`.
-    async fn read(
-        &self,
-        reader: &LogReader,
-        offsets: std::ops::Range<i64>,
-        entries: &mut Entries,
-    ) -> ClientResult<()> {
-        for (key, value) in reader.read(offsets).await? {
+    /// Applies the table's changes to `entries`.
+    fn apply(&self, changes: Changes, entries: &mut Entries) {
+        for (key, value) in changes {
             let Some((key, _)) = key.split_once('@').filter(|(_, it)| *it == self.prefix) else {
                 continue;
             };
@@ -66,7 +63,6 @@ impl Ledger {
                 None => entries.remove(key),
             };
         }
-        Ok(())
     }
 }
 
@@ -143,28 +139,31 @@ impl KafkaTarget {
             (follower.entries, follower.end) = (Entries::new(), 0);
         }
         let unread = offsets.start.max(follower.end)..offsets.end;
-        self.ledger.read(&follower.reader, unread, &mut follower.entries).await?;
+        self.ledger.apply(follower.reader.read(unread).await?, &mut follower.entries);
         follower.end = offsets.end;
         let entries = follower.entries.clone();
         self.keep(follower);
         Ok(entries)
     }
 
+    /// Writes a marker, and reads up to it. The marker follows every earlier write, and a reader of
+    /// committed messages reaches it only after all earlier transactions have ended.
+    ///
+    /// An end offset would not prove as much: a leader that has been replaced without knowing it
+    /// reports an outdated one, and a missed entry makes a publisher repeat a checkpoint.
     async fn read_committed(&self, settings: &Settings) -> ClientResult<Entries> {
-        let (topic, clock) = (&self.ledger.topic, &self.table.context.clock);
+        let (producer, topic) = (self.bookkeeper(settings)?, &self.ledger.topic);
         let reader = LogReader::new(settings, topic, true)?;
-        // A committed entry may follow an open transaction, where `reader` sees the log end.
-        let offsets = LogReader::new(settings, topic, false)?.offsets().await?;
-        let deadline = clock.instant() + OPEN_TRANSACTION_TIMEOUT;
-        while reader.offsets().await?.end < offsets.end {
-            if clock.instant() >= deadline {
-                let cause = "another producer has an open transaction";
-                return Err(ClientError::new(ClientErrorKind::Transient, cause));
-            }
-            clock.sleep(RECHECK_INTERVAL).await;
-        }
+        producer.partition_count(topic).await?;
+        // It is a tombstone, so other readers ignore it and compaction removes it.
+        let marker = format!("marker/{}", Uuid::new_v4().simple());
+        self.ledger.send(&producer, &marker, None).await?;
+        let Some(changes) = reader.read_before(self.ledger.message_key(&marker)).await? else {
+            let cause = "another producer has an open transaction";
+            return Err(ClientError::new(ClientErrorKind::Transient, cause));
+        };
         let mut entries = Entries::new();
-        self.ledger.read(&reader, offsets, &mut entries).await?;
+        self.ledger.apply(changes, &mut entries);
         Ok(entries)
     }
 
@@ -229,7 +228,7 @@ impl Target for KafkaTarget {
 
     async fn write(&self, key: &str, value: &str) -> Result<()> {
         let follower = self.take_follower().await?;
-        self.ledger.send(&follower.producer, key, value).await.map_err(patient)?;
+        self.ledger.send(&follower.producer, key, Some(value)).await.map_err(patient)?;
         self.keep(follower);
         Ok(())
     }
@@ -283,7 +282,7 @@ impl Session for Transactions {
             producer.begin().await?;
             // The entry goes last, because readers of the ledger wait from then until the commit.
             producer.flush().await?;
-            self.ledger.send(producer, key, value).await?;
+            self.ledger.send(producer, key, Some(value)).await?;
             producer.commit().await
         };
         self.conclude(committed.await).await

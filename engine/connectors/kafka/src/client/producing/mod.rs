@@ -9,7 +9,7 @@ mod reports;
 use std::time::Duration;
 
 pub(crate) use self::admin::Admin;
-pub(crate) use self::log_reader::LogReader;
+pub(crate) use self::log_reader::{Changes, LogReader};
 pub(crate) use self::producer::{Outgoing, Producer, ProducerMode};
 
 /// How long a single request may take.
