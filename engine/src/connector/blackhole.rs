@@ -10,10 +10,18 @@ use super::{
     SinkWriter, TableOptions,
 };
 use crate::batch::Batch;
-use crate::graph::SinkSpec;
-use crate::option::{OptionResult, OptionSpec};
+use crate::graph::{SinkSpec, SinkTarget};
+use crate::hash::hash_columns;
+use crate::option::{OptionResult, OptionSpec, OptionType, Options};
 use crate::time::Watermark;
-use crate::{Epoch, Result};
+use crate::{Epoch, Error, Result};
+
+const HASH_ROWS: OptionSpec = OptionSpec::new(
+    "hash-rows",
+    OptionType::Boolean,
+    "Hash every value before discarding it, so that a benchmark has to read its whole result.",
+)
+.or("false");
 
 /// The `blackhole` connector.
 #[derive(Debug)]
@@ -25,21 +33,27 @@ impl Connector for Blackhole {
     }
 
     fn options(&self) -> &'static [OptionSpec] {
-        &[]
+        &[HASH_ROWS]
     }
 
-    fn describe(&self, _table: &TableOptions) -> OptionResult<Capabilities> {
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        Options::new(&table.options).boolean(&HASH_ROWS)?;
         Ok(Capabilities { sink: Some(SinkMode::Changelog), ..Capabilities::default() })
     }
 
-    fn sink(&self, _spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
-        Ok(Arc::new(BlackholeSink::default()))
+    fn sink(&self, spec: &SinkSpec, _context: &ConnectorContext) -> OptionResult<SinkRef> {
+        let SinkTarget::Connector { options, .. } = &spec.target else {
+            return Err(Error::Internal("the client's sink is not a connector".to_owned()).into());
+        };
+        let hashes_rows = Options::new(options).boolean(&HASH_ROWS)?;
+        Ok(Arc::new(BlackholeSink { hashes_rows, ..BlackholeSink::default() }))
     }
 }
 
 /// Counts rows and discards them.
 #[derive(Debug, Default)]
 pub struct BlackholeSink {
+    hashes_rows: bool,
     rows: Arc<AtomicU64>,
 }
 
@@ -54,7 +68,8 @@ impl BlackholeSink {
 #[async_trait]
 impl Sink for BlackholeSink {
     async fn writer(&self, _subtask: usize, _attempt: &str) -> Result<Box<dyn SinkWriter>> {
-        Ok(Box::new(BlackholeWriter { rows: Arc::clone(&self.rows) }))
+        let hashes = self.hashes_rows.then(Vec::new);
+        Ok(Box::new(BlackholeWriter { rows: Arc::clone(&self.rows), hashes }))
     }
 
     async fn commit(&self, _id: &CommitId, _committables: &[Committable]) -> Result<()> {
@@ -67,12 +82,18 @@ impl Sink for BlackholeSink {
 }
 
 struct BlackholeWriter {
+    /// The hashes of the last batch, if rows are hashed.
+    hashes: Option<Vec<u64>>,
     rows: Arc<AtomicU64>,
 }
 
 #[async_trait]
 impl SinkWriter for BlackholeWriter {
     async fn write(&mut self, batch: Batch) -> Result<()> {
+        if let Some(hashes) = &mut self.hashes {
+            hash_columns(batch.rows().columns(), hashes)?;
+            std::hint::black_box(hashes);
+        }
         self.rows.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
         Ok(())
     }

@@ -46,7 +46,7 @@ fn unknown_names_are_refused_with_a_suggestion() {
     );
     assert_eq!(
         refusal("blackhole", &[("path", "/a")]),
-        "connector 'blackhole' has no option 'path' and takes none"
+        "connector 'blackhole' has no option 'path', only hash-rows"
     );
     assert!(refusal("xyz", &[]).starts_with("there is no connector 'xyz', only blackhole, "));
 }
