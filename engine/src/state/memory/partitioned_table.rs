@@ -45,6 +45,25 @@ impl<T> PartitionedTable<T> {
         self.part(hash).entry(hash, is_same, hash_of)
     }
 
+    /// Inserts an entry that is known to be new, unless that would allocate memory.
+    ///
+    /// # Errors
+    /// The entry, if its partition is full.
+    #[inline]
+    pub(crate) fn insert_within_capacity(
+        &mut self,
+        hash: u64,
+        entry: T,
+        hash_of: impl Fn(&T) -> u64,
+    ) -> Result<(), T> {
+        let part = self.part(hash);
+        if part.len() == part.capacity() {
+            return Err(entry);
+        }
+        part.insert_unique(hash, entry, hash_of);
+        Ok(())
+    }
+
     /// See [`HashTable::find`].
     #[inline]
     pub(crate) fn find(&self, hash: u64, is_same: impl FnMut(&T) -> bool) -> Option<&T> {
@@ -84,11 +103,6 @@ impl<T> PartitionedTable<T> {
         self.parts.iter().flatten()
     }
 
-    /// Keeps only the entries for which `is_kept` is true.
-    pub(crate) fn retain(&mut self, mut is_kept: impl FnMut(&mut T) -> bool) {
-        self.parts.iter_mut().for_each(|part| part.retain(&mut is_kept));
-    }
-
     /// Returns the allocated bytes, excluding any heap memory of the entries.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.parts.iter().map(HashTable::allocation_size).sum()
@@ -120,7 +134,9 @@ mod tests {
         let count = 3 * WHOLE_ENTRIES_MAX as u64;
         assert!((0..count).all(|number| insert(&mut table, number)));
         assert!((0..count).all(|number| !insert(&mut table, number)));
-        table.retain(|number| *number % 2 == 0);
+        for odd in (1..count).step_by(2) {
+            table.find_entry(hash_of(odd), |other| *other == odd).unwrap().remove();
+        }
         for number in 0..count {
             let found = table.find_entry(hash_of(number), |other| *other == number);
             assert_eq!(found.is_ok(), number % 2 == 0, "{number}");

@@ -17,6 +17,7 @@ pub(crate) mod sliding_frame;
 mod sum;
 #[cfg(test)]
 mod tests;
+mod value_counts;
 mod values;
 mod window_distinct;
 
