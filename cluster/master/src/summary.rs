@@ -30,6 +30,7 @@ fn add(sum: &mut OperatorMeasures, one: &OperatorMeasures) {
     sum.busy_ns += one.busy_ns;
     sum.late_rows += one.late_rows;
     sum.state_bytes += one.state_bytes;
+    sum.spilled_bytes += one.spilled_bytes;
     sum.watermark_ms = sum.watermark_ms.into_iter().chain(one.watermark_ms).min();
 }
 

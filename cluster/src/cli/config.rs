@@ -29,6 +29,10 @@ const FILE: &str = "rainstorm.toml";
 const FILE_VARIABLE: &str = "RAINSTORM_CONFIG";
 /// The environment variable of `--memory-limit`, which also applies to an embedded cluster.
 pub(crate) const MEMORY_LIMIT_VARIABLE: &str = "RAINSTORM_MEMORY_LIMIT";
+/// The same for `--spill-dir`.
+pub(crate) const SPILL_DIR_VARIABLE: &str = "RAINSTORM_SPILL_DIR";
+/// The same for `--spill-limit`.
+pub(crate) const SPILL_LIMIT_VARIABLE: &str = "RAINSTORM_SPILL_LIMIT";
 
 /// A flag that can also be set in the environment or the configuration file.
 struct Setting {
@@ -62,31 +66,26 @@ const ALL: &[&str] = &[
 /// The only setting that is a boolean.
 const TRUST_LOCAL: &str = "trust-local";
 const NODES: &[&str] = &["master", "worker"];
+const SERVERS: &[&str] = &["master", "worker", "local"];
 const MASTERS: &[&str] = &["master", "local"];
 const SETTINGS: &[Setting] = &[
     Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
     Setting { name: "cluster-key-file", variable: "RAINSTORM_CLUSTER_KEY_FILE", commands: ALL },
     Setting { name: "data", variable: "RAINSTORM_DATA", commands: ALL },
     Setting { name: "http-listen", variable: "RAINSTORM_HTTP_LISTEN", commands: MASTERS },
-    Setting {
-        name: "listen",
-        variable: "RAINSTORM_LISTEN",
-        commands: &["master", "worker", "local"],
-    },
+    Setting { name: "listen", variable: "RAINSTORM_LISTEN", commands: SERVERS },
     Setting { name: "log-files", variable: "RAINSTORM_LOG_FILES", commands: NODES },
     Setting { name: "log-format", variable: "RAINSTORM_LOG_FORMAT", commands: NODES },
     Setting { name: "log-retention", variable: "RAINSTORM_LOG_RETENTION", commands: NODES },
     Setting { name: "log-size", variable: "RAINSTORM_LOG_SIZE", commands: NODES },
     Setting { name: "master", variable: "RAINSTORM_MASTER", commands: ALL },
-    Setting {
-        name: "memory-limit",
-        variable: MEMORY_LIMIT_VARIABLE,
-        commands: &["master", "worker", "local"],
-    },
+    Setting { name: "memory-limit", variable: MEMORY_LIMIT_VARIABLE, commands: SERVERS },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "pg-listen", variable: "RAINSTORM_PG_LISTEN", commands: MASTERS },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
+    Setting { name: "spill-dir", variable: SPILL_DIR_VARIABLE, commands: SERVERS },
+    Setting { name: "spill-limit", variable: SPILL_LIMIT_VARIABLE, commands: SERVERS },
     Setting {
         name: "statement-timeout",
         variable: "RAINSTORM_STATEMENT_TIMEOUT",

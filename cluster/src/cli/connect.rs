@@ -97,7 +97,7 @@ async fn try_connect_or_start(
             target.data.display()
         )));
     }
-    MemoryLimit::from_environment().map_err(CliError::new)?.apply();
+    MemoryLimit::from_environment().map_err(CliError::new)?.apply(&target.data)?;
     let key = context.key.clone();
     let config =
         embedded::Config { standard_input, key, ..embedded::Config::new(target.data.clone()) };

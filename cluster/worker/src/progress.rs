@@ -137,6 +137,7 @@ fn of_operator((name, meter): (&str, &Meter)) -> OperatorMeasures {
         busy_ns: meter.busy_ns.load(Relaxed),
         late_rows: meter.late_rows.load(Relaxed),
         state_bytes: meter.state_bytes.load(Relaxed),
+        spilled_bytes: meter.spilled_bytes.load(Relaxed),
         watermark_ms: Some(meter.watermark_ms.load(Relaxed)).filter(is_a_time),
     }
 }

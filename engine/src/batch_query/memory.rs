@@ -10,18 +10,24 @@ use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use super::{table, window_memory};
 use crate::memory::MemoryBudget;
 
+/// Operators spill early enough to leave this fraction of the budget for merging and for the others.
+const SPARE_DIVISOR: usize = 3;
+/// An operator with less than this fraction of its partition's memory may use the spare part.
+const SMALL_DIVISOR: usize = 6;
+
 /// Charges the memory of DataFusion's operators to a budget.
 #[derive(Debug)]
 pub(super) struct BudgetPool {
     memory: Arc<MemoryBudget>,
+    partitions: usize,
     reserved_bytes: AtomicUsize,
     /// The error of the last refused allocation.
     refusal: Mutex<Option<crate::Error>>,
 }
 
 impl BudgetPool {
-    pub(super) fn new(memory: Arc<MemoryBudget>) -> Self {
-        Self { memory, reserved_bytes: AtomicUsize::new(0), refusal: Mutex::default() }
+    pub(super) fn new(memory: Arc<MemoryBudget>, partitions: usize) -> Self {
+        Self { memory, partitions, reserved_bytes: AtomicUsize::new(0), refusal: Mutex::default() }
     }
 
     /// Replaces the generic error of an operator that tried to spill with the budget's own error.
@@ -38,6 +44,15 @@ impl BudgetPool {
     fn refusal(&self) -> MutexGuard<'_, Option<crate::Error>> {
         // A poisoned lock still has consistent data.
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether an operator should spill when it is refused memory. A nested-loop join would
+    /// do that by reading its input again, which not every source allows.
+    fn may_spill(&self, reservation: &MemoryReservation) -> bool {
+        let consumer = reservation.consumer();
+        consumer.can_spill()
+            && operator_name(consumer.name()) != "Join"
+            && self.memory.spill_disk().is_some()
     }
 
     /// Aggregates double their tables before they ask for memory, so they are charged twice.
@@ -78,11 +93,23 @@ impl MemoryPool for BudgetPool {
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         let (before, now) = (reservation.size(), reservation.size() + additional);
-        if let Err(error) = self.resize(reservation, before, now) {
+        let may_spill = self.may_spill(reservation);
+        let resized = self.resize(reservation, before, now).and_then(|()| {
+            // Operators that cannot spill need room too.
+            let is_large =
+                may_spill && now > self.memory.limit_bytes() / self.partitions / SMALL_DIVISOR;
+            let operator = operator_name(reservation.consumer().name());
+            if is_large { self.memory.check_spare(operator, 0, SPARE_DIVISOR) } else { Ok(()) }
+        });
+        if let Err(error) = resized {
             // The budget records a change even when it refuses it.
             let _ = self.resize(reservation, now, before);
             *self.refusal() = Some(error.clone());
-            return Err(DataFusionError::External(Box::new(error)));
+            return Err(if may_spill {
+                DataFusionError::ResourcesExhausted(error.to_string())
+            } else {
+                DataFusionError::External(Box::new(error))
+            });
         }
         self.reserved_bytes.fetch_add(additional, Relaxed);
         Ok(())
@@ -136,7 +163,7 @@ mod tests {
     #[test]
     fn what_is_refused_is_not_counted_and_names_who_asked() {
         let memory = Arc::new(MemoryBudget::new(100));
-        let budget = Arc::new(BudgetPool::new(Arc::clone(&memory)));
+        let budget = Arc::new(BudgetPool::new(Arc::clone(&memory), 1));
         let pool: Arc<dyn MemoryPool> = Arc::clone(&budget) as _;
         let reservation = MemoryConsumer::new("ExternalSorter[3]").register(&pool);
         reservation.try_grow(80).unwrap();

@@ -1,11 +1,12 @@
 //! Runs queries over bounded tables with DataFusion's batch engine.
 //!
 //! A batch query has no checkpointed state: after a failure it restarts from the beginning. Its
-//! memory counts against the job's budget, and it never spills to disk. Each query runs on its own
+//! memory counts against the job's budget, and sorts and aggregates spill to disk. Each query runs on its own
 //! threads, and is cancelled when its future or stream is dropped.
 
 mod cancel;
 mod counting_join;
+mod disk;
 mod error_context;
 mod memory;
 mod order;
@@ -31,7 +32,6 @@ use datafusion::common::{ScalarValue, internal_err};
 use datafusion::datasource::{DefaultTableSource, provider_as_source};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -211,14 +211,14 @@ async fn start(
     let in_order = shows_order(&query.plan, true);
     let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
     let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &counts)?;
-    let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
-    let pool = Arc::new(BudgetPool::new(memory));
-    let runtime = RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::clone(&pool) as _)
-        .with_disk_manager_builder(disk);
     let mut config = SessionConfig::new()
         .with_target_partitions(query.parallelism)
         .with_round_robin_repartition(!in_order);
+    let disk = disk::configure(&mut config, &memory);
+    let pool = Arc::new(BudgetPool::new(memory, query.parallelism.max(1)));
+    let runtime = RuntimeEnvBuilder::new()
+        .with_memory_pool(Arc::clone(&pool) as _)
+        .with_disk_manager_builder(disk);
     // DataFusion derives the nullability of a `CASE` twice, with different results.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
     // The pushdown rules find columns by name, which is ambiguous across a join, and the logical

@@ -22,6 +22,7 @@ use futures::TryStreamExt;
 use tracing::{Instrument as _, Span};
 
 use super::TableCounts;
+use super::disk;
 use super::queue::Queue;
 use super::read_ahead;
 use crate::batch::Batch;
@@ -204,7 +205,9 @@ impl PartitionStream for Partition {
             async move { Ok(reading.next().await?.map(|rows| (rows, reading))) }
                 .instrument(span.clone())
         });
-        let rows = rows.map_err(external);
+        let rows_max = context.session_config().batch_size();
+        let pieces = move |rows| futures::stream::iter(disk::pieces(rows, rows_max));
+        let rows = rows.map_err(external).map_ok(pieces).try_flatten();
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), rows))
     }
 }

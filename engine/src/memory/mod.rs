@@ -1,13 +1,19 @@
 //! Memory budgets for operator state: one per job on a worker, within one for the whole process.
 
+mod disk;
 mod machine;
 mod process;
+mod spiller;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub use self::disk::SpillDisk;
+pub(crate) use self::disk::{Extent, SpillFile};
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
+pub(crate) use self::spiller::Spiller;
+use self::spiller::Spillers;
 #[expect(deprecated, reason = "keeps the former paths")]
 pub use crate::compat::{Hold, Holding};
 use crate::{Error, Result};
@@ -22,6 +28,10 @@ pub struct MemoryBudget {
     /// The budget that this job shares with others.
     process: Option<Arc<ProcessBudget>>,
     accounts: Mutex<Accounts>,
+    disk: Arc<SpillDisk>,
+    /// The limit by which operators decide to spill.
+    spill_limit_bytes: usize,
+    spillers: Spillers,
 }
 
 #[derive(Debug, Default)]
@@ -48,9 +58,27 @@ impl Reservation {
     /// # Errors
     /// `Memory` if the budget is exceeded.
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
+        self.resize(self.holding.1 + bytes)
+    }
+
+    fn resize(&mut self, bytes: usize) -> Result<()> {
         let before = self.holding;
-        self.holding.1 += bytes;
+        self.holding.1 = bytes;
         self.budget.change(&[before], &[self.holding])
+    }
+
+    /// Like [`grow`](Self::grow), but leaves an eighth of each limit free for other tasks.
+    ///
+    /// # Errors
+    /// `Memory` if there is no room. The reservation is then unchanged.
+    pub(crate) fn grow_if_spare(&mut self, bytes: usize) -> Result<()> {
+        self.budget.check_spare(self.holding.0, bytes, 8)?;
+        self.grow(bytes)
+    }
+
+    /// Takes over the bytes of another reservation of the same consumer.
+    pub(crate) fn absorb(&mut self, mut other: Self) {
+        self.holding.1 += std::mem::take(&mut other.holding.1);
     }
 
     /// Creates a separate reservation for the same consumer.
@@ -87,7 +115,41 @@ impl MemoryBudget {
     /// Creates a budget of `limit_bytes` that is independent of all others.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, process: None, accounts: Mutex::default() }
+        Self {
+            limit_bytes,
+            process: None,
+            accounts: Mutex::default(),
+            disk: Arc::clone(SpillDisk::global()),
+            spill_limit_bytes: limit_bytes,
+            spillers: Spillers::default(),
+        }
+    }
+
+    /// Makes operators spill to `disk` as if the limit were `bytes`. Tests use it to spill small
+    /// state without starving the buffers that cannot spill.
+    #[must_use]
+    pub fn spilling_early(mut self, bytes: usize, disk: Arc<SpillDisk>) -> Self {
+        (self.spill_limit_bytes, self.disk) = (bytes, disk);
+        self
+    }
+
+    /// Checks that the fraction `1 / divisor` of each limit would be free if `operator` took `bytes`
+    /// more.
+    pub(crate) fn check_spare(&self, operator: &str, bytes: usize, divisor: usize) -> Result<()> {
+        let process = self.process.iter().map(|it| (it.held_bytes(), it.limit_bytes()));
+        let mut scopes = process.chain([(self.held_bytes(), self.spill_limit_bytes)]);
+        match scopes.find(|(held, limit)| held + bytes > limit - limit / divisor) {
+            Some((held_bytes, budget_bytes)) => {
+                Err(Error::Memory { operator: operator.to_owned(), held_bytes, budget_bytes })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the disk that the job spills to; `None` if spilling is off.
+    #[must_use]
+    pub fn spill_disk(&self) -> Option<&Arc<SpillDisk>> {
+        Some(&self.disk).filter(|disk| disk.limit_bytes() > 0)
     }
 
     /// Creates a budget of `limit_bytes` that also counts towards the limit of this process.
@@ -98,7 +160,9 @@ impl MemoryBudget {
 
     fn within(process: &Arc<ProcessBudget>, limit_bytes: usize) -> Self {
         process.add_job();
-        Self { limit_bytes, process: Some(Arc::clone(process)), accounts: Mutex::default() }
+        let mut budget = Self::new(limit_bytes);
+        budget.process = Some(Arc::clone(process));
+        budget
     }
 
     /// Returns the bytes that the job can use if it is alone in its process.

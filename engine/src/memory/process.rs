@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
-use super::default_process_limit;
+use super::{Spillers, default_process_limit};
 
 /// Jobs below their fair share may exceed the limit by this fraction of it.
 const GRACE_DIVISOR: usize = 8;
@@ -14,11 +14,13 @@ pub struct ProcessBudget {
     limit_bytes: AtomicUsize,
     held_bytes: AtomicUsize,
     jobs: AtomicUsize,
+    pub(super) spillers: Spillers,
 }
 
 impl ProcessBudget {
     pub(super) fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes: limit_bytes.into(), held_bytes: 0.into(), jobs: 0.into() }
+        let (held_bytes, jobs, spillers) = Default::default();
+        Self { limit_bytes: limit_bytes.into(), held_bytes, jobs, spillers }
     }
 
     /// Returns the budget of this process. Its limit is [`default_process_limit`] until it is set.

@@ -29,6 +29,19 @@ use super::{Operator, OperatorContext};
 use crate::Result;
 use crate::graph::{OperatorNode, OperatorSpec};
 
+/// Returns whether the operator that a node describes can spill its state to disk.
+#[must_use]
+pub fn can_spill(node: &OperatorNode) -> bool {
+    let context = OperatorContext {
+        subtask: 0,
+        parallelism: 1,
+        key_groups: 0..1,
+        key_group_count: 1,
+        state_ttl: None,
+    };
+    build(node, &context).is_ok_and(|operator| operator.spill_layout().is_some())
+}
+
 /// Builds the operator that a node describes, for the subtask of `context`.
 ///
 /// # Errors

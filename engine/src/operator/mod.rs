@@ -10,6 +10,8 @@
 //! | `rank` | TopN, Sort, Limit, Materialize |
 //! | `changelog` | ChangelogNormalize, DropUpdateBefore, TimeFilter |
 //!
+//! `spilling` wraps a keyed operator, so that its state may exceed the memory budget.
+//!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
 mod aggregate;
@@ -19,6 +21,7 @@ mod join;
 mod late_rows;
 mod over;
 mod rank;
+mod spilling;
 mod stateless;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -34,11 +37,12 @@ use arrow::array::RecordBatch;
 use crate::Result;
 use crate::batch::Batch;
 use crate::memory::{MemoryBudget, Reservation};
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
-pub use build::build;
+pub use build::{build, can_spill};
 pub(crate) use join::probe::match_counts::MatchCounts;
+pub(crate) use spilling::Spilling;
 pub use window::two_phase::split_window_aggregates;
 
 /// The [timer](Operator::next_timer) of an operator that has deferred work.
@@ -142,7 +146,8 @@ pub trait Operator: Send {
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()>;
 
     /// Loads the state from a checkpoint, which may have been taken at another parallelism.
-    /// Called at most once, before any input.
+    /// Called at most once, before any input, unless the operator has a
+    /// [`spill_layout`](Self::spill_layout).
     ///
     /// # Errors
     /// `Restore` if the state does not have the expected layout.
@@ -151,6 +156,24 @@ pub trait Operator: Send {
     /// Returns an estimate of the memory in use, which counts against the job's budget. Called
     /// often, so it must not scan the state.
     fn memory_bytes(&self) -> usize;
+
+    /// Describes the state so that it can be spilled to disk; `None` keeps it in memory.
+    ///
+    /// [`restore`](Self::restore) is then also called between other calls, with the rows of keys
+    /// that the operator does not have. It must add them to the state and to the next snapshot.
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        None
+    }
+
+    /// Returns the size of the state on local disk, in bytes.
+    fn spilled_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Returns the watermark that a timer at `now` would reach, if event time derives from the clock.
+    fn clock_watermark(&self, _now: TimestampMs) -> Option<TimestampMs> {
+        None
+    }
 
     /// Announces that the input may retract rows that it never inserted, as a changelog does that is
     /// read from its middle. An operator that stores rows then drops and counts such retractions,

@@ -11,10 +11,12 @@
 //! - `memory`: in-memory data structures
 //! - `table`: structures that track their changes and write deltas
 //! - `checkpoint`: [`StateWriter`], [`StateReader`] and the [file format](mod@file)
+//! - `spill`: state on local disk, when it exceeds the memory budget
 
 pub(crate) mod checkpoint;
 mod counts;
 pub(crate) mod memory;
+pub(crate) mod spill;
 pub(crate) mod table;
 
 pub use checkpoint::merge::{Merger, StateTables, gather};
@@ -24,3 +26,6 @@ pub(crate) use checkpoint::writer::PIECE_BYTES;
 pub use checkpoint::writer::StateWriter;
 pub use checkpoint::{StateKind, StateTable, TaskSnapshot, file};
 pub use counts::Counts;
+pub use spill::delta::SpilledDelta;
+pub use spill::layout::SpillLayout;
+pub use spill::spool::StateSpool;

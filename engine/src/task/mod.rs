@@ -40,7 +40,7 @@ pub use local::{run_local, run_local_to};
 pub use metrics::TaskMetrics;
 pub use metrics::meter::{Flow, Meter};
 pub use metrics::stopwatch::{Activity, Stopwatch};
-pub use run::{run, run_with};
+pub use run::{run, run_from, run_with};
 pub use source::alignment::Alignment;
 pub use source::local_sources::{KnownSplits, LocalSources};
 pub use source::pool::{SplitPool, share_splits};

@@ -32,7 +32,7 @@ const OF_CLUSTER: [(&str, &str); 11] = [
     ("rainstorm.operators", "job_id STRING, stage INT, ordinal INT, operator STRING, subtask INT, node STRING,
          rows_in BIGINT, rows_out BIGINT, batches_in BIGINT, batches_out BIGINT, bytes_in BIGINT,
          bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
-         watermark TIMESTAMP(3), lag_ms BIGINT"),
+         watermark TIMESTAMP(3), lag_ms BIGINT, spilled_bytes BIGINT"),
     ("rainstorm.sources", "job_id STRING, source STRING, rows_read BIGINT, rows_accepted BIGINT,
          rows_rejected BIGINT, lag_records BIGINT"),
     ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,

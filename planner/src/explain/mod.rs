@@ -8,8 +8,10 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
 use rainstorm_engine::connector::ErrorPolicy;
 use rainstorm_engine::graph::{
-    ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
+    ChangelogMode, Edge, Facts, JobGraph, OperatorNode, OperatorSpec, Partitioning, SinkTarget,
+    SourceSpec, Stage,
 };
+use rainstorm_engine::operator::can_spill;
 use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
@@ -204,7 +206,13 @@ fn fields_text(fields: &Fields) -> String {
 
 fn operator_text(node: &OperatorNode) -> String {
     let Facts { name, state, .. } = node.spec.facts();
-    let state = state.map(|state| format!("; state: {state}")).unwrap_or_default();
+    let state = match state {
+        None => String::new(),
+        Some(state) if can_spill(node) || matches!(node.spec, OperatorSpec::Limit { .. }) => {
+            format!("; state: {state}")
+        }
+        Some(state) => format!("; state: {state}; cannot spill"),
+    };
     format!("{name}: {}{state}", node.spec.explain(&node.inputs))
 }
 

@@ -19,6 +19,7 @@ mod nexmark;
 mod oracle;
 mod program;
 mod scripts;
+mod spilling;
 
 use std::process::ExitCode;
 
@@ -48,6 +49,7 @@ fn main() -> ExitCode {
     trials.extend(dead_letters::trials());
     trials.extend(chaos::trials());
     trials.extend(memory::trials());
+    trials.extend(spilling::trials());
     let mut settings = Arguments::from_args();
     // Each trial is a cluster of its own; more than there are cores only get in each other's way.
     settings.test_threads.get_or_insert(2);

@@ -1,5 +1,5 @@
-//! A job that exceeds its memory budget fails, and no process uses more memory than is accounted
-//! for.
+//! Without spilling, a job that exceeds its memory budget fails, and no process uses more memory
+//! than is accounted for.
 
 use std::time::Duration;
 
@@ -157,7 +157,8 @@ async fn run(case: &Case, budget: u64, rows: u64) -> Result<(u64, Ended), Failed
     let (idle, _) = peak_of(place.start(["sql", "-c", "SHOW TABLES"])).await?;
     let script = place.write("script.sql", &script(case, budget, rows));
     let mut command = place.command([std::ffi::OsStr::new("run"), script.as_os_str()]);
-    let (peak, ended) = peak_of(command.env(LOG.0, LOG.1).spawn()?).await?;
+    command.env(LOG.0, LOG.1).env("RAINSTORM_SPILL_LIMIT", "0");
+    let (peak, ended) = peak_of(command.spawn()?).await?;
     Ok((peak.saturating_sub(idle), ended))
 }
 

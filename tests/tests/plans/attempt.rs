@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_engine::connector::{self, ConnectorContext, SplitState};
 use rainstorm_engine::graph::JobGraph;
-use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::memory::{MemoryBudget, SpillDisk};
 use rainstorm_engine::state::{Merger, StateKind, StateTable, StateTables, TaskSnapshot};
 use rainstorm_engine::task::{self, ClientSink, Task, TaskCommand, TaskEvent, TaskId, TaskSplits};
 use rainstorm_engine::{Epoch, Error, Generation, JobId, OperatorId, Result};
@@ -36,8 +36,11 @@ impl Attempt {
         mut from: Checkpoint,
         connectors: &ConnectorContext,
         client: impl ClientSink + Clone + 'static,
+        spill_bytes: usize,
     ) -> Result<Self> {
-        let (memory, mut subtasks) = (Arc::new(MemoryBudget::new(1 << 30)), Vec::new());
+        let disk = Arc::clone(SpillDisk::global());
+        let memory = Arc::new(MemoryBudget::new(1 << 30).spilling_early(spill_bytes, disk));
+        let mut subtasks = Vec::new();
         for (id, channels) in task::wire(graph, |_| true, |_, _| {}) {
             let ((commands, orders), (reports, events)) =
                 (unbounded_channel(), unbounded_channel());
@@ -120,7 +123,7 @@ impl Subtask {
             event = self.events.recv().await;
         }
         self.has_ended = matches!(event, Some(TaskEvent::Finished { .. }));
-        let TaskSnapshot { operators, splits, .. } = match event {
+        let TaskSnapshot { operators, spilled, splits, .. } = match event {
             Some(TaskEvent::Snapshot { snapshot, .. } | TaskEvent::Finished { snapshot, .. }) => {
                 snapshot
             }
@@ -131,6 +134,11 @@ impl Subtask {
         };
         self.splits = splits;
         self.tables.retain(|(_, table)| table.kind != StateKind::Full);
+        for (operator, mut delta) in spilled {
+            while let Some(piece) = delta.next_piece()? {
+                self.tables.push((operator, piece));
+            }
+        }
         for (operator, tables) in operators {
             self.tables.extend(tables.into_iter().map(|table| (operator, table)));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::engine::{Changes, Emitted, plan, run, run_restored};
+use super::engine::{AMPLE_BYTES, Changes, Emitted, plan, run_restored, run_within};
 use super::interpret::{self, Row};
 use super::random::Random;
 use super::table::{LOOKUP, Table};
@@ -23,6 +23,8 @@ pub(crate) struct Case {
     pub(crate) restored_after: u64,
     /// The time to live of state, in seconds, which ends after the last row has been dealt with; 0 for none.
     pub(crate) ttl_seconds: u64,
+    /// The budgets by which operators spill, before and after the restore.
+    pub(crate) spill_bytes: [usize; 2],
 }
 
 /// A mismatch between the actual and the expected result.
@@ -53,6 +55,7 @@ impl Case {
             asks_batch: true,
             ttl_seconds: 0,
             restored_after: 1 + random.below(6) as u64,
+            spill_bytes: spill_bytes(random),
         }
     }
 
@@ -75,6 +78,7 @@ impl Case {
             asks_batch: false,
             ttl_seconds: if random.percent(35) { ttl_seconds } else { 0 },
             restored_after: 1 + random.below(6) as u64,
+            spill_bytes: spill_bytes(random),
         }
     }
 
@@ -95,6 +99,7 @@ impl Case {
             asks_batch: false,
             ttl_seconds: 0,
             restored_after: 1 + random.below(6) as u64,
+            spill_bytes: spill_bytes(random),
         }
     }
 
@@ -111,7 +116,8 @@ impl Case {
     }
 
     pub(crate) fn script(&self) -> String {
-        let mut script = format!("SET 'table.exec.state.ttl' = '{} s';\n", self.ttl_seconds);
+        let mut script = format!("-- spills as if the budgets were {:?}\n", self.spill_bytes);
+        let _ = writeln!(script, "SET 'table.exec.state.ttl' = '{} s';", self.ttl_seconds);
         script += &self.tables[0].types.settings();
         for (index, table) in self.tables.iter().enumerate() {
             script += &table.definition(index);
@@ -130,7 +136,7 @@ impl Case {
         }
         let before = interpret::answer(&self.root, &self.tables, false);
         let (tasks, other) = if self.restored_after.is_multiple_of(2) { (1, 3) } else { (3, 1) };
-        let graphs = match plan(&self.script(), other)
+        let [first, second] = match plan(&self.script(), other)
             .and_then(|first| Ok([first, plan(&self.script(), tasks)?]))
         {
             Ok(graphs) => graphs,
@@ -140,10 +146,13 @@ impl Case {
             Err(detail) => return Err(Difference { kind: said(&detail), detail }),
         };
         let runs = [
-            (format!(", {other} tasks"), run(graphs[0].clone())),
+            (format!(", {other} tasks"), run_within(first.clone(), self.spill_bytes[0])),
             (
                 format!(" of a restored job, {tasks} tasks after {} s", self.restored_after),
-                run_restored(graphs, self.restored_after),
+                run_restored(
+                    [(first, self.spill_bytes[0]), (second, self.spill_bytes[1])],
+                    self.restored_after,
+                ),
             ),
         ];
         for (how, emitted) in runs {
@@ -179,6 +188,14 @@ impl Case {
         let answer = answer.into_iter().map(|row| (row, 1)).collect::<Changes>();
         compare("DataFusion against the interpreter", rows, &answer)
     }
+}
+
+/// Chooses budgets. The smallest evicts all state all the time, and fetches one key at a time.
+fn spill_bytes(random: &mut Random) -> [usize; 2] {
+    let spills = random.percent(50);
+    [(); 2].map(|()| {
+        if spills { [1, 4 << 10, 64 << 10, AMPLE_BYTES][random.below(4)] } else { AMPLE_BYTES }
+    })
 }
 
 /// Returns what a message says, without what differs from query to query.

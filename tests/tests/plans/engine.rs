@@ -24,6 +24,9 @@ use super::attempt::{Attempt, Checkpoint};
 use super::table::OPEN_MS;
 use super::value::{START_MS, Value};
 
+/// A budget in which nothing spills.
+pub(crate) const AMPLE_BYTES: usize = 1 << 30;
+
 /// Rows with their weights.
 pub(crate) type Changes = Vec<(Vec<Value>, i64)>;
 
@@ -59,8 +62,18 @@ pub(crate) fn plan(script: &str, parallelism: usize) -> Result<JobGraph, String>
 /// # Errors
 /// What it failed with, or that it does not end.
 pub(crate) fn run(graph: JobGraph) -> Result<Emitted, String> {
+    run_within(graph, AMPLE_BYTES)
+}
+
+/// Like [`run`], but operators spill as if the budget were `spill_bytes`.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) fn run_within(graph: JobGraph, spill_bytes: usize) -> Result<Emitted, String> {
     let emitted = Arc::default();
-    attempt(graph, Checkpoint::default(), 0, &emitted, async |tasks, _| tasks.reports().await)?;
+    attempt((graph, spill_bytes), Checkpoint::default(), 0, &emitted, async |tasks, _| {
+        tasks.reports().await
+    })?;
     Ok(taken(&emitted))
 }
 
@@ -70,7 +83,7 @@ pub(crate) fn run(graph: JobGraph) -> Result<Emitted, String> {
 /// # Errors
 /// As [`run`].
 pub(crate) fn run_restored(
-    [first, second]: [JobGraph; 2],
+    [first, second]: [(JobGraph, usize); 2],
     seconds: u64,
 ) -> Result<Emitted, String> {
     let emitted = Arc::default();
@@ -89,7 +102,7 @@ pub(crate) fn run_restored(
 
 /// Runs tasks from a second on, until a script has ended.
 fn attempt<T>(
-    graph: JobGraph,
+    (graph, spill_bytes): (JobGraph, usize),
     from: Checkpoint,
     second: u64,
     emitted: &Arc<Mutex<Emitted>>,
@@ -100,7 +113,8 @@ fn attempt<T>(
     let connectors = ConnectorContext { storage: Storage::default(), clock: clock.clone() };
     let client = Client { emitted: Arc::clone(emitted), clock: Arc::clone(&clock) };
     let run = async {
-        let mut tasks = Attempt::start(&Arc::new(graph), from, &connectors, client).await?;
+        let mut tasks =
+            Attempt::start(&Arc::new(graph), from, &connectors, client, spill_bytes).await?;
         script(&mut tasks, &connectors.clock).await
     };
     runtime.expect("a runtime").block_on(async {

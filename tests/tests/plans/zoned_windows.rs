@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, NaiveDateTime, TimeZone};
 use chrono_tz::Tz;
 
-use super::engine::{Emitted, plan, run, run_restored};
+use super::engine::{AMPLE_BYTES, Emitted, plan, run_restored, run_within};
 use super::random::Random;
 use super::tree::Cut;
 use super::value::Value;
@@ -109,7 +109,10 @@ fn check(seed: u64) {
     let case = Case::new(&mut random);
     let context = format!("seed {seed}\n{}", case.script());
     let graphs = [1, 3].map(|tasks| plan(&case.script(), tasks).expect(&context));
-    for emitted in [run(graphs[0].clone()), run_restored(graphs, 1 + random.below(7) as u64)] {
+    let [first, second] = graphs;
+    let whole = run_within(first.clone(), AMPLE_BYTES);
+    let restored = run_restored([(first, AMPLE_BYTES), (second, 1)], 1 + random.below(7) as u64);
+    for emitted in [whole, restored] {
         let Emitted { mut before_end, at_end } = emitted.expect(&context);
         let closed = &case.times[..case.times.len() - 1];
         assert_eq!(counts(&before_end, &context), case.expected(closed), "{context}");

@@ -155,6 +155,7 @@ families! {
         OPERATOR_BUSY_SECONDS = "operator_busy_seconds_total":
             "Time that the operator spent computing",
         OPERATOR_STATE_BYTES = "operator_state_bytes": "Memory used by the state of the operator",
+        OPERATOR_SPILLED_BYTES = "operator_spilled_bytes": "Local disk used by the state of the operator",
         OPERATOR_WATERMARK_SECONDS = "operator_watermark_seconds":
             "Output watermark of the operator, as Unix time",
     }

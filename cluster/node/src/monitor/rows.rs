@@ -153,6 +153,7 @@ pub(super) fn operators(jobs: &[Job], now: TimestampMs) -> Rows {
         .number("lag_ms", &|(job, .., it)| {
             Some(now - it.watermark_ms.filter(|_| job.ended_ms == 0)?)
         })
+        .count("spilled_bytes", |(.., it)| it.spilled_bytes)
         .finish()
 }
 

@@ -154,6 +154,7 @@ fn sample_operator(operator: &OperatorMeasures, own: &mut Labelled<'_>) {
     own.count(&families::OPERATOR_LATE_ROWS, operator.late_rows);
     own.time(&families::OPERATOR_BUSY_SECONDS, operator.busy_ns);
     own.count(&families::OPERATOR_STATE_BYTES, operator.state_bytes);
+    own.count(&families::OPERATOR_SPILLED_BYTES, operator.spilled_bytes);
     if let Some(ms) = operator.watermark_ms {
         own.add(&families::OPERATOR_WATERMARK_SECONDS, ms as f64 / 1e3);
     }

@@ -33,7 +33,8 @@ fn notes(stage: &TaskMeasures) -> Vec<String> {
 }
 
 fn note(operator: &OperatorMeasures) -> String {
-    let OperatorMeasures { rows_in, rows_out, late_rows, state_bytes, .. } = *operator;
+    let OperatorMeasures { rows_in, rows_out, late_rows, state_bytes, spilled_bytes, .. } =
+        *operator;
     let rows = match &*operator.name {
         "Source" => format!("{rows_out} rows out"),
         "Sink" => format!("{rows_in} rows in"),
@@ -42,6 +43,7 @@ fn note(operator: &OperatorMeasures) -> String {
     let mut parts = vec![rows, format!("{:.1} ms", operator.busy_ns as f64 / 1e6)];
     parts.extend((late_rows > 0).then(|| format!("{late_rows} late")));
     parts.extend((state_bytes > 0).then(|| format!("holds {}B", short(state_bytes as f64))));
+    parts.extend((spilled_bytes > 0).then(|| format!("spilled {}B", short(spilled_bytes as f64))));
     let watermark = operator.watermark_ms.and_then(DateTime::from_timestamp_millis);
     parts.extend(watermark.map(|time| format!("watermark {}", time.naive_utc())));
     parts.join(", ")

@@ -37,7 +37,7 @@ const WORKER_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     check_listen(local.listen, None, context)?;
     let access = access_of(&local.public, context)?;
-    local.memory.apply();
+    local.memory.apply(&local.data)?;
     let mut operation = context.interrupt.begin();
     let stdout = Arc::new(Mutex::new(tokio::io::stdout()));
     let mut masters = Vec::new();
@@ -96,6 +96,7 @@ async fn start_masters(
         if let Some(bytes) = local.memory.memory_limit {
             arguments.extend(["--memory-limit".into(), bytes.to_string().into()]);
         }
+        arguments.extend(local.memory.spill_flags());
         if let Some(first) = addresses.first() {
             arguments.extend(["--join".into(), first.into()]);
         }
@@ -144,6 +145,7 @@ async fn serve(
         arguments.extend(["--master".into(), masters.join(",").into()]);
         arguments.extend(["--slots".into(), slots.to_string().into()]);
         arguments.extend(["--memory-limit".into(), memory_limit.to_string().into()]);
+        arguments.extend(local.memory.spill_flags());
         arguments.extend(["--data".into(), local.data.join(&name).into()]);
         let (worker, is_ready) = spawn(context, &arguments, stdout)?;
         workers.push(worker);

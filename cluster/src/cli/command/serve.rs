@@ -34,7 +34,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         memory,
         end_with_stdin,
     } = arguments;
-    memory.apply();
+    memory.apply(&data)?;
     check_listen(listen, advertise.as_deref(), context)?;
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
@@ -107,14 +107,11 @@ pub(crate) async fn start_master(config: Config, access: ClientAccess) -> Result
 
 /// Runs a worker until it is stopped.
 pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
-    arguments.memory.apply();
     check_listen(arguments.listen, arguments.advertise.as_deref(), context)?;
     arguments.join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
     let end_with_stdin = arguments.end_with_stdin;
-    let start =
-        async { join(arguments, context).await.map_err(|error| CliError::from_error(&error)) };
-    let node = operation.or_interrupted(start).await?;
+    let node = operation.or_interrupted(join(arguments, context)).await?;
     write_results(format!("worker {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
@@ -133,11 +130,12 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
 }
 
 /// Starts a worker in its `--data` directory, or in the first unused default directory.
-async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> {
+async fn join(arguments: Worker, context: &Context) -> Result<Node> {
     let mut numbered = (1..).map(|number| Path::new(DATA).join(format!("worker-{number}")));
     let slots = arguments.slots.map_or_else(num_cores, |slots| slots as usize);
     loop {
         let data = arguments.data.clone().or_else(|| numbered.next()).unwrap_or_default();
+        arguments.memory.apply(&data)?;
         let config = Config {
             name: arguments.name.clone(),
             advertise: arguments.advertise.clone(),
@@ -153,7 +151,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
         };
         match Node::start_with(config, context.access.clone()).await {
             Err(StartError::Identity(IdentityError::InUse { .. })) if arguments.data.is_none() => {}
-            started => return started,
+            started => return started.map_err(|error| CliError::from_error(&error)),
         }
     }
 }

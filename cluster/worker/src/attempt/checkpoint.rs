@@ -16,7 +16,7 @@ use super::{Attempt, Shared};
 use crate::progress;
 use crate::snapshots::collector::CombinedSnapshot;
 use crate::snapshots::delta_chain::DeltaChain;
-use crate::snapshots::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
+use crate::snapshots::state_files::{PartWriter, parts};
 
 /// Stores the snapshot of all local tasks for a checkpoint, and returns its report.
 ///
@@ -31,19 +31,17 @@ pub(crate) async fn report(
 ) -> Result<SnapshotReport> {
     let CombinedSnapshot {
         tables,
+        spilled,
         is_full,
         splits,
         committables,
-        holds,
+        holds: _holds,
         held_bytes,
         counts,
         source_counts,
         alignment,
     } = gathered;
-    // Encoding makes two more copies of one part at a time: its blocks with narrowed integers, and
-    // the file.
-    let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
-    let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
+    chain.add_spilled(spilled);
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
     let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
     let (state, reserved, failure) = match write(chain, tables, is_full, &mut writer).await {

@@ -10,7 +10,7 @@ use rainstorm_engine::connector::{Split, SplitState};
 use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::hash::key_groups_of;
 use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::state::StateTables;
+use rainstorm_engine::state::StateSpool;
 use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::task::{
     ChannelId, LocalSources, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics,
@@ -25,7 +25,7 @@ use crate::config::WorkerConfig;
 use crate::exchange::Peer;
 use crate::identity::{self, AttemptId};
 use crate::results::{ResultQueue, ResultSink};
-use crate::snapshots::state_files;
+use crate::snapshots::state_files::{self, RestoredState};
 
 /// An attempt's tasks and channels, not started yet.
 pub(crate) struct Deployment {
@@ -66,8 +66,8 @@ pub(crate) fn build(
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
     let sources = local_sources(&graph, &placement, request.known_splits)?;
-    let state = download(&graph, &placement, request.state, config);
     let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
+    let state = download(&graph, &placement, request.state, config, Arc::clone(&memory));
     let splits = splits_by_task(&request.splits);
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
 
@@ -213,13 +213,14 @@ fn splits_by_task(splits: &[proto::TaskSplits]) -> BTreeMap<TaskId, Vec<SplitSta
 
 /// The state that the local tasks restore. They share one download, which begins when they start,
 /// so that it is not subject to the deadline of a command.
-pub(crate) type StateDownload = Shared<BoxFuture<'static, Result<Arc<StateTables>>>>;
+pub(crate) type StateDownload = Shared<BoxFuture<'static, Result<Arc<RestoredState>>>>;
 
 fn download(
     graph: &JobGraph,
     placement: &Placement,
     references: Vec<proto::StateReference>,
     config: &WorkerConfig,
+    memory: Arc<MemoryBudget>,
 ) -> StateDownload {
     let mut selection = Selection::default();
     for task in placement.tasks_here() {
@@ -230,20 +231,23 @@ fn download(
         }
     }
     let store = Arc::clone(&config.state);
-    async move { state_files::restore(&*store, &references, &selection).await.map(Arc::new) }
-        .boxed()
-        .shared()
+    async move {
+        state_files::restore(&*store, &references, &selection, Some(&memory)).await.map(Arc::new)
+    }
+    .boxed()
+    .shared()
 }
 
 /// Gives a task the state tables of its operators. They may contain rows of other subtasks, which
-/// the operators skip.
-pub(crate) fn assign_state(task: &mut Task, tables: &StateTables) {
+/// the operators skip. Returns the state that is on disk.
+pub(crate) fn assign_state(task: &mut Task, state: &RestoredState) -> Option<Arc<StateSpool>> {
     let chain = &task.graph.stage(task.id.stage).chain;
-    for (operator, table) in tables {
+    for (operator, table) in &state.tables {
         if chain.iter().any(|node| node.id == *operator) {
             task.state.entry(*operator).or_default().push(table.clone());
         }
     }
+    state.spool.clone()
 }
 
 /// The result queue, created when the first task needs it.

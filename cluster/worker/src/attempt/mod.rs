@@ -23,7 +23,6 @@ use futures::FutureExt;
 use object_store::path::Path;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::state::StateTables;
 use rainstorm_engine::task::{
     self, ChannelId, LocalSources, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
@@ -44,6 +43,7 @@ use crate::exchange::{Encoder, is_unreachable, send_channel};
 use crate::identity::{self, AttemptId};
 use crate::progress;
 use crate::results::Item;
+use crate::snapshots::state_files::RestoredState;
 
 /// How long tasks may take to stop on their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -363,7 +363,7 @@ impl Attempt {
 /// Runs a task and forwards its events. A panic fails only this task.
 async fn run_task(
     mut task: Task,
-    state: impl Future<Output = Result<Arc<StateTables>, Error>>,
+    state: impl Future<Output = Result<Arc<RestoredState>, Error>>,
     sources: Arc<LocalSources>,
     reporter_events: mpsc::UnboundedSender<ReporterEvent>,
 ) {
@@ -380,8 +380,8 @@ async fn run_task(
         }
     };
     let run = async move {
-        match state.await.map(|tables| assign_state(&mut task, &tables)) {
-            Ok(()) => task::run_with(task, &sources, sender).await,
+        match state.await.map(|state| assign_state(&mut task, &state)) {
+            Ok(spool) => task::run_from(task, spool, &sources, sender).await,
             Err(error) => drop(sender.send(TaskEvent::Failed(error))),
         }
     };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rainstorm_engine::connector::{Committable, SplitState};
 use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::memory::Reservation;
-use rainstorm_engine::state::{Counts, StateKind, StateTables, TaskSnapshot};
+use rainstorm_engine::state::{Counts, SpilledDelta, StateKind, StateTables, TaskSnapshot};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, OperatorId};
 use rainstorm_jobs::Trigger;
@@ -19,9 +19,11 @@ use crate::progress::{counts_of_job, source_counts};
 #[derive(Debug, Default)]
 pub(crate) struct CombinedSnapshot {
     pub(crate) tables: StateTables,
+    /// Further deltas, on local disk.
+    pub(crate) spilled: Vec<(OperatorId, SpilledDelta)>,
     /// Whether the checkpoint must share no file with earlier ones.
     pub(crate) is_full: bool,
-    /// The memory used by the operators' state, in bytes.
+    /// The size of the operators' state, in bytes.
     pub(crate) held_bytes: usize,
     pub(crate) splits: BTreeMap<OperatorId, Vec<SplitState>>,
     pub(crate) committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
@@ -36,6 +38,7 @@ pub(crate) struct CombinedSnapshot {
 
 impl CombinedSnapshot {
     fn take_deltas(&mut self, snapshot: &mut TaskSnapshot) {
+        self.spilled.append(&mut snapshot.spilled);
         for (operator, tables) in &mut snapshot.operators {
             let deltas = tables.extract_if(.., |table| table.kind != StateKind::Full);
             self.tables.extend(deltas.map(|table| (*operator, table)));
@@ -142,6 +145,7 @@ impl SnapshotCollector {
         }
         if self.only_commits() {
             gathered.tables.clear();
+            gathered.spilled.clear();
         }
         Some((epoch, gathered))
     }
@@ -175,6 +179,7 @@ impl Pending {
             self.committables.extend(self.last.drain(..).map(|committable| (epoch, committable)));
         }
         let snapshot = taken.or_else(|| self.finished.clone())?;
+        gathered.spilled.extend(snapshot.spilled);
         gathered.holds.extend(snapshot.holds);
         gathered.held_bytes += snapshot.held_bytes;
         gathered.alignment = gathered.alignment.max(snapshot.alignment);

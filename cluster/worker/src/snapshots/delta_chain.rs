@@ -1,11 +1,12 @@
 //! The deltas that the tasks of an attempt have written on this worker, and their compaction.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use rainstorm_engine::Result;
 use rainstorm_engine::state::file::Selection;
-use rainstorm_engine::state::{Merger, StateKind, StateTables, gather};
+use rainstorm_engine::state::{Merger, SpilledDelta, StateKind, StateTables, gather};
+use rainstorm_engine::{OperatorId, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tokio_util::task::AbortOnDropHandle;
@@ -28,6 +29,8 @@ pub(crate) struct DeltaChain {
     /// The deltas that follow the files, because they are too small for a file or could not be
     /// written.
     unwritten: StateTables,
+    /// The deltas on local disk that have not been written yet. They precede `unwritten`.
+    spilled: VecDeque<(OperatorId, SpilledDelta)>,
     /// The size of the chain after the last full compaction, in bytes.
     compacted_bytes: usize,
     compaction: Option<Compaction>,
@@ -57,6 +60,24 @@ struct Compaction {
 }
 
 impl DeltaChain {
+    /// Adds deltas on local disk to the next [`append`](Self::append).
+    pub(crate) fn add_spilled(&mut self, deltas: Vec<(OperatorId, SpilledDelta)>) {
+        self.spilled.extend(deltas);
+    }
+
+    /// Copies the spilled deltas to files, with one file in memory at a time.
+    async fn write_spilled(&mut self, writer: &mut PartWriter) -> Result<()> {
+        while !self.spilled.is_empty() {
+            let rest = self.spilled.clone();
+            let (part, rest) = run_blocking(move || read_part(rest)).await?;
+            if !part.is_empty() {
+                self.files.push(write_file(part, writer).await?);
+            }
+            self.spilled = rest;
+        }
+        Ok(())
+    }
+
     /// Appends the deltas of a checkpoint and returns the whole chain.
     ///
     /// # Errors
@@ -66,6 +87,10 @@ impl DeltaChain {
         deltas: StateTables,
         writer: &mut PartWriter,
     ) -> Result<Vec<StateReference>> {
+        if let Err(error) = self.write_spilled(writer).await {
+            self.unwritten.extend(deltas);
+            return Err(error);
+        }
         let (unwritten, is_first) = (std::mem::take(&mut self.unwritten), self.files.is_empty());
         let mut parts = run_blocking(move || merge(unwritten, deltas, is_first).map(parts)).await?;
         let mut inline = None;
@@ -147,6 +172,25 @@ impl DeltaChain {
             (small >= count).then(|| self.files.len() - small)
         })
     }
+}
+
+/// Reads the rows of one file from spilled deltas, and returns them with the rest of the deltas.
+fn read_part(
+    mut deltas: VecDeque<(OperatorId, SpilledDelta)>,
+) -> Result<(StateTables, VecDeque<(OperatorId, SpilledDelta)>)> {
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    while bytes < PART_BYTES
+        && let Some((operator, delta)) = deltas.front_mut()
+    {
+        match delta.next_piece()? {
+            Some(table) => {
+                bytes += table.row_bytes();
+                part.push((*operator, table));
+            }
+            None => drop(deltas.pop_front()),
+        }
+    }
+    Ok((part, deltas))
 }
 
 /// Merges two deltas. The first delta of a chain needs no tombstones.
@@ -232,7 +276,9 @@ mod tests {
 
     async fn restored(store: &LossyStore, state: &[StateReference]) -> Vec<(u64, u64)> {
         let mut found = Vec::new();
-        for (_, table) in state_files::restore(store, state, &Selection::all()).await.unwrap() {
+        for (_, table) in
+            state_files::restore(store, state, &Selection::all(), None).await.unwrap().tables
+        {
             let column = |index: usize| {
                 table.rows.column(index).as_primitive::<UInt64Type>().values().to_vec()
             };

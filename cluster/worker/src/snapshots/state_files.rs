@@ -7,8 +7,9 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use rainstorm_base::threads::spawn_blocking;
+use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::state::file::{self, Selection};
-use rainstorm_engine::state::{Merger, StateTables};
+use rainstorm_engine::state::{Merger, StateSpool, StateTables};
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
@@ -94,21 +95,43 @@ pub(crate) async fn read(
     }
 }
 
+/// The live rows of a checkpoint.
+#[derive(Debug, Default)]
+pub(crate) struct RestoredState {
+    pub(crate) tables: StateTables,
+    /// Holds the rows instead of `tables` if they are too many for the memory.
+    pub(crate) spool: Option<Arc<StateSpool>>,
+}
+
 /// Reads the live rows of the selected tables of a checkpoint. Superseded rows are dropped file by
-/// file.
+/// file. If the rest exceeds a quarter of `budget`, it goes to local disk.
 pub(crate) async fn restore(
     store: &dyn ObjectStore,
     references: &[StateReference],
     selection: &Selection,
-) -> Result<StateTables> {
+    budget: Option<&MemoryBudget>,
+) -> Result<RestoredState> {
     const FILES_AT_ONCE: usize = 4;
-    let (mut merger, mut live) = (Merger::default(), Vec::new());
+    let (mut merger, mut live, mut bytes) = (Merger::default(), Vec::new(), 0);
+    let mut spool = None;
     for some in references.rchunks(FILES_AT_ONCE) {
         let files = some.iter().map(|reference| read(store, reference, selection));
         let tables = futures::future::try_join_all(files).await?.into_iter().flatten();
-        live.push(merger.older(tables.collect())?);
+        let tables = merger.older(tables.collect())?;
+        bytes += bytes_of(&tables);
+        live.push(tables);
+        let exceeded = budget.filter(|budget| bytes > budget.limit_bytes() / 4);
+        if let Some(disk) = exceeded.and_then(MemoryBudget::spill_disk) {
+            let mut filling = spool.map_or_else(|| StateSpool::new(disk), Ok)?;
+            let live = std::mem::take(&mut live);
+            let fill = move || {
+                live.into_iter().try_for_each(|tables| filling.push_older(tables)).map(|()| filling)
+            };
+            spool = Some(run_blocking(fill).await?);
+        }
     }
-    Ok(live.into_iter().rev().flatten().collect())
+    let tables = live.into_iter().rev().flatten().collect();
+    Ok(RestoredState { tables, spool: spool.map(Arc::new) })
 }
 
 fn parse(path: &str) -> Result<Path> {

@@ -18,7 +18,7 @@ use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::unnamed_batch;
 use crate::state::table::keyed_table::KeyedTable;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -279,6 +279,12 @@ impl Operator for ChangelogNormalize {
             ids.iter().zip(&stored).for_each(|(id, row)| self.store(*id, row.data()));
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let rows = self.table.layout(self.keys.iter().copied()).partitioned_by(&self.partition_by);
+        let layout = SpillLayout::new(std::slice::from_ref(&self.keys), vec![rows])?;
+        Some(SpillLayout { outlives_input: true, ..layout })
     }
 
     fn memory_bytes(&self) -> usize {

@@ -19,7 +19,7 @@ use crate::graph::{OperatorNode, WindowJoinSpec};
 use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -288,6 +288,15 @@ impl Operator for WindowJoin {
             }
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let millisecond = self.unit.of_ms(1);
+        let tables = self.keys.iter().enumerate().map(|(side, keys)| {
+            let due = move |end: i64| end.saturating_sub(millisecond);
+            checkpoint::layout(side, keys, self.ends[side], self.unit, due)
+        });
+        SpillLayout::new(&self.keys, tables.collect())
     }
 
     fn memory_bytes(&self) -> usize {

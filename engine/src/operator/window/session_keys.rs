@@ -12,6 +12,7 @@ use crate::hash::{hash_columns, key_group};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{StateReader, StateWriter};
@@ -139,11 +140,23 @@ impl SessionKeys {
         self.table.save(&ids, unnamed_batch(columns, ids.len())?, key_groups, writer)
     }
 
+    /// Returns the layout of the session ends, for this number of key columns.
+    pub(crate) fn layout(&self, keys: usize) -> TableLayout {
+        let gap_ms = self.gap_ms;
+        self.table.layout(1..=keys).due_by(move |rows, _| {
+            let ends = int64_column(rows, 0)?;
+            Ok(ends.values().iter().map(|end| Some(end.saturating_add(gap_ms))).collect())
+        })
+    }
+
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.keyed(FORGOTTEN, VERSION)? {
             let (groups, ends) = (int64_column(&rows, 0)?, int64_column(&rows, 1)?);
             let groups = groups.values().iter().map(|group| *group as u16);
-            self.forgotten.extend(groups.zip(ends.values().iter().copied()));
+            for (group, end) in groups.zip(ends.values()) {
+                let latest = self.forgotten.entry(group).or_insert(*end);
+                *latest = (*end).max(*latest);
+            }
         }
         for (_, rows) in self.table.saved(state)? {
             let (ends, mut hashes) = (int64_column(&rows, 0)?, Vec::new());

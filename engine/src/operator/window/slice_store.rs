@@ -12,9 +12,11 @@ use crate::Result;
 use crate::batch::size::held_bytes;
 use crate::hash::{hash_columns, key_group};
 use crate::operator::aggregate::call::Arguments;
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::lists::{AppendLists, ListProgress};
 use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
 
 const VERSION: u16 = 2;
 /// Columns of the state before those of a part: the slice's start and end.
@@ -294,6 +296,20 @@ impl Slices {
             }
         }
         writer.gather()
+    }
+
+    /// Returns the layout of the state. `due` returns the time of a slice's first window after a
+    /// watermark.
+    pub(crate) fn layout(
+        &self,
+        due: impl Fn(Span, TimestampMs) -> Option<TimestampMs> + Send + Sync + 'static,
+    ) -> TableLayout {
+        let keys = SPAN_COLUMNS..SPAN_COLUMNS + self.grouping.num_keys();
+        TableLayout::new("slices", VERSION, keys).due_by(move |rows, passed| {
+            let (starts, ends) = (int64_column(rows, 0)?, int64_column(rows, 1)?);
+            let spans = starts.values().iter().zip(ends.values());
+            Ok(spans.map(|(start, end)| due(Span { end: *end, start: *start }, passed)).collect())
+        })
     }
 
     /// Restores the slices that were written.

@@ -15,7 +15,7 @@ use arrow::array::{BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter_record_batch;
 
-use super::Counts;
+use super::{Counts, SpilledDelta};
 use crate::batch::size::row_bytes;
 use crate::batch::views;
 use crate::connector::SplitState;
@@ -98,12 +98,14 @@ pub enum StateKind {
 pub struct TaskSnapshot {
     /// Tables by operator.
     pub operators: BTreeMap<OperatorId, Vec<StateTable>>,
+    /// Further deltas, whose rows are on local disk.
+    pub spilled: Vec<(OperatorId, SpilledDelta)>,
     /// For a source: all splits assigned to the subtask, including finished ones. They are separate
     /// from the tables because a restore reassigns them before any task runs.
     pub splits: Vec<SplitState>,
     /// Reservations that count the tables against the memory budget until they are written.
     pub holds: Vec<Arc<Reservation>>,
-    /// The memory used by the subtask's operators, in bytes.
+    /// The size of the state of the subtask's operators, in memory and spilled, in bytes.
     pub held_bytes: usize,
     /// The subtask's row counts at the barrier.
     pub counts: Counts,

@@ -8,6 +8,7 @@ use arrow::array::RecordBatch;
 
 use super::merge::Merger;
 use super::{StateKind, StateTable, narrow};
+use crate::state::StateSpool;
 use crate::state::table::slots;
 use crate::{OperatorId, Result};
 
@@ -24,6 +25,8 @@ pub(crate) trait StateUpgrade: Debug + Send + Sync {
 #[derive(Debug, Clone, Default)]
 pub struct StateReader {
     tables: Vec<StateTable>,
+    /// Further tables, on disk, which only [`divert`](Self::divert) reads.
+    spool: Option<(Arc<StateSpool>, OperatorId)>,
     key_groups: Range<u16>,
     upgrader: Option<Arc<dyn StateUpgrade>>,
 }
@@ -33,7 +36,49 @@ impl StateReader {
     /// order of writing. Keyed rows outside `key_groups` are skipped.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
-        Self { tables, key_groups, upgrader: None }
+        Self { tables, key_groups, spool: None, upgrader: None }
+    }
+
+    /// Adds the tables that a spool has for an operator.
+    pub(crate) fn with_spool(self, spool: &Arc<StateSpool>, operator: OperatorId) -> Self {
+        Self { spool: Some((Arc::clone(spool), operator)), ..self }
+    }
+
+    /// Returns the decoded size of this subtask's rows; `None` if they are in a spool.
+    pub(crate) fn own_bytes(&self) -> Option<usize> {
+        let of_table = |table: &StateTable| {
+            let Some(groups) = &table.key_groups else { return table.row_bytes() };
+            let own = groups.iter().filter(|group| self.key_groups.contains(group)).count();
+            table.row_bytes() * own / groups.len().max(1)
+        };
+        self.spool.is_none().then(|| self.tables.iter().map(of_table).sum())
+    }
+
+    /// Passes the tables that `choose` maps to a number to `take`, oldest first, each as a reader of
+    /// one piece. Returns a reader of the other tables, which are all in memory.
+    pub(crate) fn divert(
+        &self,
+        choose: impl Fn(&str) -> Option<usize>,
+        mut take: impl FnMut(usize, Self) -> Result<()>,
+    ) -> Result<Self> {
+        let with = |tables: Vec<StateTable>| Self {
+            tables,
+            spool: None,
+            key_groups: self.key_groups.clone(),
+            upgrader: self.upgrader.clone(),
+        };
+        let in_memory = self.tables.iter().map(|table| (OperatorId(0), table.clone()));
+        let in_memory = Merger::default().older(in_memory.collect())?;
+        let spooled = self.spool.iter().flat_map(|(spool, operator)| spool.read(*operator));
+        let mut rest = Vec::new();
+        for table in spooled.chain(in_memory.into_iter().map(|(_, table)| Ok(table))) {
+            let table = table?;
+            match choose(&table.name) {
+                Some(number) => take(number, with(vec![table]))?,
+                None => rest.push(table.of_key_groups(|group| self.key_groups.contains(&group))?),
+            }
+        }
+        Ok(with(rest))
     }
 
     /// Converts tables of earlier versions while they are read.
@@ -44,7 +89,7 @@ impl StateReader {
     /// Returns whether the checkpoint has no state for the operator.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.tables.is_empty()
+        self.tables.is_empty() && self.spool.is_none()
     }
 
     /// Returns the rows of a keyed table that belong to this subtask's key groups.

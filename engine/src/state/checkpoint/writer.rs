@@ -8,6 +8,8 @@ use super::merge::gather;
 use super::{StateKind, StateTable};
 use crate::batch::size::own_bytes;
 use crate::memory::Reservation;
+use crate::state::SpilledDelta;
+use crate::state::spill::writer::{Run, RunWriter};
 use crate::state::table::columns::with_column;
 use crate::state::table::slots::SlotSet;
 use crate::{OperatorId, Result};
@@ -22,13 +24,72 @@ pub struct StateWriter {
     tables: Vec<StateTable>,
     /// Counts the copied state against the memory budget, if there is one.
     hold: Option<Reservation>,
+    /// Whether the writer gives up before it fills the budget.
+    is_tentative: bool,
+    /// During an eviction, the destination of the tables that are spilled.
+    runs: Option<RunWriter>,
+    spilled: Vec<SpilledDelta>,
+    /// The decoded size of all the operator's spilled state.
+    spilled_bytes: usize,
 }
 
 impl StateWriter {
     /// Creates an empty writer. The memory of its tables is added to `hold`.
     #[must_use]
     pub fn new(subtask: usize, hold: Option<Reservation>) -> Self {
-        Self { subtask: subtask as u32, tables: Vec::new(), hold }
+        Self { subtask: subtask as u32, hold, ..Self::default() }
+    }
+
+    /// Creates a writer that takes an operator's whole state, and spills it.
+    pub(crate) fn evicting(runs: RunWriter) -> Self {
+        Self { runs: Some(runs), ..Self::default() }
+    }
+
+    /// Creates a writer for a part of this snapshot, to be [appended](Self::append).
+    pub(crate) fn beside(&self, is_tentative: bool) -> Result<Self> {
+        let hold = self.hold.as_ref().map(|hold| hold.beside(0)).transpose()?;
+        Ok(Self { subtask: self.subtask, hold, is_tentative, ..Self::default() })
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.tables.extend(other.tables);
+        if let Some((hold, other)) = self.hold.as_mut().zip(other.hold) {
+            hold.absorb(other);
+        }
+    }
+
+    /// Returns whether all rows must be written, including those of earlier snapshots. The operator
+    /// takes no further snapshot.
+    pub(crate) fn wants_all(&self) -> bool {
+        self.runs.is_some()
+    }
+
+    pub(crate) fn subtask(&self) -> u32 {
+        self.subtask
+    }
+
+    pub(crate) fn tables(&self) -> &[StateTable] {
+        &self.tables
+    }
+
+    /// Adds a delta whose rows are on disk.
+    pub(crate) fn spilled(&mut self, delta: SpilledDelta) {
+        self.spilled.push(delta);
+    }
+
+    /// Records the decoded size of all the operator's spilled state.
+    pub(crate) fn count_spilled(&mut self, bytes: usize) {
+        self.spilled_bytes = bytes;
+    }
+
+    /// Removes the spilled deltas, and returns them with the [size](Self::count_spilled).
+    pub(crate) fn take_spilled(&mut self) -> (Vec<SpilledDelta>, usize) {
+        (std::mem::take(&mut self.spilled), self.spilled_bytes)
+    }
+
+    /// Ends an eviction. Returns the tables that are not spilled, and the runs of the others.
+    pub(crate) fn finish_eviction(self) -> Result<(Vec<StateTable>, Vec<Run>)> {
+        Ok((self.tables, self.runs.map_or(Ok(Vec::new()), RunWriter::finish)?))
     }
 
     /// Adds rows to a list, which every subtask receives in full on restore.
@@ -52,6 +113,9 @@ impl StateWriter {
 
     /// Deletes the rows that earlier deltas wrote into `slots`.
     pub(crate) fn tombstones(&mut self, name: &str, version: u16, slots: &SlotSet) -> Result<()> {
+        if self.wants_all() {
+            return Ok(());
+        }
         self.push(
             name,
             version,
@@ -82,6 +146,11 @@ impl StateWriter {
         key_groups: Option<Vec<u16>>,
         slots: Option<Vec<u64>>,
     ) -> Result<()> {
+        if let Some(runs) = &mut self.runs
+            && let Some(table) = runs.layout().find(name)
+        {
+            return runs.push(table, &rows);
+        }
         let Some(slots) = slots else {
             return self.push(name, version, StateKind::Full, rows, key_groups);
         };
@@ -112,7 +181,8 @@ impl StateWriter {
         if let Some(hold) = &mut self.hold {
             // Buffers shared with the operator are already counted in its state.
             let groups = key_groups.as_ref().map_or(0, Vec::capacity);
-            hold.grow(own_bytes([&rows]) + groups * size_of::<u16>())?;
+            let bytes = own_bytes([&rows]) + groups * size_of::<u16>();
+            if self.is_tentative { hold.grow_if_spare(bytes) } else { hold.grow(bytes) }?;
         }
         let name = name.to_owned();
         self.tables.push(StateTable { name, version, kind, rows, key_groups });

@@ -10,6 +10,7 @@ use crate::Result;
 use crate::hash::key_group;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
+use crate::state::spill::layout::TableLayout;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::TimestampMs;
 
@@ -50,6 +51,11 @@ impl KeyedTable {
             written,
             expects_unmatched: false,
         }
+    }
+
+    /// Returns the layout of the table, whose saved rows have their keys in these columns.
+    pub(crate) fn layout(&self, keys: impl IntoIterator<Item = usize>) -> TableLayout {
+        TableLayout::new(self.name, self.version, keys).expiring(self.ttl.as_ref().map(Ttl::length))
     }
 
     /// Returns an exclusive upper bound on the ids.
@@ -157,6 +163,7 @@ impl KeyedTable {
     /// Begins a snapshot: writes tombstones, and returns the keys that are to be
     /// [saved](Self::save).
     pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
+        self.changed.prepare(writer);
         let (deleted, mut ids) = self.changed.take(self.keys.id_bound());
         writer.tombstones(self.name, self.version, &deleted)?;
         ids.retain(|id| self.keys.is_live(*id));
@@ -194,8 +201,9 @@ impl KeyedTable {
         Ok(batches.map(|mut rows| (take_times(&mut rows), rows)).collect())
     }
 
-    /// Restores the write times of keys from a checkpoint.
+    /// Restores the write times of keys from a checkpoint, and marks the keys as changed.
     pub(crate) fn restore_times(&mut self, ids: &[u32], times: Option<&Int64Array>) {
+        self.mark(ids);
         for (id, time) in ids.iter().zip(times.into_iter().flat_map(Int64Array::values)) {
             if *time != UNKNOWN {
                 self.renew(&[*id], *time);

@@ -59,6 +59,7 @@ impl AppendLists {
         let before = std::mem::take(&mut self.slots);
         for saved in lists {
             match saved {
+                _ if writer.wants_all() => *saved = ListProgress::InFull,
                 ListProgress::Nothing => *saved = ListProgress::InFull,
                 ListProgress::InFull => {
                     *saved = ListProgress::Deltas { slot: self.next_slot, items: 0 };

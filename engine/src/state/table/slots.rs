@@ -10,6 +10,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt64Array};
 use arrow::datatypes::UInt64Type;
 
+use crate::state::StateWriter;
 use crate::{Error, Result};
 
 /// A set of slots, as ascending, non-adjacent ranges.
@@ -17,7 +18,8 @@ use crate::{Error, Result};
 pub(crate) struct SlotSet(Vec<Range<u64>>);
 
 impl SlotSet {
-    fn of(mut all: Vec<Range<u64>>) -> Self {
+    /// Returns the union of ranges in any order.
+    pub(crate) fn of(mut all: Vec<Range<u64>>) -> Self {
         // A stable sort merges two runs in one pass.
         all.sort_by_key(|slots| slots.start);
         let mut set = Self::default();
@@ -98,6 +100,13 @@ impl ChangedSlots {
     /// Records that the first `count` ids were removed and the others shifted down by `count`.
     pub(crate) fn drop_first(&mut self, count: usize) {
         self.first += count as u64;
+    }
+
+    /// Makes the next [`take`](Self::take) return all ids if the writer wants them.
+    pub(crate) fn prepare(&mut self, writer: &StateWriter) {
+        if writer.wants_all() {
+            *self = Self::default();
+        }
     }
 
     /// Returns the slots that need tombstones, and the ascending ids below `bound` that must be

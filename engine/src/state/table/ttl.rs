@@ -27,6 +27,10 @@ impl Ttl {
         Self { length_ms: (ttl.as_millis() as i64).max(1), next_sweep: None }
     }
 
+    pub(crate) fn length(&self) -> Duration {
+        Duration::from_millis(self.length_ms as u64)
+    }
+
     /// Returns the time between two sweeps.
     pub(crate) fn interval_ms(&self) -> i64 {
         (self.length_ms / SWEEPS_PER_TTL).max(1)

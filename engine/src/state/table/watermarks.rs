@@ -91,7 +91,7 @@ impl KeyGroupWatermarks {
         writer.list(NAME, VERSION, unnamed_batch(columns, ranges.len())?)
     }
 
-    /// Restores the watermarks of the key groups that the subtask now owns.
+    /// Raises the watermarks of the key groups that the subtask now owns to those that were saved.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         let mut by_group: BTreeMap<u16, TimestampMs> = BTreeMap::new();
         for rows in state.list(NAME, VERSION)? {
@@ -106,6 +106,12 @@ impl KeyGroupWatermarks {
                         .or_insert(*passed);
                 }
             }
+        }
+        if by_group.is_empty() {
+            return Ok(());
+        }
+        for (group, passed) in &mut by_group {
+            *passed = self.ahead.get(group).copied().unwrap_or(self.all).max(*passed);
         }
         self.all = by_group.values().copied().min().unwrap_or(TimestampMs::MIN);
         by_group.retain(|_, passed| *passed > self.all);

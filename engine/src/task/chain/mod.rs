@@ -10,9 +10,9 @@ use crate::function;
 use crate::graph::OperatorNode;
 use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::migration::Upgrader;
-use crate::operator::{self, Operator, OperatorContext, Output};
+use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
 use crate::reject::{DeadLetter, late_letters};
-use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
+use crate::state::{Counts, StateReader, StateSpool, StateTable, StateWriter, TaskSnapshot};
 use crate::time::{TimestampMs, Watermark};
 use crate::{OperatorId, Result};
 
@@ -75,6 +75,8 @@ struct Link {
     id: OperatorId,
     name: &'static str,
     operator: Box<dyn Operator>,
+    /// Whether the operator is wrapped in [`Spilling`], which charges the budget itself.
+    spills: bool,
     output: Output,
     /// The watermark of the output.
     watermark: Watermark,
@@ -89,28 +91,42 @@ impl Chain {
         state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
         memory: &Arc<MemoryBudget>,
     ) -> Result<Self> {
-        Self::build_expecting(nodes, context, state, memory, &BTreeSet::new())
+        Self::build_expecting(nodes, context, state, memory, &BTreeSet::new(), None)
     }
 
     /// Like [`build`](Self::build), but the operators in `unmatched`
-    /// [expect unmatched retractions](Operator::expect_unmatched).
+    /// [expect unmatched retractions](Operator::expect_unmatched), and `spool` has further state.
     pub(crate) fn build_expecting(
         nodes: &[OperatorNode],
         context: &OperatorContext,
         state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
         memory: &Arc<MemoryBudget>,
         unmatched: &BTreeSet<OperatorId>,
+        spool: Option<&Arc<StateSpool>>,
     ) -> Result<Self> {
         let mut links = Vec::with_capacity(nodes.len());
         for node in nodes {
             let mut operator = operator::build(node, context)?;
+            let layout = operator.spill_layout().filter(|_| memory.spill_disk().is_some());
+            let spills = layout.is_some();
+            if let Some(layout) = layout {
+                operator = Box::new(Spilling::new(operator, layout, node, context, memory));
+            }
             if unmatched.contains(&node.id) {
                 operator.expect_unmatched();
             }
-            if let Some(tables) = state.remove(&node.id) {
-                let state = StateReader::new(tables, context.key_groups.clone());
-                operator
-                    .restore(&state.upgraded_by(Upgrader::new(node, context.key_group_count)))?;
+            let (tables, spool) = (state.remove(&node.id), spool.filter(|it| it.has(node.id)));
+            if tables.is_some() || spool.is_some() {
+                let mut state =
+                    StateReader::new(tables.unwrap_or_default(), context.key_groups.clone())
+                        .upgraded_by(Upgrader::new(node, context.key_group_count));
+                if let Some(spool) = spool {
+                    state = state.with_spool(spool, node.id);
+                    if !spills {
+                        state = state.divert(|_| None, |_, _| Ok(()))?;
+                    }
+                }
+                operator.restore(&state)?;
             }
             let name = node.spec.facts().name;
             let output = Output::of(name, Arc::clone(memory));
@@ -118,6 +134,7 @@ impl Chain {
                 id: node.id,
                 name,
                 operator,
+                spills,
                 output,
                 watermark: Watermark::MIN,
                 meter: Arc::default(),
@@ -257,6 +274,9 @@ impl Chain {
             let mut writer = StateWriter::new(self.subtask, Some(memory.hold(link.name, 0)?));
             snapshot.held_bytes += link.operator.memory_bytes();
             link.meter.time(|| link.operator.snapshot(&mut writer))?;
+            let (spilled, spilled_bytes) = writer.take_spilled();
+            snapshot.spilled.extend(spilled.into_iter().map(|delta| (link.id, delta)));
+            snapshot.held_bytes += spilled_bytes;
             let (tables, hold) = writer.finish();
             if !tables.is_empty() {
                 snapshot.operators.insert(link.id, tables);
@@ -266,12 +286,18 @@ impl Chain {
         Ok(snapshot)
     }
 
-    /// Returns the memory of each operator, and updates its meter.
+    /// Returns whether any state is on disk.
+    pub(crate) fn has_spilled(&self) -> bool {
+        self.links.iter().any(|link| link.meter.spilled_bytes.load(Relaxed) > 0)
+    }
+
+    /// Returns the memory that the task must charge for each operator, and updates its meter.
     pub(crate) fn memory(&self) -> impl Iterator<Item = MemoryUsage> {
         self.links.iter().map(|link| {
             let bytes = link.operator.memory_bytes();
             link.meter.state_bytes.store(bytes as u64, Relaxed);
-            (link.name, bytes)
+            link.meter.spilled_bytes.store(link.operator.spilled_bytes(), Relaxed);
+            (link.name, if link.spills { 0 } else { bytes })
         })
     }
 

@@ -108,6 +108,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         output: Output::default(),
         watermark: Watermark::MIN,
         meter: Arc::default(),
+        spills: false,
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
     Chain { links, ..Chain::default() }

@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::StageId;
 use crate::graph::{Edge, JobGraph, Partitioning};
+use crate::memory::ProcessBudget;
 use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId, channel};
 
 /// The capacity of a channel in bytes, beyond which its sender waits.
 pub const CHANNEL_BYTES: usize = 4 << 20;
+const CHANNEL_BYTES_MIN: usize = 64 << 10;
+/// The channels of a job take about this fraction of its memory, at most.
+const MEMORY_DIVISOR: usize = 16;
 
 /// The channel ends of one subtask.
 #[derive(Debug, Default)]
@@ -49,6 +53,7 @@ pub fn wire(
     mut remote: impl FnMut(ChannelId, RemoteEnd),
 ) -> BTreeMap<TaskId, TaskChannels> {
     let mut tasks = here(graph, &is_here);
+    let capacity_bytes = channel_capacity(graph, &is_here);
     for (index, edge) in graph.edges.iter().enumerate() {
         for id in channels_of(graph, index) {
             let from = TaskId { stage: edge.from, subtask: id.from };
@@ -57,7 +62,7 @@ pub fn wire(
             if !sends && !receives {
                 continue;
             }
-            let (mut sender, mut receiver) = channel(CHANNEL_BYTES);
+            let (mut sender, mut receiver) = channel(capacity_bytes);
             receiver.edge = Some(index);
             if !receives {
                 sender.leave();
@@ -73,6 +78,21 @@ pub fn wire(
         }
     }
     tasks
+}
+
+/// Returns the capacity of each channel. Under backpressure all of them are full, and cannot spill,
+/// so together they get only a part of the job's memory.
+fn channel_capacity(graph: &JobGraph, is_here: &impl Fn(TaskId) -> bool) -> usize {
+    let count = |(index, edge): (usize, &Edge)| {
+        let is_local = |id: &ChannelId| {
+            is_here(TaskId { stage: edge.from, subtask: id.from })
+                || is_here(TaskId { stage: edge.to, subtask: id.to })
+        };
+        channels_of(graph, index).filter(is_local).count()
+    };
+    let channels: usize = graph.edges.iter().enumerate().map(count).sum();
+    let limit = graph.settings.memory_budget_bytes.min(ProcessBudget::global().limit_bytes());
+    (limit / MEMORY_DIVISOR / channels.max(1)).clamp(CHANNEL_BYTES_MIN, CHANNEL_BYTES)
 }
 
 /// The end of a local task's channel that the network transport serves.

@@ -25,6 +25,8 @@ pub struct Meter {
     pub late_rows: AtomicU64,
     /// The memory in use, in bytes.
     pub state_bytes: AtomicU64,
+    /// The size of the state on local disk, in bytes.
+    pub spilled_bytes: AtomicU64,
     /// The watermark of its output, in milliseconds; `i64::MIN` before the first.
     pub watermark_ms: AtomicI64,
 }
@@ -49,6 +51,7 @@ impl Default for Meter {
             busy_ns: AtomicU64::new(0),
             late_rows: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
+            spilled_bytes: AtomicU64::new(0),
             watermark_ms: AtomicI64::new(i64::MIN),
         }
     }

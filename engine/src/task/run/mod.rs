@@ -1,5 +1,8 @@
 //! The event loop of a task.
 
+mod accounting;
+mod flush_timer;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,6 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
+use self::flush_timer::FlushTimer;
 use super::chain::{Chain, Emitted, Step};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
@@ -20,18 +24,9 @@ use crate::graph::SideOutput;
 use crate::hash::key_groups_of;
 use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::operator::{AT_ONCE, OperatorContext};
-use crate::state::TaskSnapshot;
+use crate::state::{StateSpool, TaskSnapshot};
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
-
-/// Under load, buffered changes are flushed after this many buffer timeouts, so a hot key is
-/// emitted rarely. A task whose input pauses flushes after one.
-const BUSY_TIMEOUTS: u32 = 10;
-/// Memory is accounted after this many events, or after `BYTES_PER_ACCOUNT` of input.
-const EVENTS_PER_ACCOUNT: u32 = 16;
-const BYTES_PER_ACCOUNT: usize = 4 << 20;
-/// The task yields to others after this many events.
-const EVENTS_PER_YIELD: u32 = 8;
 
 /// Runs a task to completion and reports on `events`. The last event is `Finished` or `Failed`.
 ///
@@ -45,7 +40,17 @@ pub async fn run(task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
 
 /// Like [`run`], for a task that shares `sources` with the other local tasks of its attempt.
 pub async fn run_with(
+    task: Task,
+    sources: &LocalSources,
+    events: mpsc::UnboundedSender<TaskEvent>,
+) {
+    run_from(task, None, sources, events).await;
+}
+
+/// Like [`run_with`], for a task that also restores the state in `spool`.
+pub async fn run_from(
     mut task: Task,
+    spool: Option<Arc<StateSpool>>,
     sources: &LocalSources,
     events: mpsc::UnboundedSender<TaskEvent>,
 ) {
@@ -64,7 +69,7 @@ pub async fn run_with(
     };
     let metrics = Arc::clone(&task.metrics);
     let result = tokio::select! {
-        result = metrics.times.run(Box::pin(run_to_end(task, sources, orders, &events))) => result,
+        result = metrics.times.run(Box::pin(run_to_end(task, spool, sources, orders, &events))) => result,
         () = cancelled => Err(Error::Cancelled),
     };
     // Sending fails only if nobody is listening.
@@ -76,11 +81,12 @@ pub async fn run_with(
 
 async fn run_to_end(
     task: Task,
+    spool: Option<Arc<StateSpool>>,
     sources: &LocalSources,
     mut orders: Commands,
     events: &mpsc::UnboundedSender<TaskEvent>,
 ) -> Result<TaskEvent> {
-    let mut running = Running::start(task, sources).await?;
+    let mut running = Running::start(task, spool, sources).await?;
     running.resume().await?;
     let mut is_satisfied = false;
     loop {
@@ -131,9 +137,7 @@ struct Running {
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
 
-    /// Since when operators may hold buffered changes, caused by rows, watermarks or timers.
-    dirty_since: Option<Instant>,
-    last_rows_at: Instant,
+    flush_timer: FlushTimer,
     watermark: Watermark,
     last_epoch: Epoch,
     /// The latest checkpoint whose barrier is known to be coming.
@@ -145,7 +149,11 @@ struct Running {
 }
 
 impl Running {
-    async fn start(mut task: Task, sources: &LocalSources) -> Result<Self> {
+    async fn start(
+        mut task: Task,
+        spool: Option<Arc<StateSpool>>,
+        sources: &LocalSources,
+    ) -> Result<Self> {
         let graph = Arc::clone(&task.graph);
         let stage = graph.stage(task.id.stage);
         let count = graph.settings.key_groups;
@@ -164,7 +172,9 @@ impl Running {
             &mut task.state,
             &task.memory,
             &unmatched,
+            spool.as_ref(),
         )?;
+        drop(spool);
         let deleting = graph.receivers_of_deletions();
         chain.expect_deletions(|id| deleting.contains(&id));
         if graph.has_side_output(stage.id, SideOutput::Late) {
@@ -179,13 +189,12 @@ impl Running {
             chain,
             output,
             dead_letters,
-            last_rows_at: clock.instant(),
+            flush_timer: FlushTimer::new(graph.settings.buffer_timeout, clock.instant()),
             clock,
             memory: task.memory,
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
 
-            dirty_since: None,
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
             announced: Epoch::default(),
@@ -256,10 +265,7 @@ impl Running {
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let flush = self.dirty_since.map(|since| {
-            let busy = since + BUSY_TIMEOUTS * self.buffer_timeout;
-            busy.min(self.last_rows_at + self.buffer_timeout)
-        });
+        let flush = self.flush_timer.deadline();
         let send = self.output.waiting_since().map(|since| since + self.buffer_timeout);
         let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time.max(0)));
         [timer, flush, send].into_iter().flatten().min()
@@ -268,15 +274,21 @@ impl Running {
     async fn tick(&mut self) -> Result<()> {
         let now = self.now();
         if self.chain.next_timer().is_some_and(|timer| timer <= now.wall_ms) {
-            self.dirty_since.get_or_insert(now.instant);
+            self.flush_timer.mark(now.instant);
         }
         self.step(Step::Timers, now).await?;
-        let quiet = now.instant.since(self.last_rows_at) >= self.buffer_timeout;
-        let busy = |since| now.instant.since(since) >= BUSY_TIMEOUTS * self.buffer_timeout;
-        if self.dirty_since.is_some_and(|since| quiet || busy(since)) {
-            self.dirty_since = None;
+        if self.flush_timer.deadline().is_some_and(|deadline| deadline <= now.instant) {
+            self.flush_timer.clear();
             self.step(Step::Flush, now).await?;
-            if quiet {
+            // With spilled state a flush reads from disk. The next one waits as long as this one
+            // took, and so shares its reads among more rows.
+            let took = self.clock.instant().since(now.instant);
+            self.flush_timer.set_pause(if self.chain.has_spilled() {
+                took
+            } else {
+                Duration::ZERO
+            });
+            if self.flush_timer.is_quiet(now.instant) {
                 self.output.show().await?;
             }
         }
@@ -286,10 +298,16 @@ impl Running {
     /// Flushes and signals idleness. A chain with a processing-time watermark is never idle: its
     /// watermark still advances, and its non-empty windows hold it back until they fire.
     async fn idle(&mut self, now: Now) -> Result<()> {
-        while self.chain.next_timer() == Some(AT_ONCE) {
-            self.step(Step::Timers, now).await?;
+        loop {
+            while self.chain.next_timer() == Some(AT_ONCE) {
+                self.step(Step::Timers, now).await?;
+            }
+            // With spilled state, a flush leaves its watermark to a timer.
+            self.step(Step::Flush, now).await?;
+            if self.chain.next_timer() != Some(AT_ONCE) {
+                break;
+            }
         }
-        self.step(Step::Flush, now).await?;
         if self.chain.follows_clock() { Ok(()) } else { self.output.idle().await }
     }
 
@@ -327,7 +345,7 @@ impl Running {
             Event::Idle => self.idle(now).await?,
             Event::Barrier(epoch) => return self.barrier(epoch).await.map(Some),
             Event::PortEnded(port) => {
-                self.dirty_since.get_or_insert(now.instant);
+                self.flush_timer.mark(now.instant);
                 self.step(Step::PortEnded(port), now).await?;
             }
             Event::Ended => {}
@@ -339,8 +357,7 @@ impl Running {
         let now = self.now();
         self.metrics.inlet.output.count(&batch);
         self.unaccounted_bytes += batch.memory_bytes();
-        self.last_rows_at = now.instant;
-        self.dirty_since.get_or_insert(now.instant);
+        self.flush_timer.add_rows(batch.num_rows(), now.instant);
         self.step(Step::Rows(port, batch), now).await
     }
 
@@ -348,7 +365,7 @@ impl Running {
         self.watermark = watermark;
         self.metrics.inlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
         // A firing window may feed an operator that buffers changes.
-        self.dirty_since.get_or_insert(now.instant);
+        self.flush_timer.mark(now.instant);
         self.step(Step::Watermark(watermark), now).await
     }
 
@@ -392,7 +409,7 @@ impl Running {
     async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
         let now = self.now();
         self.last_epoch = epoch;
-        self.dirty_since = None;
+        self.flush_timer.clear();
         self.step(Step::Barrier, now).await?;
         let flushed = self.clock.instant();
         let mut snapshot = self.snapshot(epoch)?;
@@ -438,39 +455,6 @@ impl Running {
             snapshot.splits = source.pass(epoch);
         }
         Ok(snapshot)
-    }
-
-    /// Accounts for memory and yields to other tasks, every few events.
-    async fn yield_periodically(&mut self) -> Result<()> {
-        self.events = self.events.wrapping_add(1);
-        let is_much = self.unaccounted_bytes > BYTES_PER_ACCOUNT;
-        if is_much || self.events.is_multiple_of(EVENTS_PER_ACCOUNT) {
-            self.account()?;
-        }
-        if self.events.is_multiple_of(EVENTS_PER_YIELD) {
-            self.metrics.times.wait(Activity::Busy, tokio::task::yield_now()).await;
-        }
-        Ok(())
-    }
-
-    /// Charges the memory of the input, the operators and the output to the budget.
-    fn account(&mut self) -> Result<()> {
-        self.count();
-        self.unaccounted_bytes = 0;
-        let (input, output) = (self.input.memory(), self.output.memory());
-        self.metrics.inlet.state_bytes.store(input.1 as u64, Ordering::Relaxed);
-        self.metrics.outlet.state_bytes.store(output.1 as u64, Ordering::Relaxed);
-        let mut now = vec![input, output];
-        now.extend(self.chain.memory());
-        let before = std::mem::replace(&mut self.usage, now);
-        self.memory.change(&before, &self.usage)
-    }
-
-    fn count(&self) {
-        self.metrics.note(self.chain.counts());
-        if let TaskInput::Source(source) = &self.input {
-            self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
-        }
     }
 }
 

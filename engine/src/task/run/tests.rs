@@ -217,7 +217,7 @@ async fn many_batches_are_off_the_books_once_they_are_sent() {
     let clock = Arc::new(SimulatedClock::new(0));
     let (task, receiver, _commands) = task(graph(), SplitState::unread(unread()), &clock, 1 << 30);
     let memory = Arc::clone(&task.memory);
-    let mut running = Running::start(task, &LocalSources::isolated()).await.expect("starts");
+    let mut running = Running::start(task, None, &LocalSources::isolated()).await.expect("starts");
     let times = TimestampMillisecondArray::from_value(0, 8192);
     let rows = RecordBatch::try_new(schema(), vec![Arc::new(times)]).expect("a column");
     running.push(0, Batch::insert(rows)).await.expect("is sent");

@@ -30,9 +30,12 @@ impl Job {
         if let Some(graph) = status.graph.as_ref().filter(|_| state == JobState::Running) {
             set_lags(&mut sources, graph, &status.tasks);
         }
+        let operators = status.tasks.values().flat_map(|task| &task.operators);
+        let spilled_bytes = operators.map(|operator| operator.spilled_bytes).sum();
         client::Job {
             sources,
             late_rows: progress.late_rows,
+            spilled_bytes: if state.is_end() { 0 } else { spilled_bytes },
             watermarks,
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),

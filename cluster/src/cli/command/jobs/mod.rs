@@ -203,6 +203,7 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("rows_rejected", DataType::UInt64, number(|job| sources::sum(job, |it| it.rejected_rows))),
         ("sources", sources.data_type().clone(), sources),
         ("lag_records", DataType::UInt64, sources::lags(jobs)),
+        ("spilled_bytes", DataType::UInt64, number(|job| job.spilled_bytes)),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
@@ -226,6 +227,7 @@ fn brief(all: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         "rows_in",
         "rows_out",
         "late_rows",
+        "spilled_bytes",
         "checkpoint",
         "started",
         "error",
@@ -238,7 +240,8 @@ fn brief(all: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         match name {
             "name" if column("job").is_some_and(|ids| *ids == *values) => {}
             "error" if is_empty(&values) => {}
-            "late_rows" if is_zero(&values) => {}
+            "late_rows" | "spilled_bytes" if is_zero(&values) => {}
+            "spilled_bytes" => columns.push(("spilled", values)),
             "late_rows" => columns.push(("late", values)),
             "checkpoint" => columns.push(("epoch", values)),
             "started" => columns.push((name, cast(&values, &seconds)?)),

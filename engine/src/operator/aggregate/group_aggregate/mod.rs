@@ -2,29 +2,26 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, RecordBatch};
-use arrow::datatypes::{Int64Type, SchemaRef};
+use arrow::array::{ArrayRef, Int8Array};
+use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use self::changes::{Changes, EmittedResults};
 use self::status::GroupStatus;
-use super::accumulators::{GroupAccumulator, Membership, column, integers, pick, update_filtered};
+use super::accumulators::{GroupAccumulator, Membership, column, integers, update_filtered};
 use super::call::{Aggregate, Arguments};
 use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
 use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::checkpoint::narrow::NarrowColumns;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::table::keyed_table::KeyedTable;
-use crate::state::{Counts, PIECE_BYTES, StateReader, StateWriter};
+use crate::state::{Counts, PIECE_BYTES, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
 const VERSION: u16 = 2;
-/// State columns before the keys: the row count, and whether a result was emitted.
-const GROUP_COLUMNS: usize = 2;
 /// The operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;
 /// The state size of the groups whose results are read together. Results are copied several times.
@@ -284,57 +281,6 @@ impl GroupAggregate {
             self.table.free(*id);
         }
     }
-
-    fn write_groups(&mut self, ids: &[u32], writer: &mut StateWriter) -> Result<()> {
-        let emitted = ids.iter().map(|id| self.groups.emitted[*id as usize]);
-        let emitted = BooleanArray::from(emitted.collect::<Vec<_>>());
-        let mut columns = NarrowColumns::default();
-        columns.extend([Arc::new(pick(&self.groups.rows, ids)) as _, Arc::new(emitted) as _]);
-        columns.extend(self.table.keys(ids)?);
-        for column in &mut self.columns {
-            columns.extend(column.state(ids)?);
-        }
-        columns.extend(self.members.iter().flat_map(|members| members.state(ids)));
-        let key_groups = self.table.key_groups(ids, self.key_group_count);
-        self.table.save(ids, columns.finish(ids.len())?, key_groups, writer)
-    }
-
-    fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {
-        let mismatch = |reason: &str| Error::Restore {
-            what: "GroupAggregate".to_owned(),
-            reason: reason.to_owned(),
-        };
-        let states: usize = self.columns.iter().map(|column| column.state_columns()).sum();
-        let columns = GROUP_COLUMNS + self.keys.len() + states;
-        if ![columns, columns + Membership::STATE_COLUMNS].contains(&rows.num_columns()) {
-            return Err(mismatch("the numbers of keys or aggregates differ"));
-        }
-        let (group, rest) = rows.columns().split_at(GROUP_COLUMNS);
-        let (keys, mut states) = rest.split_at(self.keys.len());
-        let counts = group[0].as_primitive_opt::<Int64Type>();
-        let emitted = group[1].as_boolean_opt();
-        let (Some(counts), Some(emitted)) = (counts, emitted) else {
-            return Err(mismatch("the row counts are missing"));
-        };
-        self.find(rows.num_rows(), keys, None)?;
-        for (row, id) in self.ids.iter().enumerate() {
-            self.groups.rows[*id as usize] = counts.value(row);
-            self.groups.emitted[*id as usize] = emitted.value(row);
-        }
-        // The single-node release held new keys back until the input had ended.
-        if !self.emits || self.emit == Emit::First {
-            let unemitted = |id: &u32| !self.groups.emitted[*id as usize];
-            let unemitted = self.ids.iter().copied().filter(unemitted).collect::<Vec<_>>();
-            self.groups.touch(&unemitted);
-        }
-        for column in &mut self.columns {
-            let (state, rest) = states.split_at(column.state_columns());
-            column.restore(&self.ids, state)?;
-            states = rest;
-        }
-        let Some(members) = &mut self.members else { return Ok(()) };
-        members.restore(&self.ids, counts.values(), states)
-    }
 }
 
 impl Operator for GroupAggregate {
@@ -473,6 +419,10 @@ impl Operator for GroupAggregate {
         Ok(())
     }
 
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        self.layout()
+    }
+
     fn memory_bytes(&self) -> usize {
         let columns: usize = self.columns.iter().map(|column| column.memory_bytes()).sum();
         self.table.memory_bytes()
@@ -495,6 +445,7 @@ impl Operator for GroupAggregate {
 }
 
 mod changes;
+mod saved;
 mod status;
 #[cfg(test)]
 mod tests;

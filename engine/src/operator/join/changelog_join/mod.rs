@@ -22,7 +22,7 @@ use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -440,10 +440,18 @@ impl Operator for ChangelogJoin {
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.eviction.iter_mut().try_for_each(|it| it.late_filter.watermarks.restore(state))?;
+        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
         self.each_side(|store, backlog, side| {
             backlog.read(side, state)?;
             store.read(side, state)
         })
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let tables = self.keys.iter().enumerate().flat_map(|(side, keys)| {
+            [self.sides[side].layout(side, keys), Backlog::layout(side, keys)]
+        });
+        SpillLayout::new(&self.keys, tables.collect())
     }
 
     fn memory_bytes(&self) -> usize {

@@ -23,7 +23,7 @@ use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::state::table::lists::ListProgress;
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -465,6 +465,19 @@ impl Operator for IntervalJoin {
             }
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let tables = self.keys.iter().enumerate().flat_map(|(side, keys)| {
+            let (slice, (_, to)) = (self.slice, self.reach[side]);
+            let end = move |time: i64| (time - time.rem_euclid(slice)).saturating_add(slice - 1);
+            let due = move |time: i64| end(time).saturating_add(to);
+            [
+                checkpoint::layout(side, keys, self.times[side], self.unit, due),
+                Backlog::layout(side, keys),
+            ]
+        });
+        SpillLayout::new(&self.keys, tables.collect())
     }
 
     fn memory_bytes(&self) -> usize {

@@ -61,6 +61,10 @@ impl AppendOnlyRows {
         self.runs.clear();
     }
 
+    pub(crate) fn ttl(&self) -> Option<Duration> {
+        self.ttl.as_ref().map(Ttl::length)
+    }
+
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         self.ttl.as_ref()?.next_sweep()
     }

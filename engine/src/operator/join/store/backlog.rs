@@ -9,6 +9,7 @@ use arrow::datatypes::Int8Type;
 use super::side_checkpoint::SideLayout;
 use crate::batch::{Batch, record_batch};
 use crate::hash::{hash_keys, key_group};
+use crate::state::spill::layout::{NOW, TableLayout};
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
@@ -38,6 +39,11 @@ impl Backlog {
     pub(crate) fn push(&mut self, side: usize, batch: Batch) -> bool {
         self.batches.push_back((side, batch));
         self.batches.len() == 1 && self.candidates < CANDIDATES_AT_ONCE
+    }
+
+    /// Returns the layout of a side's backlog, which is joined as soon as it is restored.
+    pub(crate) fn layout(side: usize, keys: &[usize]) -> TableLayout {
+        TableLayout::new(NAMES[side], VERSION, keys.iter().copied()).due_at(NOW)
     }
 
     pub(crate) fn of_side(&self, side: usize) -> impl Iterator<Item = &Batch> {

@@ -7,6 +7,8 @@ use arrow::datatypes::SchemaRef;
 
 use super::table::RowTable;
 use crate::hash::{hash_keys, key_group};
+use crate::operator::join::probe::keys::{SharedUnit, TimeColumn};
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::with_column;
 use crate::state::table::lists::AppendLists;
 use crate::state::{StateReader, StateWriter};
@@ -58,6 +60,20 @@ impl SideWriter {
         }
         writer.gather()
     }
+}
+
+/// Returns the layout of a side. `due` maps a row's time to the watermark that drops the row, both in
+/// `unit`.
+pub(crate) fn layout(
+    side: usize,
+    keys: &[usize],
+    time: TimeColumn,
+    unit: SharedUnit,
+    due: impl Fn(i64) -> i64 + Send + Sync + 'static,
+) -> TableLayout {
+    TableLayout::new(SIDES[side], VERSION, keys.iter().copied()).due_by(move |rows, _| {
+        Ok(time.values(rows)?.iter().map(|time| Some(unit.to_ms(due(*time)))).collect())
+    })
 }
 
 /// Restores the rows of a side, each batch with its match flags.

@@ -10,6 +10,7 @@ use super::checkpoint::SIDES;
 use super::side::{SideStore, StoredRows, take_rows};
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::hash::{hash_keys, key_group};
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
@@ -30,6 +31,17 @@ pub(crate) struct SideLayout<'a> {
 }
 
 impl SideStore {
+    /// Returns the layout of the rows that [`write`](Self::write) writes.
+    pub(crate) fn layout(&self, side: usize, keys: &[usize]) -> TableLayout {
+        let keys = keys.iter().copied();
+        match &self.rows {
+            StoredRows::AppendOnly(appended) => {
+                TableLayout::new(SIDES[side], VERSION, keys).expiring(appended.ttl())
+            }
+            StoredRows::Counted(counted) => counted.table.layout(keys),
+        }
+    }
+
     /// Writes the changed rows with their counts, batch by batch and mostly without copying.
     pub(crate) fn write(&mut self, side: SideLayout<'_>, writer: &mut StateWriter) -> Result<()> {
         let group = |hash: u64| key_group(hash, side.key_groups);
@@ -42,6 +54,7 @@ impl SideStore {
         };
         match &mut self.rows {
             StoredRows::AppendOnly(appended) => {
+                appended.changed.prepare(writer);
                 let (deleted, changed) = appended.changed.take(appended.table.len());
                 writer.tombstones(SIDES[side.number], VERSION, &deleted)?;
                 for (rows, first, numbers) in appended.table.by_batch(&changed) {

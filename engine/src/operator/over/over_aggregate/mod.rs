@@ -22,7 +22,7 @@ use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCal
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::wording::aggregate_sql;
 use crate::{Error, Result};
@@ -352,6 +352,11 @@ impl Operator for OverAggregate {
             }
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let is_final = self.spec.emit == Emit::Final;
+        self.groups.spill_layout(|rows| if is_final { rows.due_at(TimestampMs::MAX) } else { rows })
     }
 
     fn memory_bytes(&self) -> usize {

@@ -16,7 +16,7 @@ use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -257,6 +257,14 @@ impl Operator for TopN {
             }
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        self.groups.spill_layout(|rows| match (self.spec.window, self.spec.emit) {
+            (Some((time, over_after_ms)), _) => rows.due_after(time, over_after_ms),
+            (None, Emit::Final) => rows.due_at(TimestampMs::MAX),
+            (None, _) => rows,
+        })
     }
 
     fn memory_bytes(&self) -> usize {

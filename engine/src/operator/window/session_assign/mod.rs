@@ -20,7 +20,7 @@ use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result, work};
 
@@ -332,6 +332,12 @@ impl Operator for SessionAssign {
             self.add(&rows, true)?;
         }
         Ok(())
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let rows = self.rows.layout().due_after(self.spec.time, self.spec.gap_ms);
+        let tables = vec![rows, self.keys.layout(self.spec.keys.len())];
+        SpillLayout::new(std::slice::from_ref(&self.spec.keys), tables)
     }
 
     fn memory_bytes(&self) -> usize {

@@ -9,6 +9,7 @@ use arrow::datatypes::SchemaRef;
 use crate::batch::size::BufferTracker;
 use crate::batch::views::compact;
 use crate::hash::{hash_columns, key_group};
+use crate::state::spill::layout::TableLayout;
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
@@ -148,6 +149,7 @@ impl RowBuffer {
     /// Writes tombstones for the released rows, and the new rows that are still buffered.
     pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
         let (deleted, unsaved) = self.slots.take();
+        let unsaved = if writer.wants_all() { 0 } else { unsaved };
         writer.tombstones(NAME, VERSION, &deleted)?;
         let new = self.batches.values().filter(|batch| batch.first_slot >= unsaved);
         for BufferedBatch { rows, links, first_slot, .. } in new {
@@ -166,6 +168,10 @@ impl RowBuffer {
             writer.delta(NAME, VERSION, rows, groups, slots)?;
         }
         Ok(())
+    }
+
+    pub(super) fn layout(&self) -> TableLayout {
+        TableLayout::new(NAME, VERSION, self.keys.iter().copied())
     }
 
     /// Reads the buffered rows from a checkpoint.

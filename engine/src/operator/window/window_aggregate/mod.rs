@@ -18,7 +18,7 @@ use crate::graph::{
 use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -34,6 +34,7 @@ pub(crate) struct WindowAggregate {
     window: WindowSpec,
     /// Whether the input consists of partial aggregates from the local phase.
     merges: bool,
+    input_keys: Vec<usize>,
     slices: Slices,
     firing: Option<Firing>,
     /// Windows whose [time](Span::time) is at or below this watermark have fired.
@@ -74,6 +75,7 @@ impl WindowAggregate {
         Ok(Self {
             window: spec.window,
             merges: false,
+            input_keys: spec.keys.clone(),
             slices: Slices::new(grouping),
             firing: None,
             watermarks: KeyGroupWatermarks::new(
@@ -102,7 +104,8 @@ impl WindowAggregate {
         context: &OperatorContext,
     ) -> Result<Self> {
         let whole = OperatorNode { inputs: vec![Arc::clone(&spec.rows)], ..node.clone() };
-        Ok(Self { merges: true, ..Self::new(&spec.whole, &whole, context)? })
+        let input_keys = (0..spec.whole.keys.len()).collect();
+        Ok(Self { merges: true, input_keys, ..Self::new(&spec.whole, &whole, context)? })
     }
 
     fn add(&mut self, batch: Batch, now: TimestampMs, out: &mut Output) -> Result<()> {
@@ -344,6 +347,20 @@ impl Operator for WindowAggregate {
             Some(clock) => clock.restore(state),
             None => Ok(()),
         }
+    }
+
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let cut = cut(self.window);
+        let slices = self.slices.layout(move |slice, passed| match cut {
+            None => Some(slice.time()),
+            Some(cut) => cut.first_window(slice, |it| it.time() > passed).map(Span::time),
+        });
+        let layout = SpillLayout::new(std::slice::from_ref(&self.input_keys), vec![slices])?;
+        Some(SpillLayout { headroom: 2, ..layout })
+    }
+
+    fn clock_watermark(&self, now: TimestampMs) -> Option<TimestampMs> {
+        self.clock.as_ref().map(|clock| clock.time_of_rows(now) - 1)
     }
 
     fn memory_bytes(&self) -> usize {

@@ -26,7 +26,7 @@ const PLAIN: &str = "block.plain";
 /// The size of the sample from which a column's compressibility is estimated.
 const SAMPLE_BYTES: usize = 2048;
 
-pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
+pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
     let rows = narrow(&views::compact(rows))?;
     let mut plain = Vec::new();
     let others = map_columns(&rows, |field, column| {
@@ -62,7 +62,7 @@ fn shrinks(column: &ArrayRef) -> bool {
     sample.is_none_or(|sample| lz4_flex::compress(sample).len() <= SAMPLE_BYTES / 2)
 }
 
-pub(super) fn decode(block: &[u8]) -> Result<RecordBatch> {
+pub(crate) fn decode(block: &[u8]) -> Result<RecordBatch> {
     let mut rest = Cursor::new(block);
     let others = read_stream(&mut rest)?;
     if rest.position() == block.len() as u64 {

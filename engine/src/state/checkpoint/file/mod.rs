@@ -14,7 +14,7 @@
 //! Its rows stay in the order of writing: sorting them would slow every checkpoint to speed up the
 //! rare restore at a higher parallelism.
 
-mod block;
+pub(crate) mod block;
 mod index;
 mod read;
 mod write;

@@ -16,6 +16,7 @@ use crate::hash::hash_columns;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::ranked::{RankedRow, RankedRows, RowBytes};
+use crate::state::spill::layout::{SpillLayout, TableLayout};
 use crate::state::table::columns::with_column;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
@@ -149,6 +150,15 @@ impl OrderedGroups {
         self.table.intern(rows.num_rows(), &keys, &self.hashes, &mut ids)?;
         self.groups.grow(self.table.id_bound(), RankedRows::default);
         Ok(ids)
+    }
+
+    /// Returns the layout of the state, which `describe` completes.
+    pub(crate) fn spill_layout(
+        &self,
+        describe: impl FnOnce(TableLayout) -> TableLayout,
+    ) -> Option<SpillLayout> {
+        let table = describe(self.table.layout(self.keys.iter().copied()));
+        SpillLayout::new(std::slice::from_ref(&self.keys), vec![table])
     }
 
     /// See [`KeyedTable::expect_unmatched`].

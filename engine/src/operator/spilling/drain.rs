@@ -1,0 +1,226 @@
+//! Delivers the queued input, together with the spilled state that it needs.
+//!
+//! If that state does not fit in memory, the keys are divided into *chunks* by their positions. Each
+//! chunk gets a new operator, which receives the rows of its keys and all other events, as another
+//! subtask would. All but the last of these operators are evicted again.
+
+use std::collections::VecDeque;
+
+use arrow::array::UInt32Array;
+
+use super::{Progress, Spilling};
+use crate::Result;
+use crate::batch::{Batch, views};
+use crate::hash::hash_keys;
+use crate::operator::{AT_ONCE, Output};
+use crate::state::StateTable;
+use crate::state::spill::store::Fetch;
+use crate::state::spill::{Positions, position};
+use crate::time::{TimestampMs, Watermark};
+
+/// A call of the operator.
+#[derive(Debug, Clone)]
+pub(super) enum Event {
+    Rows { port: usize, batch: Batch, now: TimestampMs },
+    Watermark(Watermark),
+    Timer(TimestampMs),
+    Flush,
+    Barrier,
+    End(usize),
+}
+
+/// A drain in progress.
+pub(super) struct Drain {
+    /// Each with the positions of its rows.
+    events: Vec<(Event, Vec<u64>)>,
+    /// The distinct positions of all rows, ascending.
+    keys: Vec<u64>,
+    /// The progress before the events, and the watermark after them.
+    start: Progress,
+    watermark: TimestampMs,
+    actions: VecDeque<Action>,
+    is_resident_paused: bool,
+    /// The tables that stay in memory, of each evicted operator. The first are from the start.
+    carried: Vec<Vec<StateTable>>,
+}
+
+enum Action {
+    /// Deliver the event with this index, with those of its rows that lie in the range.
+    Deliver(usize, Positions),
+    Flush,
+    /// Evict the resident operator, and begin the chunk that starts at this position.
+    Replace(u64),
+}
+
+impl Spilling {
+    /// Calls the resident operator, and returns its output watermark.
+    pub(super) fn deliver(&mut self, event: Event, out: &mut Output) -> Result<Option<Watermark>> {
+        self.progress.watermark = self.progress.watermark.max(self.watermark_of(&event));
+        match event {
+            Event::Rows { port, batch, now } => {
+                self.progress.now = now;
+                self.resident.process(port, batch, now, out)?;
+            }
+            Event::Watermark(watermark) => {
+                return self.resident.watermark(watermark, out).map(Some);
+            }
+            Event::Timer(now) => {
+                self.progress.now = now;
+                if self.resident.next_timer().is_some_and(|due| due <= now) {
+                    return self.resident.processing_time(now, out);
+                }
+            }
+            Event::Flush => self.resident.flush(out)?,
+            Event::Barrier => self.resident.flush_for_barrier(out)?,
+            Event::End(port) => {
+                self.progress.ended_ports.insert(port);
+                self.resident.end(port, out)?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the watermark up to which an event makes state due.
+    fn watermark_of(&self, event: &Event) -> TimestampMs {
+        let follows_clock = || self.resident.clock_watermark(0).is_some();
+        match *event {
+            Event::Watermark(it) if it == Watermark::MAX || !follows_clock() => it.0,
+            Event::Timer(now) => self.resident.clock_watermark(now).unwrap_or(TimestampMs::MIN),
+            _ => TimestampMs::MIN,
+        }
+    }
+
+    /// Returns whether the resident operator has deferred work. The timer of a clock is no such work.
+    pub(super) fn has_deferred_work(&self) -> bool {
+        self.resident.next_timer() == Some(AT_ONCE) && self.resident.clock_watermark(0).is_none()
+    }
+
+    pub(super) fn begin_drain(&mut self, out: &mut Output) -> Result<()> {
+        let queue = std::mem::take(&mut self.queue);
+        let watermark = queue.iter().map(|event| self.watermark_of(event)).max();
+        let events = queue.into_iter().map(|event| {
+            let positions = self.positions_of(&event)?;
+            Ok((event, positions))
+        });
+        let events = events.collect::<Result<Vec<_>>>()?;
+        let mut keys: Vec<u64> = events.iter().flat_map(|(_, keys)| keys).copied().collect();
+        keys.sort_unstable();
+        keys.dedup();
+        let mut drain = Drain {
+            events,
+            keys,
+            start: self.progress.clone(),
+            watermark: self.progress.watermark.max(watermark.unwrap_or(TimestampMs::MIN)),
+            actions: VecDeque::new(),
+            is_resident_paused: false,
+            carried: Vec::new(),
+        };
+        self.is_overdue = false;
+        let room = self.free_bytes().map(|free| self.decoded_bytes(free));
+        let plan =
+            room.map(|room| (self.spilled.plan(&drain.keys, drain.watermark, 0, room), room));
+        match plan.filter(|(plan, room)| *plan.covered.end() == u64::MAX && plan.bytes <= *room) {
+            Some((plan, _)) => self.begin_chunk(&plan, &mut drain)?,
+            None => drain.actions.extend([Action::Flush, Action::Replace(0)]),
+        }
+        self.continue_drain(drain, out)
+    }
+
+    fn positions_of(&self, event: &Event) -> Result<Vec<u64>> {
+        let Event::Rows { port, batch, .. } = event else { return Ok(Vec::new()) };
+        let keys = &self.layout.input_keys[*port];
+        Ok(match batch.hashes_of(keys) {
+            Some(hashes) => hashes.values().iter().copied().map(position).collect(),
+            None => hash_keys(batch.rows(), keys)?.into_iter().map(position).collect(),
+        })
+    }
+
+    /// Fetches the state of a chunk, and schedules its input.
+    fn begin_chunk(&mut self, plan: &Fetch, drain: &mut Drain) -> Result<()> {
+        self.load(plan, drain.start.now)?;
+        let deliveries =
+            (0..drain.events.len()).map(|it| Action::Deliver(it, plan.covered.clone()));
+        drain.actions.extend(deliveries);
+        if let Some(next) = plan.covered.end().checked_add(1) {
+            drain.actions.extend([Action::Flush, Action::Replace(next)]);
+        }
+        Ok(())
+    }
+
+    /// Continues until there is output or the drain is complete.
+    pub(super) fn continue_drain(&mut self, mut drain: Drain, out: &mut Output) -> Result<()> {
+        loop {
+            let mut watermark = None;
+            let mut should_yield = false;
+            if drain.is_resident_paused {
+                self.resident.resume(out)?;
+            } else if self.has_deferred_work() {
+                watermark = self.resident.processing_time(self.progress.now, out)?;
+            } else {
+                match drain.actions.pop_front() {
+                    None => return self.end_drain(drain),
+                    Some(Action::Flush) => self.resident.flush(out)?,
+                    Some(Action::Deliver(index, positions)) => {
+                        if let Some(event) = drain.part_of(index, &positions)? {
+                            watermark = self.deliver(event, out)?;
+                        }
+                    }
+                    Some(Action::Replace(first)) => {
+                        self.replace(first, &mut drain)?;
+                        should_yield = true;
+                    }
+                }
+            }
+            let has_risen = |it: &Watermark| *it > Watermark::MIN;
+            self.unsent_watermark = self.unsent_watermark.max(watermark.filter(has_risen));
+            drain.is_resident_paused = out.take_pause();
+            if should_yield || drain.is_resident_paused || !out.is_empty() {
+                self.drain = Some(drain);
+                out.pause();
+                return Ok(());
+            }
+        }
+    }
+
+    fn replace(&mut self, first: u64, drain: &mut Drain) -> Result<()> {
+        drain.carried.push(self.evict(self.progress.watermark)?);
+        self.progress = drain.start.clone();
+        self.rebuild(drain.carried[0].clone())?;
+        // The other half is for the state that the input adds.
+        let room = self.decoded_bytes(self.account.allowance().max(self.account.share()) / 2);
+        let plan = self.spilled.plan(&drain.keys, drain.watermark, first, room);
+        self.begin_chunk(&plan, drain)?;
+        if plan.bytes > room {
+            self.keep_large_key()?;
+        }
+        Ok(())
+    }
+
+    fn end_drain(&mut self, drain: Drain) -> Result<()> {
+        for tables in drain.carried.into_iter().skip(1) {
+            self.restore_resident(tables)?;
+        }
+        self.queued_bytes = 0;
+        self.spilled.tidy(drain.watermark, self.decoded_bytes(self.account.share() / 4));
+        let has_ended = self.progress.ended_ports.len() == self.layout.input_keys.len();
+        if has_ended && !self.layout.outlives_input {
+            self.spilled.clear();
+        }
+        self.account().map(drop)
+    }
+}
+
+impl Drain {
+    /// Returns an event with only the rows in a range of positions; `None` if it has none there.
+    fn part_of(&self, index: usize, range: &Positions) -> Result<Option<Event>> {
+        let (event, positions) = &self.events[index];
+        let Event::Rows { port, batch, now } = event else { return Ok(Some(event.clone())) };
+        if *range == (0..=u64::MAX) {
+            return Ok(Some(event.clone()));
+        }
+        let rows = (0..).zip(positions).filter(|(_, position)| range.contains(position));
+        let part = batch.take(&UInt32Array::from_iter_values(rows.map(|(row, _)| row)))?;
+        let batch = part.with_rows(views::compact(part.rows()))?;
+        Ok((!batch.is_empty()).then_some(Event::Rows { port: *port, batch, now: *now }))
+    }
+}

@@ -1,0 +1,60 @@
+//! A downloaded checkpoint on local disk.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::memory::{Extent, SpillDisk, SpillFile};
+use crate::state::file::{self, Selection};
+use crate::state::{StateTable, StateTables};
+use crate::{OperatorId, Result};
+
+/// The live tables of a checkpoint that is too large to be restored from memory. It is filled from
+/// the newest tables to the oldest, in the order in which a [`Merger`](crate::state::Merger) finds
+/// them.
+#[derive(Debug)]
+pub struct StateSpool {
+    file: SpillFile,
+    /// One state file for each table, newest first.
+    tables: Vec<(OperatorId, Extent)>,
+}
+
+impl StateSpool {
+    /// Creates an empty spool.
+    ///
+    /// # Errors
+    /// `External` if the disk fails.
+    pub fn new(disk: &Arc<SpillDisk>) -> Result<Self> {
+        Ok(Self { file: SpillFile::create(disk)?, tables: Vec::new() })
+    }
+
+    /// Adds tables that are older than all previous ones. It blocks the thread.
+    ///
+    /// # Errors
+    /// `External` if the disk fails.
+    pub fn push_older(&mut self, tables: StateTables) -> Result<()> {
+        for (operator, table) in tables.into_iter().rev() {
+            let encoded = file::encode([(operator, &table)])?.concat();
+            self.tables.push((operator, self.file.append(&encoded)?));
+        }
+        Ok(())
+    }
+
+    /// Returns whether there are tables of an operator.
+    pub(crate) fn has(&self, operator: OperatorId) -> bool {
+        self.tables.iter().any(|(of, _)| *of == operator)
+    }
+
+    /// Reads the tables of an operator, oldest first.
+    pub(crate) fn read(&self, operator: OperatorId) -> impl Iterator<Item = Result<StateTable>> {
+        let extents = self.tables.iter().rev().filter(move |(of, _)| *of == operator);
+        extents.flat_map(|(_, extent)| match self.read_table(*extent) {
+            Ok(pieces) => pieces.into_iter().map(|(_, table)| Ok(table)).collect(),
+            Err(error) => vec![Err(error)],
+        })
+    }
+
+    fn read_table(&self, extent: Extent) -> Result<StateTables> {
+        file::decode("spilled state", &Bytes::from(self.file.read(extent)?), &Selection::all())
+    }
+}
