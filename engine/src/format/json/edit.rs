@@ -99,7 +99,7 @@ pub(super) fn each_value(
     for (key, value) in valid.or_else(|| valid_object(&strict)).into_iter().flat_map(members) {
         if let Some((_, column)) = columns.find(unquoted(key, &mut buffer)) {
             let mut visit = |data_type: &DataType, value: &str| {
-                visit(column, data_type, &text[range_in(&strict, value)])
+                visit(column, data_type, &text[range_in(&strict, value)]);
             };
             descend(value, column.data_type(), &mut buffer, &mut visit);
         }

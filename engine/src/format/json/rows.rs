@@ -30,6 +30,7 @@ const PROBED_OBJECTS: usize = 32;
 
 /// Decodes objects. Unknown keys are ignored, and missing keys are NULL. Any other value than a
 /// string keeps its text in a string column.
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub(crate) struct JsonRows {
     schema: SchemaRef,
     /// The schema that Arrow decodes. An empty schema gets a placeholder column, so that rows are

@@ -181,7 +181,7 @@ impl<'a> Columns<'a> {
     fn finish_column(&mut self, index: usize, rows: usize) -> Option<ArrayRef> {
         let Column { field, valid, values, .. } = &mut self.0[index];
         let data_type = field.data_type();
-        let valid = Buffer::from_iter(valid.iter().map(|word| word.to_le()));
+        let valid: Buffer = valid.iter().map(|word| word.to_le()).collect();
         let valid = NullBuffer::new(BooleanBuffer::new(valid, 0, rows));
         let nulls = (valid.null_count() > 0).then(|| valid.clone());
         Some(match std::mem::replace(values, Values::Struct(0..0)) {

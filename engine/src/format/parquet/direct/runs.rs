@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 /// The highest definition level that is supported. It takes two bits.
 pub(super) const LEVEL_MAX: usize = 3;
+/// Indexes are unpacked this many at a time, so that a separate loop can look them up.
+const UNPACKED_MAX: usize = 512;
 
 #[derive(Clone, Copy)]
 enum Run {
@@ -124,29 +126,40 @@ impl Indexes {
         out: &mut Vec<T>,
     ) -> Option<()> {
         let (data, width) = (&*self.data, self.width);
-        let (last, mask) = (entries.checked_sub(1)?, (1_u64 << width) - 1);
-        let mut highest = 0;
-        let mut entry = |index: usize| {
-            highest = highest.max(index);
-            entry(index.min(last))
-        };
+        let mut indexes = [0; UNPACKED_MAX];
         while count > 0 {
             if self.left == 0 {
                 (self.run, self.left) = next_run(data, &mut self.at, width)?;
             }
-            let here = count.min(self.left);
+            let mut here = count.min(self.left);
             match self.run {
-                Run::Repeated(index) => out.resize(out.len() + here, entry(index as usize)),
+                Run::Repeated(index) => {
+                    let index = Some(index as usize).filter(|index| *index < entries)?;
+                    out.resize(out.len() + here, entry(index));
+                }
                 Run::Packed(start) => {
-                    let index = |bit: usize| (word(data, bit / 8) >> (bit % 8) & mask) as usize;
-                    out.extend((0..here).map(|at| entry(index(start + at * width))));
+                    here = here.min(UNPACKED_MAX);
+                    let indexes = &mut indexes[..here];
+                    (unpack(data, start, width, indexes) < entries).then_some(())?;
+                    out.extend(indexes.iter().map(|index| entry(*index as usize)));
                     self.run = Run::Packed(start + here * width);
                 }
             }
             (count, self.left) = (count - here, self.left - here);
         }
-        (highest <= last).then_some(())
+        Some(())
     }
+}
+
+/// Fills `indexes` with the values of `width` bits from the position `bit` on. Returns the highest.
+fn unpack(data: &[u8], mut bit: usize, width: usize, indexes: &mut [u32]) -> usize {
+    let (mask, mut highest) = ((1_u64 << width) - 1, 0);
+    for index in indexes {
+        *index = (word(data, bit / 8) >> (bit % 8) & mask) as u32;
+        highest = highest.max(*index);
+        bit += width;
+    }
+    highest as usize
 }
 
 /// Returns the eight bytes at a position as a little-endian number. Bytes past the end are zero.

@@ -46,10 +46,10 @@ impl Values {
     pub(super) fn set_dictionary(&mut self, mut page: Bytes, count: usize) -> Option<()> {
         match self {
             Self::Narrow(it) => {
-                plain_numbers(&mut page, count, u32::from_le_bytes, &mut it.dictionary)?
+                plain_numbers(&mut page, count, u32::from_le_bytes, &mut it.dictionary)?;
             }
             Self::Wide(it) => {
-                plain_numbers(&mut page, count, u64::from_le_bytes, &mut it.dictionary)?
+                plain_numbers(&mut page, count, u64::from_le_bytes, &mut it.dictionary)?;
             }
             Self::Strings(it) => {
                 let mut entries = PlainStrings::default();
