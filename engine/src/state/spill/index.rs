@@ -18,23 +18,28 @@ pub(super) struct PositionIndex {
     /// The first row of each bucket, and then the number of rows.
     starts: Vec<u32>,
     fingerprints: Vec<u16>,
+    /// The next 8 bits of each position, which make a false match 256 times rarer. Narrow rows go
+    /// without, because their index would take too much of the budget.
+    suffixes: Vec<u8>,
 }
 
 impl PositionIndex {
     /// Indexes ascending positions.
-    pub(super) fn new(positions: impl ExactSizeIterator<Item = u64>) -> Self {
+    pub(super) fn new(positions: impl ExactSizeIterator<Item = u64>, has_suffixes: bool) -> Self {
         let bucket_bits = (positions.len() / BUCKET_ROWS).max(1).ilog2();
         let shift = u64::BITS - FINGERPRINT_BITS - bucket_bits;
         let mut starts = vec![0; (1 << bucket_bits) + 1];
         let mut fingerprints = Vec::with_capacity(positions.len());
+        let mut suffixes = Vec::with_capacity(if has_suffixes { positions.len() } else { 0 });
         for position in positions {
+            suffixes.extend(has_suffixes.then_some((position >> (shift - u8::BITS)) as u8));
             starts[(position >> shift >> FINGERPRINT_BITS) as usize + 1] += 1;
             fingerprints.push((position >> shift) as u16);
         }
         for bucket in 1..starts.len() {
             starts[bucket] += starts[bucket - 1];
         }
-        Self { shift, starts, fingerprints }
+        Self { shift, starts, fingerprints, suffixes }
     }
 
     #[inline]
@@ -57,6 +62,14 @@ impl PositionIndex {
         start..bucket.start + self.fingerprints[bucket].partition_point(|it| *it <= last as u16)
     }
 
+    /// Returns whether one of the [`rows`](Self::rows) for `positions` also passes the finer test.
+    #[inline]
+    pub(super) fn confirms(&self, row: usize, positions: &Positions) -> bool {
+        let suffix = (positions.start() >> (self.shift - u8::BITS)) as u8;
+        positions.start() != positions.end()
+            || self.suffixes.get(row).is_none_or(|it| *it == suffix)
+    }
+
     /// Returns the positions that the key of each of the ascending `rows` may have.
     pub(super) fn positions(
         &self,
@@ -73,7 +86,7 @@ impl PositionIndex {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        size_of_val(&*self.starts) + size_of_val(&*self.fingerprints)
+        size_of_val(&*self.starts) + size_of_val(&*self.fingerprints) + self.suffixes.len()
     }
 }
 
@@ -92,11 +105,14 @@ mod tests {
             let repeated = keys.iter().flat_map(|(key, rows)| std::iter::repeat_n(*key, *rows));
             let mut all: Vec<u64> = repeated.chain([0, u64::MAX]).collect();
             all.sort_unstable();
-            let index = PositionIndex::new(all.iter().copied());
+            let index = PositionIndex::new(all.iter().copied(), true);
             let range = bounds[0].min(bounds[1])..=bounds[0].max(bounds[1]);
             for ((row, key), near) in all.iter().enumerate().zip(index.positions(0..all.len())) {
                 prop_assert!(near.contains(key));
                 prop_assert!(index.rows(&(*key..=*key)).contains(&row));
+                prop_assert!(index.confirms(row, &(*key..=*key)));
+                let other = key ^ 1 << (index.shift - 1);
+                prop_assert!(!index.confirms(row, &(other..=other)));
                 prop_assert!(!range.contains(key) || index.rows(&range).contains(&row));
             }
         }

@@ -122,7 +122,9 @@ impl Run {
     /// Returns the live rows whose keys may lie in `positions`.
     #[inline]
     pub(super) fn find(&self, positions: &Positions) -> impl Iterator<Item = usize> {
-        self.index.rows(positions).filter(|row| self.live.get_bit(*row))
+        let is_found =
+            |row: &usize| self.index.confirms(*row, positions) && self.live.get_bit(*row);
+        self.index.rows(positions).filter(is_found)
     }
 
     /// Returns the live rows in `positions` that must be fetched by `watermark` without any input

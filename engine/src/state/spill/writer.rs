@@ -22,6 +22,8 @@ use crate::time::TimestampMs;
 const BLOCK_BYTES: usize = 64 << 10;
 /// This many blocks are gathered at once, because that has a cost for each input batch.
 const BLOCKS_AT_ONCE: usize = 32;
+/// Rows of this size get a more exact index.
+const WIDE_ROW_BYTES: usize = 64;
 /// The memory that sorting takes for each row.
 const SORT_BYTES: usize = 32;
 /// Bounds on the memory that the rows of one run take while they are sorted.
@@ -99,7 +101,8 @@ impl RunWriter {
     fn write(&self, table: usize, batches: &[RecordBatch]) -> Result<Run> {
         let layout = &self.layout.tables[table];
         let order = sort(layout, batches)?;
-        let index = PositionIndex::new(order.iter().map(|row| row.position));
+        let is_wide = batches.iter().map(row_bytes).sum::<usize>() >= order.len() * WIDE_ROW_BYTES;
+        let index = PositionIndex::new(order.iter().map(|row| row.position), is_wide);
         let agenda = match &layout.due {
             None => Agenda::default(),
             Some(due) => {
