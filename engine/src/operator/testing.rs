@@ -19,11 +19,12 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::prelude::SessionContext;
 
-use super::{Operator, OperatorContext, Output, build};
+use super::{Operator, OperatorContext, Output, Spilling, build};
 use crate::OperatorId;
 use crate::batch::{Batch, record_batch};
 use crate::graph::{AggregateCall, OperatorNode, OperatorSpec};
 use crate::hash::{hash_columns, key_group, key_groups_of};
+use crate::memory::{MemoryBudget, SpillDisk};
 use crate::state::{Merger, StateKind, StateReader, StateTable, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 
@@ -201,6 +202,16 @@ impl Harness {
         }
     }
 
+    /// Makes a new operator spill all of its state after each call.
+    pub(crate) fn spilling(mut self) -> Self {
+        let disk = Arc::clone(SpillDisk::global());
+        let budget = Arc::new(MemoryBudget::new(usize::MAX).spilling_early(1, disk));
+        let layout = self.operator.spill_layout().expect("an operator that can spill");
+        self.operator =
+            Box::new(Spilling::new(self.operator, layout, &self.node, &self.context, &budget));
+        self
+    }
+
     /// Feeds rows to port 0.
     pub(crate) fn rows(&mut self, rows: &str) {
         self.rows_at(0, rows);
@@ -283,6 +294,9 @@ impl Harness {
         let mut writer = StateWriter::new(self.context.subtask, None);
         self.operator.snapshot(&mut writer).unwrap();
         self.saved.retain(|table| table.kind != StateKind::Full);
+        for mut delta in writer.take_spilled().0 {
+            self.saved.extend(std::iter::from_fn(|| delta.next_piece().unwrap()));
+        }
         self.saved.extend(writer.finish().0);
         let all = self.saved.iter().map(|table| (self.node.id, table.clone())).collect();
         Merger::default().older(all).unwrap().into_iter().map(|(_, table)| table).collect()

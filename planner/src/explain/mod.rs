@@ -8,8 +8,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
 use rainstorm_engine::connector::ErrorPolicy;
 use rainstorm_engine::graph::{
-    ChangelogMode, Edge, Facts, JobGraph, OperatorNode, OperatorSpec, Partitioning, SinkTarget,
-    SourceSpec, Stage,
+    ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
 use rainstorm_engine::operator::can_spill;
 use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
@@ -22,6 +21,9 @@ use crate::visit::Rewrite;
 
 /// Only sources and sinks have upserts. Between them, every update includes its retraction.
 const UPSERTS: &str = "upserts";
+
+/// The state of operators that keep one number, and so have nothing to spill.
+const COUNT: &str = "a count";
 
 /// Formats a logical plan as DataFusion does, but with SQL type names and plain literals.
 pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
@@ -208,7 +210,7 @@ fn operator_text(node: &OperatorNode) -> String {
     let Facts { name, state, .. } = node.spec.facts();
     let state = match state {
         None => String::new(),
-        Some(state) if can_spill(node) || matches!(node.spec, OperatorSpec::Limit { .. }) => {
+        Some(state) if can_spill(node) || state == COUNT => {
             format!("; state: {state}")
         }
         Some(state) => format!("; state: {state}; cannot spill"),

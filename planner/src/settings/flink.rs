@@ -33,7 +33,8 @@ const fn only(
 const CHECKPOINTS: &str =
     "checkpoints are aligned, run one at a time and are stored with the savepoints";
 const BATCHED: &str = "changes are always batched; see 'execution.buffer-timeout'";
-const STATE: &str = "state is kept in memory and checkpointed to SDFS or S3";
+const STATE: &str =
+    "state is kept in memory, spilled to local disk, and checkpointed to SDFS or S3";
 const OPERATORS: &str = "operators have no such option";
 const PROCESSES: &str = "nodes are configured by their own options";
 const SHOWN: &str = "--format controls how rows are shown";

@@ -16,7 +16,7 @@ use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -248,6 +248,14 @@ impl Operator for Materialize {
         Ok(())
     }
 
+    /// Sequence numbers are compared only within a key, so other keys may get the same ones.
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        let rows = self.table.layout(self.spec.keys.iter().copied());
+        let layout = SpillLayout::new(std::slice::from_ref(&self.spec.keys), vec![rows])?;
+        let has_rows = self.spec.input == ChangelogMode::Retract;
+        has_rows.then_some(SpillLayout { outlives_input: true, ..layout })
+    }
+
     fn memory_bytes(&self) -> usize {
         self.table.memory_bytes() + self.copies.memory_bytes() + self.values_bytes
     }
@@ -277,5 +285,31 @@ mod tests {
         test.rows("+ early\n- a\n+ b\n- a\n- b");
         assert_eq!(test.lines(), ["- a 2", "+ b 7", "- a 0", "- b 7"]);
         assert!(test.snapshot().iter().all(|table| table.name == ARRIVALS));
+    }
+
+    #[test]
+    fn spilled_rows_keep_their_values_and_their_order_within_a_key() {
+        let spec =
+            MaterializeSpec { keys: vec![0], values: Vec::new(), input: ChangelogMode::Retract };
+        let spec = OperatorSpec::Materialize(spec);
+        let mut test = Harness::new(spec, &["k:text v:int"], "k:text v:int n:int").spilling();
+        for rows in ["+ a 1\n+ b 1", "+ a 2\n+ b 2", "+ a 1\n+ b 1"] {
+            test.rows(rows);
+            test.snapshot();
+        }
+        assert!(test.operator().spilled_bytes() > 0);
+        let of_a = |lines: Vec<String>| -> Vec<i64> {
+            let lines = lines.iter().filter(|line| line.contains('a'));
+            lines.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+        };
+        let inserted = of_a(test.lines());
+        assert!(inserted.len() == 3 && inserted.is_sorted_by(|a, b| a < b), "{inserted:?}");
+        test.rows("- a 1");
+        let state = test.snapshot();
+        assert_eq!(of_a(test.lines()), [inserted[2]]);
+        let mut test = test.restored(&state, 0, 1);
+        test.rows("- a 2\n- a 1\n+ a 3");
+        let last = of_a(test.lines());
+        assert!(last[..2] == [inserted[1], inserted[0]] && last[2] > inserted[2], "{last:?}");
     }
 }
