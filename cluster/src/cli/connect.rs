@@ -21,7 +21,7 @@ use rainstorm_proto::session::statements_client::StatementsClient;
 use rainstorm_proto::state::MemberRole;
 use tonic::Code;
 
-use super::args::{MemoryLimit, Target};
+use super::args::{MemoryFlags, Target};
 use super::context::Context;
 use super::error::{CliError, Result, is_connection_closed};
 use super::login::{ClientConnection, is_url, log_in, without_login};
@@ -97,7 +97,7 @@ async fn try_connect_or_start(
             target.data.display()
         )));
     }
-    MemoryLimit::from_environment().map_err(CliError::new)?.apply(&target.data)?;
+    MemoryFlags::from_environment().map_err(CliError::new)?.apply(&target.data)?;
     let key = context.key.clone();
     let config =
         embedded::Config { standard_input, key, ..embedded::Config::new(target.data.clone()) };

@@ -11,7 +11,7 @@ use crate::cli::config::{MEMORY_LIMIT_VARIABLE, SPILL_DIR_VARIABLE, SPILL_LIMIT_
 use crate::cli::error::CliError;
 
 #[derive(Debug, Clone, Args)]
-pub(crate) struct MemoryLimit {
+pub(crate) struct MemoryFlags {
     /// Memory limit for all jobs and queries of a process, such as '4 gb' (default: about 70% of
     /// the machine's memory or cgroup limit)
     #[arg(long = "memory-limit", value_name = "SIZE", value_parser = limit)]
@@ -24,7 +24,7 @@ pub(crate) struct MemoryLimit {
     spill_limit: Option<u64>,
 }
 
-impl MemoryLimit {
+impl MemoryFlags {
     /// Reads the limits of an embedded cluster, whose commands have no flags for them.
     pub(crate) fn from_environment() -> Result<Self, String> {
         Ok(Self {

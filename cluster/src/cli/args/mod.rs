@@ -18,7 +18,7 @@ use rainstorm_proto::client::Restore;
 
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
 pub(crate) use self::logs::{Import, LogFormat, Logs, LogsCommand};
-pub(crate) use self::memory::MemoryLimit;
+pub(crate) use self::memory::MemoryFlags;
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,

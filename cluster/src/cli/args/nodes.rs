@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::logs::NodeLogs;
-use super::{MemoryLimit, Target, duration};
+use super::{MemoryFlags, Target, duration};
 use crate::cli::output::Format;
 
 /// Maximum length of a node or zone name, in bytes.
@@ -234,7 +234,7 @@ pub(crate) struct Master {
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
     #[command(flatten)]
-    pub(crate) memory: MemoryLimit,
+    pub(crate) memory: MemoryFlags,
     /// Exit when standard input closes, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -274,7 +274,7 @@ pub(crate) struct Worker {
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
     #[command(flatten)]
-    pub(crate) memory: MemoryLimit,
+    pub(crate) memory: MemoryFlags,
     /// Exit when standard input closes, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -313,7 +313,7 @@ pub(crate) struct Local {
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
     #[command(flatten)]
-    pub(crate) memory: MemoryLimit,
+    pub(crate) memory: MemoryFlags,
 }
 
 /// The listeners for clients that do not have the cluster key.

@@ -7,10 +7,10 @@ use std::fmt::{self, Debug};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
+use rainstorm_base::ids::unique_id;
 use rainstorm_engine::connector::outbox::{Entries, Lane, Session, Target, Visibility};
 use rainstorm_engine::option::OptionResult;
 use rainstorm_engine::{Error, Result};
-use uuid::Uuid;
 
 use super::definition::SinkTable;
 use super::limits::Limits;
@@ -156,7 +156,7 @@ impl KafkaTarget {
         let reader = LogReader::new(settings, topic, true)?;
         producer.partition_count(topic).await?;
         // It is a tombstone, so other readers ignore it and compaction removes it.
-        let marker = format!("marker/{}", Uuid::new_v4().simple());
+        let marker = format!("marker/{}", unique_id().simple());
         self.ledger.send(&producer, &marker, None).await?;
         let Some(changes) = reader.read_before(self.ledger.message_key(&marker)).await? else {
             let cause = "another producer has an open transaction";
