@@ -202,6 +202,9 @@ impl Spilling {
         }
         self.queued_bytes = 0;
         self.spilled.tidy(drain.watermark, self.decoded_bytes(self.account.share() / 4));
+        if self.spilled.memory_bytes() > self.account.share() / 2 * 3 {
+            self.spilled.retire_sparsest();
+        }
         let has_ended = self.progress.ended_ports.len() == self.layout.input_keys.len();
         if has_ended && !self.layout.outlives_input {
             self.spilled.clear();

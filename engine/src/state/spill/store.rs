@@ -192,6 +192,16 @@ impl SpilledState {
         }
     }
 
+    /// Retires the run with the smallest share of live rows, if a quarter of its rows are dead. Dead
+    /// rows keep their place in the index.
+    pub(crate) fn retire_sparsest(&mut self) {
+        let percent_live = |run: &Run| run.live_rows() * 100 / run.len();
+        let sparsest = self.runs.iter_mut().min_by_key(|run| percent_live(run));
+        if let Some(run) = sparsest.filter(|run| percent_live(run) < 75) {
+            run.is_retiring = true;
+        }
+    }
+
     /// Returns when [`expire`](Self::expire) should next be called.
     pub(crate) fn next_expiry(&self) -> Option<TimestampMs> {
         self.runs.iter().filter_map(|run| run.expires_at).min()
