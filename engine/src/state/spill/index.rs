@@ -8,9 +8,9 @@ const FINGERPRINT_BITS: u32 = 16;
 /// A bucket has this many rows on average, or up to twice as many.
 const BUCKET_ROWS: usize = 8;
 
-/// The leading bits of each row's position, in 2.5 bytes per row or less. The first bits select a
-/// bucket, and the next 16 are the row's fingerprint. An absent key matches a row about once in
-/// 5,000 lookups.
+/// The leading bits of each row's position, in 3.5 bytes per row or less. The first bits select a
+/// bucket, and the next 16 are the row's fingerprint. An absent key matches a fingerprint about once
+/// in 5,000 lookups.
 #[derive(Debug)]
 pub(super) struct PositionIndex {
     /// The number of trailing bits that are not stored.

@@ -7,7 +7,7 @@ use crate::graph::{Edge, JobGraph, Partitioning};
 use crate::memory::ProcessBudget;
 use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId, channel};
 
-/// The capacity of a channel in bytes, beyond which its sender waits.
+/// The largest capacity of a channel in bytes, beyond which its sender waits.
 pub const CHANNEL_BYTES: usize = 4 << 20;
 const CHANNEL_BYTES_MIN: usize = 64 << 10;
 /// The channels of a job take about this fraction of its memory, at most.
