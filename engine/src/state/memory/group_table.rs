@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float32Array, Float64Array};
+use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
-use arrow::row::{RowConverter, Rows, SortField};
 use hashbrown::hash_table::Entry;
 
 use super::pages::{ArenaRef, ByteArena, Pages};
 use super::partitioned_table::PartitionedTable;
+use super::row_codec::RowCodec;
 use crate::{Error, Result};
 
 /// Freed keys are compacted away only once they take this many bytes.
@@ -17,15 +18,13 @@ const GAPS_BYTES_MIN: usize = 1 << 20;
 /// Assigns dense ids to keys. Unlike DataFusion's group table, it can be read without being
 /// consumed, and freed ids are reused.
 ///
-/// Keys are stored contiguously in Arrow's row format. The caller supplies their
+/// Keys are stored contiguously, in the encoding of a [`RowCodec`]. The caller supplies their
 /// [hashes](crate::hash::hash_columns), so that they are computed only once. Without key columns
 /// there is a single group, 0.
 pub(crate) struct GroupTable {
-    converter: Option<RowConverter>,
+    codec: Option<RowCodec>,
     /// Whether equal floats are the same key even if their bits differ.
     joins_floats: bool,
-    /// The encoded keys of the current batch; retained to reuse the allocation.
-    scratch: Option<Rows>,
     ids: PartitionedTable<u32>,
     hashes: Pages<u64>,
     /// The location of each id's key.
@@ -41,18 +40,13 @@ impl GroupTable {
     /// # Errors
     /// `Invalid` if a key type cannot be grouped.
     pub(crate) fn new(keys: &[FieldRef]) -> Result<Self> {
-        let converter = if keys.is_empty() {
-            None
-        } else {
-            let fields = keys.iter().map(|key| SortField::new(key.data_type().clone())).collect();
-            let converter = RowConverter::new(fields).map_err(|error| {
-                Error::Invalid(format!("cannot group by these columns: {error}"))
-            })?;
-            Some(converter)
-        };
+        let fields = keys.iter().map(|key| (key.data_type().clone(), SortOptions::default()));
+        let codec = (!keys.is_empty()).then(|| RowCodec::new(&fields.collect::<Vec<_>>()));
+        let codec = codec
+            .transpose()
+            .map_err(|error| Error::Invalid(format!("cannot group by these columns: {error}")))?;
         Ok(Self {
-            scratch: converter.as_ref().map(|converter| converter.empty_rows(0, 0)),
-            converter,
+            codec,
             joins_floats: true,
             ids: PartitionedTable::default(),
             hashes: Pages::default(),
@@ -74,7 +68,7 @@ impl GroupTable {
 
     /// Returns an exclusive upper bound on the ids.
     pub(crate) fn id_bound(&self) -> usize {
-        if self.converter.is_some() { self.hashes.len() } else { 1 }
+        if self.codec.is_some() { self.hashes.len() } else { 1 }
     }
 
     /// Looks up the id of each row's key into `found`, assigning ids to new keys.
@@ -89,7 +83,7 @@ impl GroupTable {
         found: &mut Vec<u32>,
     ) -> Result<()> {
         found.clear();
-        let (Some(converter), Some(scratch)) = (&self.converter, &mut self.scratch) else {
+        let Some(codec) = &mut self.codec else {
             found.resize(rows, 0);
             return Ok(());
         };
@@ -100,24 +94,24 @@ impl GroupTable {
         } else {
             keys
         };
-        scratch.clear();
-        converter
-            .append(scratch, keys)
+        codec
+            .encode(keys, None)
             .map_err(|error| Error::compute("encode the keys of groups", error))?;
         found.reserve(rows);
         self.ids.warm(hashes);
-        for (key, hash) in scratch.iter().zip(hashes) {
+        for (row, hash) in hashes[..rows].iter().enumerate() {
+            let key = codec.row(row);
             let (places, arena, known) = (&self.places, &self.arena, &self.hashes);
             let same = |id: &u32| {
                 let id = *id as usize;
-                known[id] == *hash && arena.get(places[id]) == key.as_ref()
+                known[id] == *hash && arena.get(places[id]) == key
             };
             let id = match self.ids.entry(*hash, same, |id| known[*id as usize]) {
                 Entry::Occupied(entry) => *entry.get(),
                 Entry::Vacant(entry) => {
                     let id = self.free.pop().unwrap_or(known.len() as u32);
                     entry.insert(id);
-                    let place = self.arena.push(key.as_ref());
+                    let place = self.arena.push(key);
                     if id as usize == self.hashes.len() {
                         self.hashes.push(*hash);
                         self.places.push(place);
@@ -138,24 +132,22 @@ impl GroupTable {
     /// # Errors
     /// `Compute` if a key does not decode, which is a bug.
     pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
-        let Some(converter) = &self.converter else { return Ok(Vec::new()) };
-        let parser = converter.parser();
+        let Some(codec) = &self.codec else { return Ok(Vec::new()) };
         // A separate loop lets the CPU overlap the cache misses.
         let places: Vec<ArenaRef> = ids.iter().map(|id| self.places[*id as usize]).collect();
-        let rows = places.into_iter().map(|place| parser.parse(self.arena.get(place)));
-        converter
-            .convert_rows(rows)
+        codec
+            .decode(places.into_iter().map(|place| self.arena.get(place)))
             .map_err(|error| Error::compute("decode the keys of groups", error))
     }
 
     /// Returns the hash of an id's key; 0 if there are no keys.
     pub(crate) fn hash(&self, id: u32) -> u64 {
-        if self.converter.is_some() { self.hashes[id as usize] } else { 0 }
+        if self.codec.is_some() { self.hashes[id as usize] } else { 0 }
     }
 
     /// Returns whether there are key columns.
     pub(crate) fn has_keys(&self) -> bool {
-        self.converter.is_some()
+        self.codec.is_some()
     }
 
     /// Returns whether an id is in use.

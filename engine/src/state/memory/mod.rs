@@ -7,4 +7,5 @@ pub(crate) mod hash_chains;
 pub(crate) mod pages;
 pub(crate) mod partitioned_table;
 pub(crate) mod ranked;
+pub(crate) mod row_codec;
 pub(crate) mod timers;

@@ -5,8 +5,7 @@ mod row_format;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
 use arrow::datatypes::{Int32Type, SchemaRef};
 
 use self::row_format::RowFormat;
@@ -87,7 +86,7 @@ impl OrderedGroups {
     pub(crate) fn find(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<Vec<u32>> {
         let ids = self.intern(rows)?;
         self.table.renew(&ids, now);
-        self.format.encode(rows)?;
+        self.format.encode(rows, None)?;
         Ok(ids)
     }
 
@@ -101,8 +100,8 @@ impl OrderedGroups {
     ) -> Result<Vec<u32>> {
         let ids = self.intern(rows)?;
         self.table.renew(&ids, now);
-        if !self.format.encode_order(rows)? {
-            self.format.encode(rows)?;
+        if !self.format.encode_order(rows, None)? {
+            self.format.encode(rows, None)?;
             return Ok(ids);
         }
         let may_be_first = |row: &u32| {
@@ -111,15 +110,8 @@ impl OrderedGroups {
         };
         let first = (0..ids.len() as u32).filter(may_be_first).collect();
         let first = self.first_of_batch(first, &ids, count.max(1) as usize);
-        if first.len() == ids.len() {
-            self.format.encode(rows)?;
-            return Ok(ids);
-        }
-        let found = first.iter().map(|row| ids[*row as usize]).collect();
-        let rows = take_record_batch(rows, &UInt32Array::from(first))
-            .map_err(|error| Error::compute("pick the first rows", error))?;
-        self.format.encode(&rows)?;
-        Ok(found)
+        self.format.encode(rows, Some(&first[..]).filter(|first| first.len() < ids.len()))?;
+        Ok(first.iter().map(|row| ids[*row as usize]).collect())
     }
 
     /// Drops those of `rows` that sort after `count` others of the same group in this batch.
@@ -340,7 +332,7 @@ impl OrderedGroups {
             let own = record_batch(self.schema.clone(), own, rows.num_rows())
                 .map_err(|error| mismatch(error.to_string()))?;
             let ids = self.intern(&own)?;
-            self.format.encode(&own)?;
+            self.format.encode(&own, None)?;
             self.table.restore_times(&ids, times.as_ref());
             for (row, id) in ids.iter().enumerate() {
                 self.add(*id, row, copies.value(row));

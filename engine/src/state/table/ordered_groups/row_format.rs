@@ -3,10 +3,10 @@
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
-use arrow::row::{RowConverter, Rows, SortField};
 
 use crate::batch::columns::cast_to_field;
 use crate::batch::record_batch;
+use crate::state::memory::row_codec::RowCodec;
 use crate::{Error, Result};
 
 /// Encodes the rows of a group: first the sort key, then the other columns. The group key is
@@ -17,8 +17,7 @@ pub(super) struct RowFormat {
     sources: Vec<Source>,
     /// The columns that are encoded, in their order.
     encoded: Vec<usize>,
-    converter: RowConverter,
-    rows: Rows,
+    codec: RowCodec,
     order: OrderFormat,
     /// Whether peers must be identifiable. If so, each row ends with the length of its sort key.
     has_peers: bool,
@@ -27,8 +26,7 @@ pub(super) struct RowFormat {
 /// Encodes only the sort key, which is a prefix of the full encoding.
 struct OrderFormat {
     columns: Vec<usize>,
-    converter: RowConverter,
-    rows: Rows,
+    codec: RowCodec,
 }
 
 /// An encoded length.
@@ -48,9 +46,7 @@ impl RowFormat {
     /// # Errors
     /// `Invalid` if a column's type has no order.
     pub(super) fn new(order: &super::Order<'_>, schema: &SchemaRef) -> Result<Self> {
-        let field = |column: usize, options| {
-            SortField::new_with_options(schema.field(column).data_type().clone(), options)
-        };
+        let field = |column: usize, options| (schema.field(column).data_type().clone(), options);
         let mut encoded = Vec::new();
         let mut fields = Vec::new();
         for key in order.by {
@@ -61,7 +57,6 @@ impl RowFormat {
                 fields.push(field(key.column, options));
             }
         }
-        let ordered = fields.clone();
         let order_columns = encoded.clone();
         let mut sources = Vec::new();
         for column in 0..schema.fields().len() {
@@ -79,54 +74,49 @@ impl RowFormat {
         }
         if fields.is_empty() {
             // Arrow counts rows by their first column.
-            fields.push(SortField::new(DataType::Boolean));
+            fields.push((DataType::Boolean, SortOptions::default()));
         }
-        let converter = |fields| {
-            RowConverter::new(fields).map_err(|error| {
-                Error::Invalid(format!("cannot order rows by these columns: {error}"))
-            })
-        };
-        let whole = converter(fields)?;
+        let unfit = |error| Error::Invalid(format!("cannot order rows by these columns: {error}"));
+        let codec = RowCodec::new(&fields).map_err(unfit)?;
+        let prefix = codec.prefix(&fields[..order_columns.len()]).map_err(unfit)?;
         let has_peers = order.has_peers;
-        let converter = converter(ordered)?;
-        let rows = converter.empty_rows(0, 0);
-        let order = OrderFormat { columns: order_columns, converter, rows };
-        let rows = whole.empty_rows(0, 0);
-        let schema = schema.clone();
-        Ok(Self { schema, sources, encoded, converter: whole, rows, order, has_peers })
+        let order = OrderFormat { columns: order_columns, codec: prefix };
+        Ok(Self { schema: schema.clone(), sources, encoded, codec, order, has_peers })
     }
 
     /// Encodes the sort keys of a batch for [`order`](Self::order). Returns false if there is no
     /// sort key.
-    pub(super) fn encode_order(&mut self, batch: &RecordBatch) -> Result<bool> {
-        let OrderFormat { columns, converter, rows } = &mut self.order;
+    pub(super) fn encode_order(
+        &mut self,
+        batch: &RecordBatch,
+        selected: Option<&[u32]>,
+    ) -> Result<bool> {
+        let OrderFormat { columns, codec } = &mut self.order;
         if columns.is_empty() {
             return Ok(false);
         }
         let columns: Vec<ArrayRef> =
             columns.iter().map(|column| batch.column(*column).clone()).collect();
-        rows.clear();
-        converter.append(rows, &columns).map_err(failed)?;
+        codec.encode(&columns, selected).map_err(failed)?;
         Ok(true)
     }
 
     /// Returns the encoded sort key of a row of the batch.
     #[inline]
     pub(super) fn order(&self, row: usize) -> &[u8] {
-        self.order.rows.row(row).data()
+        self.order.codec.row(row)
     }
 
-    /// Encodes the rows of a batch, for [`row`](Self::row).
-    pub(super) fn encode(&mut self, batch: &RecordBatch) -> Result<()> {
+    /// Encodes the `selected` rows of a batch, or else all, for [`row`](Self::row).
+    pub(super) fn encode(&mut self, batch: &RecordBatch, selected: Option<&[u32]>) -> Result<()> {
         let mut columns: Vec<ArrayRef> =
             self.encoded.iter().map(|column| batch.column(*column).clone()).collect();
         if columns.is_empty() {
             columns.push(new_null_array(&DataType::Boolean, batch.num_rows()));
         }
-        self.rows.clear();
-        self.converter.append(&mut self.rows, &columns).map_err(failed)?;
+        self.codec.encode(&columns, selected).map_err(failed)?;
         if self.has_peers {
-            self.encode_order(batch)?;
+            self.encode_order(batch, selected)?;
         }
         Ok(())
     }
@@ -135,11 +125,11 @@ impl RowFormat {
     #[inline]
     pub(super) fn row<'a>(&'a self, row: usize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
         if !self.has_peers {
-            return self.rows.row(row).data();
+            return self.codec.row(row);
         }
         let length = if self.order.columns.is_empty() { 0 } else { self.order(row).len() };
         buffer.clear();
-        buffer.extend_from_slice(self.rows.row(row).as_ref());
+        buffer.extend_from_slice(self.codec.row(row));
         buffer.extend_from_slice(&(length as u32).to_le_bytes());
         buffer
     }
@@ -159,10 +149,8 @@ impl RowFormat {
         rows: impl Iterator<Item = &'a [u8]>,
         count: usize,
     ) -> Result<RecordBatch> {
-        let parser = self.converter.parser();
         let behind = if self.has_peers { size_of::<Length>() } else { 0 };
-        let rows = rows.map(|row| parser.parse(&row[..row.len() - behind]));
-        let rows = self.converter.convert_rows(rows);
+        let rows = self.codec.decode(rows.map(|row| &row[..row.len() - behind]));
         let rows = rows.map_err(failed)?;
         let columns = self.sources.iter().zip(self.schema.fields()).map(|(source, field)| {
             let column = match *source {
