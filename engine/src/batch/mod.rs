@@ -82,6 +82,11 @@ impl Batch {
         self.hashes.as_deref().filter(|(own, _)| own == keys).map(|(_, hashes)| hashes)
     }
 
+    /// Returns the columns whose hashes are cached, if any.
+    pub(crate) fn hashed_columns(&self) -> Option<&[usize]> {
+        self.hashes.as_deref().map(|(keys, _)| keys.as_slice())
+    }
+
     /// Returns the rows.
     #[must_use]
     pub fn rows(&self) -> &RecordBatch {

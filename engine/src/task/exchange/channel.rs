@@ -52,21 +52,20 @@ fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
     queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn cost(message: &Message) -> usize {
-    match message {
-        Message::Data(batch) => batch.memory_bytes().max(CONTROL_BYTES),
-        _ => CONTROL_BYTES,
-    }
-}
-
 impl Sender {
     /// Sends a message, waiting while the queue is full.
     ///
     /// # Errors
     /// `Closed` if the receiver was dropped.
     pub async fn send(&mut self, message: Message) -> Result<()> {
+        let bytes = if let Message::Data(batch) = &message { batch.memory_bytes() } else { 0 };
+        self.send_sized(message, bytes).await
+    }
+
+    /// Like [`send`](Self::send), for a message whose size in bytes is known.
+    pub(super) async fn send_sized(&mut self, message: Message, bytes: usize) -> Result<()> {
         poll_fn(|context| self.poll_ready(context)).await?;
-        let cost = cost(&message);
+        let cost = bytes.max(CONTROL_BYTES);
         let waker = {
             let mut queue = lock(&self.queue);
             queue.bytes += cost;
@@ -120,12 +119,17 @@ impl Receiver {
 
     /// Polls for the next message; `None` if the sender is gone and the queue is empty.
     pub fn poll_recv(&mut self, context: &Context<'_>) -> Poll<Option<Message>> {
+        self.poll_sized(context).map(|found| found.map(|(message, _)| message))
+    }
+
+    /// Like [`poll_recv`](Self::poll_recv), but also returns the size of the message in bytes.
+    pub(super) fn poll_sized(&mut self, context: &Context<'_>) -> Poll<Option<(Message, usize)>> {
         let (message, waker) = {
             let mut queue = lock(&self.queue);
             match queue.messages.pop_front() {
                 Some((message, cost)) => {
                     queue.bytes -= cost;
-                    (message, queue.sender_waker.take())
+                    ((message, cost), queue.sender_waker.take())
                 }
                 None if queue.sender_gone => return Poll::Ready(None),
                 None => {

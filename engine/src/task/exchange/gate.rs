@@ -4,11 +4,15 @@
 //! the barrier waits until all others have. A port that the operator reads completely before any
 //! other never waits. Its barrier is noted and reading continues, since its later rows become
 //! operator state anyway.
+//!
+//! Small batches that are already queued for a port are gathered into one, across its channels. The
+//! gate never waits for more, and any other event ends the batch.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use super::gather::{Gathered, detach};
 use crate::batch::Batch;
 use crate::task::chain::Ports;
 use crate::task::{InputChannel, Message};
@@ -38,6 +42,8 @@ pub(crate) struct Gate {
     channels: Vec<Channel>,
     /// Events that are waiting to be returned; one message can cause several.
     ready: VecDeque<Event>,
+    /// For each port, the rows that have been received but are not in `ready` yet.
+    gathered: Vec<Gathered>,
     /// The channel that is polled first. It rotates, so that no channel starves.
     next: usize,
     aligning: Option<Epoch>,
@@ -61,6 +67,7 @@ struct Channel {
 
 impl Gate {
     pub(crate) fn new(inputs: Vec<InputChannel>, clock: ClockRef) -> Self {
+        let ports = inputs.iter().map(|input| input.port + 1).max().unwrap_or(0);
         let channels = inputs
             .into_iter()
             .map(|input| Channel {
@@ -74,6 +81,7 @@ impl Gate {
         Self {
             channels,
             ready: VecDeque::new(),
+            gathered: (0..ports).map(|_| Gathered::default()).collect(),
             next: 0,
             aligning: None,
             aligning_since: clock.instant(),
@@ -89,17 +97,36 @@ impl Gate {
     /// # Errors
     /// `Closed` if a sender is gone without having ended.
     pub(crate) fn poll_next(&mut self, context: &Context<'_>, ports: Ports) -> Poll<Result<Event>> {
-        loop {
-            if let Some(event) = self.ready.pop_front() {
-                return Poll::Ready(Ok(event));
-            }
-            let (index, message) = match self.poll_message(context, ports) {
-                Poll::Ready(Ok(found)) => found,
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Pending => return Poll::Pending,
-            };
-            self.handle(index, message);
+        if self.ready.is_empty() {
+            self.receive(context, ports)?;
         }
+        self.ready.pop_front().map_or(Poll::Pending, |event| Poll::Ready(Ok(event)))
+    }
+
+    /// Handles the queued messages until they cause an event.
+    fn receive(&mut self, context: &Context<'_>, ports: Ports) -> Result<()> {
+        while self.ready.is_empty()
+            && !self.gathered.iter().any(Gathered::is_large)
+            && let Poll::Ready((index, message, bytes)) = self.poll_message(context, ports)?
+        {
+            let is_data = matches!(message, Message::Data(_));
+            self.handle(index, message, bytes)?;
+            if is_data && !self.ready.is_empty() {
+                // A batch is full, and these rows begin the next one.
+                return Ok(());
+            }
+        }
+        let later = std::mem::take(&mut self.ready);
+        (0..self.gathered.len()).try_for_each(|port| self.release(port))?;
+        self.ready.extend(later);
+        Ok(())
+    }
+
+    fn release(&mut self, port: usize) -> Result<()> {
+        if let Some(batch) = self.gathered[port].take()? {
+            self.ready.push_back(Event::Batch(port, detach(batch)?));
+        }
+        Ok(())
     }
 
     /// Returns how long the last barrier alignment took.
@@ -116,7 +143,7 @@ impl Gate {
         &mut self,
         context: &Context<'_>,
         ports: Ports,
-    ) -> Poll<Result<(usize, Message)>> {
+    ) -> Poll<Result<(usize, Message, usize)>> {
         let count = self.channels.len();
         let held_back = self.channels.iter().any(|channel| !ports.contains(channel.input.port));
         for offset in 0..count {
@@ -126,10 +153,10 @@ impl Gate {
             if channel.ended || waits || !ports.contains(channel.input.port) {
                 continue;
             }
-            match channel.input.receiver.poll_recv(context) {
-                Poll::Ready(Some(message)) => {
+            match channel.input.receiver.poll_sized(context) {
+                Poll::Ready(Some((message, bytes))) => {
                     self.next = (index + 1) % count;
-                    return Poll::Ready(Ok((index, message)));
+                    return Poll::Ready(Ok((index, message, bytes)));
                 }
                 Poll::Ready(None) => return Poll::Ready(Err(Error::Closed)),
                 Poll::Pending => {}
@@ -138,7 +165,7 @@ impl Gate {
         Poll::Pending
     }
 
-    fn handle(&mut self, index: usize, message: Message) {
+    fn handle(&mut self, index: usize, message: Message, bytes: usize) -> Result<()> {
         let channel = &mut self.channels[index];
         match message {
             Message::Data(batch) => {
@@ -147,7 +174,10 @@ impl Gate {
                 // A channel that becomes active holds the watermark back again, from its current
                 // value.
                 self.idle = false;
-                self.ready.push_back(Event::Batch(port, batch));
+                if !self.gathered[port].accepts(&batch, bytes) {
+                    self.release(port)?;
+                }
+                self.gathered[port].push(batch, bytes);
             }
             Message::Watermark(watermark) => {
                 channel.watermark = channel.watermark.max(watermark);
@@ -161,6 +191,7 @@ impl Gate {
             Message::Barrier(epoch) => self.barrier(index, epoch),
             Message::End => self.end(index),
         }
+        Ok(())
     }
 
     /// Records a barrier. A newer checkpoint supersedes one that was aborted.
@@ -334,6 +365,22 @@ mod tests {
                 "1 row 6 -> 1 row on 0",
                 "1 barrier 1 -> barrier 1, 1 row on 0",
             ]
+        );
+    }
+
+    #[test]
+    fn queued_rows_are_gathered_up_to_the_next_other_event() {
+        let (mut senders, inputs) = inputs(&[0, 0, 1]);
+        let mut gate = Gate::new(inputs, Arc::new(SimulatedClock::new(0)));
+        for sender in &mut senders {
+            for message in ["row", "watermark 5", "row", "row", "barrier 1", "row"] {
+                sender.send(parse(message)).now_or_never().expect("room").expect("open");
+            }
+        }
+        assert_eq!(
+            events(&mut gate, ALL).join(", "),
+            "2 row on 0, 1 row on 1, watermark 5, 4 row on 0, 2 row on 1, barrier 1, \
+             2 row on 0, 1 row on 1"
         );
     }
 

@@ -2,5 +2,7 @@
 
 pub(super) mod channel;
 pub(super) mod gate;
+mod gather;
+mod scatter;
 pub(super) mod wire;
 pub(super) mod writer;

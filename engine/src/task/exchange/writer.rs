@@ -1,36 +1,32 @@
 //! Partitions a task's output among the receivers of an edge, and buffers it.
 //!
-//! Rows are coalesced per receiver into batches of [`TARGET_BATCH_ROWS`]. A smaller batch is sent
+//! Rows are coalesced per receiver into full batches. A smaller batch is sent
 //! if the receiver's queue is empty, after the buffer timeout, before a barrier and at the end. A
 //! watermark is sent after the rows that precede it, but does not itself flush them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::BatchCoalescer;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 
-use crate::batch::size::row_bytes;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use super::gather::{Gathered, detach};
+use super::scatter::Scatter;
+use crate::batch::{Batch, record_batch};
 use crate::graph::{ChangelogMode, Edge, Partitioning};
-use crate::hash::{hash_columns, key_group, subtask_of};
 use crate::task::{Message, OutputChannels, Sender};
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// Batches of at least this many rows are not coalesced.
-const LARGE_BATCH_ROWS: usize = TARGET_BATCH_ROWS / 4;
-
 /// One output edge of a task.
 pub(crate) struct EdgeWriter {
-    partitioning: Partitioning,
-    key_group_count: u16,
+    schema: SchemaRef,
+    changelog: ChangelogMode,
+    is_broadcast: bool,
+    /// `None` unless rows are divided by their keys.
+    scatter: Option<Scatter>,
     receivers: Vec<Receiver>,
     /// The next receiver for round robin.
     turn: usize,
-    hashes: Vec<u64>,
-    /// Row numbers by receiver, kept to reuse their memory.
-    indices: Vec<Vec<u32>>,
 }
 
 struct Receiver {
@@ -52,28 +48,31 @@ impl EdgeWriter {
         key_group_count: u16,
         wants_hashes: bool,
     ) -> Self {
-        let hashed = match &edge.partitioning {
-            Partitioning::Hash(keys) if wants_hashes && channels.senders.len() > 1 => &keys[..],
-            _ => &[],
+        let count = channels.senders.len();
+        let scatter = match &edge.partitioning {
+            Partitioning::Hash(keys) if count > 1 => {
+                Some(Scatter::new(keys, count, key_group_count, wants_hashes))
+            }
+            _ => None,
         };
         let receivers = channels
             .senders
             .into_iter()
             .map(|sender| Receiver {
                 sender,
-                buffer: Coalescer::new(&edge.schema, edge.changelog, hashed),
+                buffer: Coalescer::default(),
                 waiting_since: None,
                 marked: None,
                 latest: None,
             })
             .collect::<Vec<_>>();
         Self {
-            partitioning: edge.partitioning.clone(),
-            key_group_count,
-            indices: vec![Vec::new(); receivers.len()],
+            schema: Arc::clone(&edge.schema),
+            changelog: edge.changelog,
+            is_broadcast: edge.partitioning == Partitioning::Broadcast,
+            scatter,
             receivers,
             turn: 0,
-            hashes: Vec::new(),
         }
     }
 
@@ -82,22 +81,22 @@ impl EdgeWriter {
     /// # Errors
     /// `Closed` if a receiver is gone.
     pub(crate) async fn write(&mut self, batch: &Batch, now: Instant) -> Result<()> {
-        match &self.partitioning {
-            Partitioning::Broadcast => {
-                for receiver in &mut self.receivers {
-                    receiver.push(batch.clone(), now)?;
-                }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let batch = self.conform(batch)?;
+        if let Some(scatter) = &mut self.scatter {
+            for (receiver, part) in scatter.divide(&batch)? {
+                self.receivers[receiver].push(part, now)?;
             }
-            Partitioning::Hash(keys) if self.receivers.len() > 1 => {
-                let keys =
-                    keys.iter().map(|key| Arc::clone(batch.column(*key))).collect::<Vec<_>>();
-                self.scatter(batch, &keys, now)?;
+        } else if self.is_broadcast {
+            for receiver in &mut self.receivers {
+                receiver.push(batch.clone(), now)?;
             }
-            _ => {
-                let turn = self.turn;
-                self.turn = (turn + 1) % self.receivers.len();
-                self.receivers[turn].push(batch.clone(), now)?;
-            }
+        } else {
+            let turn = self.turn;
+            self.turn = (turn + 1) % self.receivers.len();
+            self.receivers[turn].push(batch, now)?;
         }
         for receiver in &mut self.receivers {
             receiver.send_completed().await?;
@@ -163,30 +162,20 @@ impl EdgeWriter {
         self.receivers.iter().map(bytes).sum()
     }
 
-    fn scatter(&mut self, batch: &Batch, keys: &[ArrayRef], now: Instant) -> Result<()> {
-        if keys.is_empty() {
-            return self.receivers[0].push(batch.clone(), now);
-        }
-        hash_columns(keys, &mut self.hashes)?;
-        self.indices.iter_mut().for_each(Vec::clear);
-        let (count, groups) = (self.receivers.len(), self.key_group_count);
-        for (row, hash) in self.hashes.iter().enumerate() {
-            let subtask = subtask_of(key_group(*hash, groups), count, groups);
-            self.indices[subtask].push(row as u32);
-        }
-        for (receiver, indices) in self.receivers.iter_mut().zip(&self.indices) {
-            let mut part = match indices.len() {
-                0 => continue,
-                all if all == batch.num_rows() => batch.clone(),
-                _ => batch.take(&UInt32Array::from(indices.clone()))?,
-            };
-            if !receiver.buffer.hashed.is_empty() {
-                let hashes: Vec<_> = indices.iter().map(|row| self.hashes[*row as usize]).collect();
-                part = part.with_hashes(&receiver.buffer.hashed, hashes.into());
+    /// Gives a batch the schema of the edge, and weights if the edge has retractions.
+    fn conform(&self, batch: &Batch) -> Result<Batch> {
+        let (columns, count) = (batch.rows().columns().to_vec(), batch.num_rows());
+        let rows = record_batch(Arc::clone(&self.schema), columns, count)
+            .map_err(|error| Error::compute("build a batch for an exchange", error))?;
+        detach(match (self.changelog, batch.weights()) {
+            (ChangelogMode::AppendOnly, None) => Batch::insert(rows),
+            (ChangelogMode::AppendOnly, Some(_)) => {
+                return Err(Error::Internal("weights on an append-only edge".to_owned()));
             }
-            receiver.push(part, now)?;
-        }
-        Ok(())
+            (ChangelogMode::Retract, weights) => {
+                Batch::changes(rows, weights.cloned().unwrap_or_else(|| vec![1; count].into()))?
+            }
+        })
     }
 }
 
@@ -236,8 +225,8 @@ impl Receiver {
 
     /// Sends the full batches, and the watermark once all rows before it have been sent.
     async fn send_completed(&mut self) -> Result<()> {
-        while let Some(batch) = self.buffer.next_completed()? {
-            self.send_batch(batch).await?;
+        while let Some((batch, bytes)) = self.buffer.next_completed() {
+            self.send_batch(batch, bytes).await?;
         }
         self.send_reached_watermark().await?;
         if self.buffer.waiting_rows() == 0 && self.marked.is_none() {
@@ -246,13 +235,13 @@ impl Receiver {
         Ok(())
     }
 
-    async fn send_batch(&mut self, batch: Batch) -> Result<()> {
+    async fn send_batch(&mut self, batch: Batch, bytes: usize) -> Result<()> {
         let rows = batch.num_rows();
         if let Some((_, before)) = &mut self.marked {
             // A batch may hold rows from both sides of the watermark, which is sent after it.
             *before = before.saturating_sub(rows);
         }
-        self.sender.send(Message::Data(batch)).await
+        self.sender.send_sized(Message::Data(batch), bytes).await
     }
 
     async fn send_reached_watermark(&mut self) -> Result<()> {
@@ -270,108 +259,53 @@ impl Receiver {
 }
 
 /// Coalesces the rows for one receiver into batches of the target size.
+#[derive(Default)]
 struct Coalescer {
-    batches: BatchCoalescer,
-    weighted: bool,
-    /// The columns whose hashes are sent with the rows, if any.
-    hashed: Vec<usize>,
+    /// Each with its size in bytes.
+    completed: VecDeque<(Batch, usize)>,
+    open: Gathered,
     rows_waiting: usize,
     bytes_waiting: usize,
-    schema: SchemaRef,
 }
 
 impl Coalescer {
-    fn new(schema: &SchemaRef, changelog: ChangelogMode, hashed: &[usize]) -> Self {
-        let weighted = changelog == ChangelogMode::Retract;
-        let mut fields = schema.fields().to_vec();
-        if weighted {
-            fields.push(Arc::new(Field::new("__weight", DataType::Int8, false)));
-        }
-        if !hashed.is_empty() {
-            fields.push(Arc::new(Field::new("__hash", DataType::UInt64, false)));
-        }
-        let batches = BatchCoalescer::new(Arc::new(Schema::new(fields)), TARGET_BATCH_ROWS)
-            .with_biggest_coalesce_batch_size(Some(LARGE_BATCH_ROWS));
-        let schema = Arc::clone(schema);
-        Self {
-            batches,
-            weighted,
-            hashed: hashed.to_vec(),
-            rows_waiting: 0,
-            bytes_waiting: 0,
-            schema,
-        }
-    }
-
     fn waiting_rows(&self) -> usize {
         self.rows_waiting
     }
 
     fn push(&mut self, batch: Batch) -> Result<()> {
-        let num_rows = batch.num_rows();
-        let hashes = batch.hashes_of(&self.hashed).cloned();
-        let (rows, weights) = batch.into_parts();
-        let mut columns = rows.columns().to_vec();
-        if self.weighted {
-            let weights = weights.unwrap_or_else(|| vec![1; num_rows].into());
-            columns.push(Arc::new(weights));
-        } else if weights.is_some() {
-            return Err(Error::Internal("weights on an append-only edge".to_owned()));
+        let bytes = batch.memory_bytes();
+        if !self.open.accepts(&batch, bytes) {
+            self.finish()?;
         }
-        columns.extend(hashes.map(|hashes| Arc::new(hashes) as ArrayRef));
-        let rows = with_columns(&self.batches.schema(), columns, num_rows)?;
-        self.rows_waiting += num_rows;
-        self.bytes_waiting += row_bytes(&rows);
-        self.batches.push_batch(rows).map_err(|error| Error::compute("gather rows", error))
+        self.rows_waiting += batch.num_rows();
+        self.bytes_waiting += bytes;
+        self.open.push(batch, bytes);
+        if self.open.is_large() { self.finish() } else { Ok(()) }
     }
 
     fn finish(&mut self) -> Result<()> {
-        self.batches.finish_buffered_batch().map_err(|error| Error::compute("gather rows", error))
+        let bytes = self.open.bytes;
+        self.completed.extend(self.open.take()?.map(|batch| (batch, bytes)));
+        Ok(())
     }
 
-    fn next_completed(&mut self) -> Result<Option<Batch>> {
-        let Some(rows) = self.batches.next_completed_batch() else { return Ok(None) };
-        let num_rows = rows.num_rows();
-        let left = self.rows_waiting - num_rows;
-        // An estimate that assumes rows of equal size.
-        self.bytes_waiting = (self.bytes_waiting / self.rows_waiting.max(1)) * left;
-        self.rows_waiting = left;
-        let (_, mut columns, _) = rows.into_parts();
-        // The coalescer reserves a full batch, and 1 MiB per string column. An operator that stores
-        // these rows would retain all of it.
-        columns.iter_mut().for_each(Array::shrink_to_fit);
-        let hashes = columns.pop_if(|_| !self.hashed.is_empty());
-        let weights = columns.pop_if(|_| self.weighted);
-        let rows = with_columns(&self.schema, columns, num_rows)?;
-        let batch = match weights {
-            Some(weights) => Batch::changes(rows, weights.as_primitive().clone())?,
-            None => Batch::insert(rows),
-        };
-        Ok(Some(match hashes {
-            Some(hashes) => batch.with_hashes(&self.hashed, hashes.as_primitive().clone()),
-            None => batch,
-        }))
+    fn next_completed(&mut self) -> Option<(Batch, usize)> {
+        let (batch, bytes) = self.completed.pop_front()?;
+        self.rows_waiting -= batch.num_rows();
+        self.bytes_waiting -= bytes;
+        Some((batch, bytes))
     }
-}
-
-/// Creates a batch of `num_rows` rows, which may have no columns.
-fn with_columns(
-    schema: &SchemaRef,
-    columns: Vec<ArrayRef>,
-    num_rows: usize,
-) -> Result<RecordBatch> {
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(num_rows));
-    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
-        .map_err(|error| Error::compute("build a batch for an exchange", error))
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, StringViewArray};
+    use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
+    use arrow::datatypes::{DataType, Field, Schema};
 
     use super::*;
     use crate::StageId;
-    use crate::batch::size::held_bytes;
+    use crate::hash::hash_columns;
     use crate::task::{Receiver as ChannelReceiver, channel};
 
     const NOW: Instant = Instant::from_millis(0);
@@ -446,7 +380,7 @@ mod tests {
         drop(writer);
         assert_eq!(
             received(ends.remove(0)).await,
-            ["8192 rows", "watermark 0", "8192 rows", "watermark 7"]
+            ["8000 rows", "watermark 0", "8000 rows", "watermark 7"]
         );
     }
 
@@ -471,21 +405,5 @@ mod tests {
         }
         assert_eq!(counts.len(), 1000);
         assert!(counts.values().all(|(_, count)| *count == 4));
-    }
-
-    #[test]
-    fn rows_that_trickle_hold_no_room_for_others() {
-        let texts = (0..100).map(|row| format!("a text too long for a view, row {row}"));
-        let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values(texts));
-        let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
-        let rows = RecordBatch::try_from_iter([("text", texts), ("n", numbers)]).unwrap();
-        let mut buffer = Coalescer::new(&rows.schema(), ChangelogMode::AppendOnly, &[]);
-        for row in (0..100).map(|at| rows.slice(at, 1)) {
-            buffer.push(Batch::insert(row.clone())).unwrap();
-            buffer.finish().unwrap();
-            let sent = buffer.next_completed().unwrap().unwrap();
-            assert_eq!(sent.rows(), &row);
-            assert!(held_bytes(sent.rows()) < 200, "{}", held_bytes(sent.rows()));
-        }
     }
 }
