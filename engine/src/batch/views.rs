@@ -13,15 +13,29 @@ use arrow::datatypes::{ByteViewType, DataType};
 
 /// Buffers of up to this many bytes are never compacted.
 const SLACK_BYTES: usize = 4096;
+const SLACK_PERCENT: usize = 200;
+
+/// Buffers are kept up to this size, or up to this percentage of the referenced bytes.
+#[derive(Clone, Copy)]
+struct Slack {
+    bytes: usize,
+    percent: usize,
+}
 
 /// Copies the strings of view columns, including nested ones, whose buffers are more than twice the
 /// size of the referenced bytes. Other columns are shared.
 #[must_use]
 pub fn compact(rows: &RecordBatch) -> RecordBatch {
+    compact_beyond(rows, SLACK_PERCENT)
+}
+
+/// Like [`compact`], for buffers of more than `percent` of the size of the referenced bytes.
+pub(crate) fn compact_beyond(rows: &RecordBatch, percent: usize) -> RecordBatch {
+    let slack = Slack { bytes: SLACK_BYTES, percent };
     if !rows.columns().iter().any(|column| holds_views(column.data_type())) {
         return rows.clone();
     }
-    let columns = rows.columns().iter().map(|it| compact_array(it, SLACK_BYTES)).collect();
+    let columns = rows.columns().iter().map(|it| compact_array(it, slack)).collect();
     // Neither types nor lengths have changed, so the columns still fit their schema.
     RecordBatch::try_new(rows.schema(), columns).unwrap_or_else(|_| rows.clone())
 }
@@ -29,7 +43,7 @@ pub fn compact(rows: &RecordBatch) -> RecordBatch {
 /// Like [`compact`], but also for small buffers. For slices that are stored and counted
 /// individually.
 pub(crate) fn own(array: &ArrayRef) -> ArrayRef {
-    compact_array(array, 0)
+    compact_array(array, Slack { bytes: 0, percent: SLACK_PERCENT })
 }
 
 fn holds_views(data_type: &DataType) -> bool {
@@ -41,21 +55,21 @@ fn holds_views(data_type: &DataType) -> bool {
     }
 }
 
-fn compact_array(array: &ArrayRef, slack_bytes: usize) -> ArrayRef {
+fn compact_array(array: &ArrayRef, slack: Slack) -> ArrayRef {
     match array.data_type() {
         data_type if !holds_views(data_type) => Arc::clone(array),
-        DataType::Utf8View => compact_view(array, array.as_string_view(), slack_bytes),
-        DataType::BinaryView => compact_view(array, array.as_binary_view(), slack_bytes),
+        DataType::Utf8View => compact_view(array, array.as_string_view(), slack),
+        DataType::BinaryView => compact_view(array, array.as_binary_view(), slack),
         DataType::Struct(fields) => {
             let parts = array.as_struct();
-            let columns = parts.columns().iter().map(|it| compact_array(it, slack_bytes)).collect();
+            let columns = parts.columns().iter().map(|it| compact_array(it, slack)).collect();
             Arc::new(StructArray::new(fields.clone(), columns, parts.nulls().cloned()))
         }
         DataType::List(field) => {
             let list = array.as_list::<i32>();
             // A slice of a list array still references the values of all lists.
             let (first, last) = (list.offsets()[0] as usize, list.offsets()[list.len()] as usize);
-            let values = compact_array(&list.values().slice(first, last - first), slack_bytes);
+            let values = compact_array(&list.values().slice(first, last - first), slack);
             let offsets = OffsetBuffer::from_lengths(list.offsets().lengths());
             Arc::new(ListArray::new(Arc::clone(field), offsets, values, list.nulls().cloned()))
         }
@@ -66,10 +80,10 @@ fn compact_array(array: &ArrayRef, slack_bytes: usize) -> ArrayRef {
 fn compact_view<T: ByteViewType>(
     array: &ArrayRef,
     view: &GenericByteViewArray<T>,
-    slack_bytes: usize,
+    slack: Slack,
 ) -> ArrayRef {
     let held: usize = view.data_buffers().iter().map(Buffer::len).sum();
-    if held <= slack_bytes || held <= 2 * view.total_buffer_bytes_used() {
+    if held <= slack.bytes || held * 100 <= slack.percent * view.total_buffer_bytes_used() {
         return Arc::clone(array);
     }
     Arc::new(view.gc())

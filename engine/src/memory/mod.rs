@@ -219,7 +219,8 @@ impl MemoryBudget {
         let most = accounts.by_holder.iter().max_by_key(|(_, bytes)| **bytes);
         let (holder, held_bytes) = most.map_or(("none", 0), |(holder, bytes)| (*holder, *bytes));
         let others = accounts.held_bytes - held_bytes;
-        let operator = format!("{holder} (others {others} bytes)");
+        let spilling = if self.spill_disk().is_some() { "" } else { "; spilling is off" };
+        let operator = format!("{holder} (others {others} bytes{spilling})");
         Err(match full.filter(|_| !is_over) {
             Some(process) => Error::ProcessMemory {
                 operator,

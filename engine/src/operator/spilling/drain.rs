@@ -14,9 +14,13 @@ use crate::batch::{Batch, views};
 use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Output};
 use crate::state::StateTable;
-use crate::state::spill::store::Fetch;
+use crate::state::spill::plan::{Demand, Fetch};
 use crate::state::spill::{Positions, position};
 use crate::time::{TimestampMs, Watermark};
+
+const ALL: Positions = 0..=u64::MAX;
+/// A chunk is planned over twice the range of the last one, but over at least this range.
+const PLANNED_LENGTH_MIN: u64 = u64::MAX / 16;
 
 /// A call of the operator.
 #[derive(Debug, Clone)]
@@ -33,11 +37,9 @@ pub(super) enum Event {
 pub(super) struct Drain {
     /// Each with the positions of its rows.
     events: Vec<(Event, Vec<u64>)>,
-    /// The distinct positions of all rows, ascending.
-    keys: Vec<u64>,
-    /// The progress before the events, and the watermark after them.
+    demand: Demand,
+    /// The progress before the events.
     start: Progress,
-    watermark: TimestampMs,
     actions: VecDeque<Action>,
     is_resident_paused: bool,
     /// The tables that stay in memory, of each evicted operator. The first are from the start.
@@ -48,8 +50,8 @@ enum Action {
     /// Deliver the event with this index, with those of its rows that lie in the range.
     Deliver(usize, Positions),
     Flush,
-    /// Evict the resident operator, and begin the chunk that starts at this position.
-    Replace(u64),
+    /// Evict the resident operator, and begin the chunk at the start of this range.
+    Replace(Positions),
 }
 
 impl Spilling {
@@ -103,25 +105,22 @@ impl Spilling {
             Ok((event, positions))
         });
         let events = events.collect::<Result<Vec<_>>>()?;
-        let mut keys: Vec<u64> = events.iter().flat_map(|(_, keys)| keys).copied().collect();
-        keys.sort_unstable();
-        keys.dedup();
+        let keys = (0..self.layout.input_keys.len()).map(|port| keys_of(&events, port)).collect();
+        let watermark = self.progress.watermark.max(watermark.unwrap_or(TimestampMs::MIN));
         let mut drain = Drain {
             events,
-            keys,
+            demand: Demand { keys, watermark },
             start: self.progress.clone(),
-            watermark: self.progress.watermark.max(watermark.unwrap_or(TimestampMs::MIN)),
             actions: VecDeque::new(),
             is_resident_paused: false,
             carried: Vec::new(),
         };
         self.is_overdue = false;
         let room = self.free_bytes().map(|free| self.decoded_bytes(free));
-        let plan =
-            room.map(|room| (self.spilled.plan(&drain.keys, drain.watermark, 0, room), room));
-        match plan.filter(|(plan, room)| *plan.covered.end() == u64::MAX && plan.bytes <= *room) {
+        let plan = room.map(|room| self.spilled.plan(&drain.demand, ALL, room)).transpose()?;
+        match plan.zip(room).filter(|(plan, room)| plan.covered == ALL && plan.bytes <= *room) {
             Some((plan, _)) => self.begin_chunk(&plan, &mut drain)?,
-            None => drain.actions.extend([Action::Flush, Action::Replace(0)]),
+            None => drain.actions.extend([Action::Flush, Action::Replace(ALL)]),
         }
         self.continue_drain(drain, out)
     }
@@ -142,7 +141,9 @@ impl Spilling {
             (0..drain.events.len()).map(|it| Action::Deliver(it, plan.covered.clone()));
         drain.actions.extend(deliveries);
         if let Some(next) = plan.covered.end().checked_add(1) {
-            drain.actions.extend([Action::Flush, Action::Replace(next)]);
+            let length = (next - plan.covered.start()).saturating_mul(2).max(PLANNED_LENGTH_MIN);
+            let span = next..=next.saturating_add(length);
+            drain.actions.extend([Action::Flush, Action::Replace(span)]);
         }
         Ok(())
     }
@@ -165,8 +166,8 @@ impl Spilling {
                             watermark = self.deliver(event, out)?;
                         }
                     }
-                    Some(Action::Replace(first)) => {
-                        self.replace(first, &mut drain)?;
+                    Some(Action::Replace(span)) => {
+                        self.replace(span, &mut drain)?;
                         should_yield = true;
                     }
                 }
@@ -182,13 +183,13 @@ impl Spilling {
         }
     }
 
-    fn replace(&mut self, first: u64, drain: &mut Drain) -> Result<()> {
+    fn replace(&mut self, span: Positions, drain: &mut Drain) -> Result<()> {
         drain.carried.push(self.evict(self.progress.watermark)?);
         self.progress = drain.start.clone();
         self.rebuild(drain.carried[0].clone())?;
         // The other half is for the state that the input adds.
         let room = self.decoded_bytes(self.account.allowance().max(self.account.share()) / 2);
-        let plan = self.spilled.plan(&drain.keys, drain.watermark, first, room);
+        let plan = self.spilled.plan(&drain.demand, span, room)?;
         self.begin_chunk(&plan, drain)?;
         if plan.bytes > room {
             self.keep_large_key()?;
@@ -201,10 +202,7 @@ impl Spilling {
             self.restore_resident(tables)?;
         }
         self.queued_bytes = 0;
-        self.spilled.tidy(drain.watermark, self.decoded_bytes(self.account.share() / 4));
-        if self.spilled.memory_bytes() > self.account.share() / 2 * 3 {
-            self.spilled.retire_sparsest();
-        }
+        self.spilled.tidy(drain.demand.watermark, self.decoded_bytes(self.account.share() / 4));
         let has_ended = self.progress.ended_ports.len() == self.layout.input_keys.len();
         if has_ended && !self.layout.outlives_input {
             self.spilled.clear();
@@ -213,12 +211,23 @@ impl Spilling {
     }
 }
 
+/// Returns the distinct positions of the rows on a port, ascending.
+fn keys_of(events: &[(Event, Vec<u64>)], wanted: usize) -> Vec<u64> {
+    let is_wanted = |event: &Event| matches!(event, Event::Rows { port, .. } if *port == wanted);
+    let positions = events.iter().filter(|(event, _)| is_wanted(event)).flat_map(|(_, all)| all);
+    let mut keys: Vec<u64> = positions.copied().collect();
+    keys.dedup();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
 impl Drain {
     /// Returns an event with only the rows in a range of positions; `None` if it has none there.
     fn part_of(&self, index: usize, range: &Positions) -> Result<Option<Event>> {
         let (event, positions) = &self.events[index];
         let Event::Rows { port, batch, now } = event else { return Ok(Some(event.clone())) };
-        if *range == (0..=u64::MAX) {
+        if *range == ALL {
             return Ok(Some(event.clone()));
         }
         let rows = (0..).zip(positions).filter(|(_, position)| range.contains(position));

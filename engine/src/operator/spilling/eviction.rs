@@ -5,8 +5,9 @@ use std::sync::Arc;
 use super::Spilling;
 use super::drain::Event;
 use crate::operator::{Output, build};
-use crate::state::spill::store::{FIRST_SLOT, Fetch};
-use crate::state::spill::writer::RunWriter;
+use crate::state::spill::plan::Fetch;
+use crate::state::spill::store::FIRST_SLOT;
+use crate::state::spill::writer::{Run, RunWriter};
 use crate::state::table::slots::SlotSet;
 use crate::state::{StateKind, StateReader, StateTable, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -37,6 +38,13 @@ impl Spilling {
         RunWriter::new(&self.layout, self.account.disk(), passed, self.account.share())
     }
 
+    /// Adds new runs, and returns the decoded size of their rows.
+    fn add_runs(&mut self, runs: Vec<Run>) -> usize {
+        let decoded_bytes = self.spilled.add(runs);
+        self.spilled.limit_memory(self.account.share() / 2);
+        decoded_bytes
+    }
+
     /// Writes the resident state to disk, and returns the tables that stay in memory. The operator
     /// must have been flushed and have acted on the watermark `passed`. It must then be
     /// [rebuilt](Self::rebuild).
@@ -47,7 +55,7 @@ impl Spilling {
         self.counts += self.resident.counts();
         self.resident = build(&self.node, &self.context)?;
         let (carried, runs) = writer.finish_eviction()?;
-        let decoded_bytes = self.spilled.add(runs);
+        let decoded_bytes = self.add_runs(runs);
         self.measure_expansion(memory_bytes, decoded_bytes);
         (self.has_stale_slots, self.floor_bytes) = (true, 0);
         let operator = self.node.spec.facts().name;
@@ -154,7 +162,7 @@ impl Spilling {
             Ok(())
         };
         let carried = state.divert(|name| layout.find(name), take)?;
-        self.spilled.add(overflow.map_or(Ok(Vec::new()), RunWriter::finish)?);
+        self.add_runs(overflow.map_or(Ok(Vec::new()), RunWriter::finish)?);
         self.is_overdue = self.spilled.has_due(TimestampMs::MIN);
         self.resident.restore(&carried)?;
         self.account().map(drop)

@@ -26,7 +26,7 @@ const QUEUED_ROW_BYTES: usize = 32;
 /// on disk, and is replaced by an empty one. From then on the input is queued until the next flush.
 /// The queue is then [drained](drain): the keys that it names, and those that its watermarks make
 /// due, are fetched together and restored into the resident operator, which then receives the queue.
-/// A key's rows are therefore either all in memory or all on disk.
+/// The resident operator therefore has all rows of a key that its input can read or change.
 ///
 /// State: that of the wrapped operator, in the same format. A spilled row has a slot of its own.
 pub(crate) struct Spilling {

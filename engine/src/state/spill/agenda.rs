@@ -11,15 +11,14 @@ const NEVER: u8 = u8::MAX;
 pub(super) struct Agenda {
     /// The time of each level, ascending.
     times: Vec<TimestampMs>,
-    /// The level of each row; empty if all rows have the same.
-    levels: Vec<u8>,
     /// The number of levels whose rows have been fetched.
     done: usize,
 }
 
 impl Agenda {
-    /// Creates the agenda of rows whose operator has already reached the watermark `passed`.
-    pub(super) fn new(mut due: Vec<Option<TimestampMs>>, passed: TimestampMs) -> Self {
+    /// Creates the agenda of rows whose operator has already reached the watermark `passed`. Also
+    /// returns the level of each row, unless all have the first.
+    pub(super) fn new(mut due: Vec<Option<TimestampMs>>, passed: TimestampMs) -> (Self, Vec<u8>) {
         for time in &mut due {
             time.take_if(|time| *time <= passed && *time != NOW);
         }
@@ -31,11 +30,11 @@ impl Agenda {
         let step = times.len().div_ceil(NEVER.into()).max(1);
         let times: Vec<TimestampMs> = times.iter().step_by(step).copied().collect();
         if times.is_empty() || (times.len() == 1 && are_all_due) {
-            return Self { times, ..Self::default() };
+            return (Self { times, done: 0 }, Vec::new());
         }
         let level = |due: TimestampMs| (times.partition_point(|time| *time <= due) - 1) as u8;
         let levels = due.iter().map(|due| due.map_or(NEVER, level)).collect();
-        Self { times, levels, done: 0 }
+        (Self { times, done: 0 }, levels)
     }
 
     /// Returns whether rows that have not been fetched may be due at `watermark`.
@@ -43,19 +42,18 @@ impl Agenda {
         self.times.get(self.done).is_some_and(|time| *time <= watermark)
     }
 
-    /// Returns a test of whether a row is due at `watermark`.
-    pub(super) fn due_at(&self, watermark: TimestampMs) -> impl Fn(usize) -> bool {
-        let reached = self.times.partition_point(|time| *time <= watermark);
-        move |row| usize::from(self.levels.get(row).copied().unwrap_or(0)) < reached
+    /// Returns the number of levels that are due at `watermark`.
+    pub(super) fn reached(&self, watermark: TimestampMs) -> usize {
+        self.times.partition_point(|time| *time <= watermark)
     }
 
     /// Records that the rows due at `watermark` have been fetched.
     pub(super) fn complete(&mut self, watermark: TimestampMs) {
-        self.done = self.done.max(self.times.partition_point(|time| *time <= watermark));
+        self.done = self.done.max(self.reached(watermark));
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        size_of_val(&*self.times) + self.levels.len()
+        size_of_val(&*self.times)
     }
 }
 
@@ -66,9 +64,9 @@ mod tests {
     #[test]
     fn a_row_is_due_no_later_than_its_time_and_little_earlier() {
         let due = (0..10_000).map(|row| (row % 7 != 0).then_some(row)).collect();
-        let agenda = Agenda::new(due, 99);
+        let (agenda, levels) = Agenda::new(due, 99);
         assert!(!agenda.has_due(99) && agenda.has_due(100));
-        let is_due = agenda.due_at(5000);
+        let is_due = |row: usize| usize::from(levels[row]) < agenda.reached(5000);
         for row in (0..=5000).chain(5050..10_000) {
             assert_eq!(is_due(row), (100..=5000).contains(&row) && row % 7 != 0, "{row}");
         }

@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use arrow::array::UInt64Array;
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::concat_batches;
 
+use super::blocks::Blocks;
 use super::layout::TableLayout;
-use super::run::{Blocks, failed};
 use crate::Result;
 use crate::state::table::columns::with_column;
 use crate::state::{StateKind, StateTable};
 
-/// The number of blocks in one piece.
-const PIECE_BLOCKS: usize = 32;
+/// The decoded size of a piece.
+const PIECE_BYTES: usize = 2 << 20;
 
 /// A delta whose rows are on local disk. It is read piece by piece, so it may exceed the memory.
 ///
@@ -36,20 +35,20 @@ impl SpilledDelta {
     /// # Errors
     /// `External` if the disk fails.
     pub fn next_piece(&mut self) -> Result<Option<StateTable>> {
-        let (mut batches, mut slots) = (Vec::new(), Vec::new());
-        while batches.len() < PIECE_BLOCKS
+        let (mut numbers, mut bytes) = (Vec::new(), 0);
+        while bytes < PIECE_BYTES
             && let Some(block) = self.blocks.all.get(self.next_block)
         {
-            let is_live = |row: &u32| self.live.value(*row as usize);
-            let rows: Vec<u32> = block.rows.clone().filter(is_live).collect();
-            if !rows.is_empty() {
-                batches.push(self.blocks.read(block, &rows)?);
-                slots.extend(rows.iter().map(|row| self.first_slot + u64::from(*row)));
-            }
+            let before = numbers.len();
+            numbers.extend(block.rows.clone().filter(|row| self.live.value(*row as usize)));
+            bytes += (numbers.len() - before) * block.row_bytes;
             self.next_block += 1;
         }
-        let Some(first) = batches.first() else { return Ok(None) };
-        let rows = concat_batches(first.schema_ref(), &batches).map_err(failed)?;
+        if numbers.is_empty() {
+            return Ok(None);
+        }
+        let rows = self.blocks.read(&numbers)?;
+        let slots: Vec<u64> = numbers.iter().map(|row| self.first_slot + u64::from(*row)).collect();
         Ok(Some(StateTable {
             name: self.layout.name.to_owned(),
             version: self.layout.version,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 
+use super::plan::{ALL_PORTS, PortSet};
 use super::position;
 use crate::batch::columns::milliseconds;
 use crate::hash::{hash_keys, key_group};
@@ -58,6 +59,8 @@ pub(crate) struct TableLayout {
     /// How long a row lives after the time in its `$written` column.
     pub(crate) lifetime_ms: Option<i64>,
     pub(crate) due: Option<DueTimes>,
+    /// The ports whose rows need the rows of their key in this table.
+    pub(super) needed_by: PortSet,
 }
 
 impl Debug for TableLayout {
@@ -73,7 +76,14 @@ impl TableLayout {
         keys: impl IntoIterator<Item = usize>,
     ) -> Self {
         let keys: Vec<usize> = keys.into_iter().collect();
-        Self { name, version, partition_by: keys.clone(), keys, lifetime_ms: None, due: None }
+        let (partition_by, needed_by) = (keys.clone(), ALL_PORTS);
+        Self { name, version, partition_by, keys, lifetime_ms: None, due: None, needed_by }
+    }
+
+    /// Declares that input on `port` neither reads nor changes the rows in this table, although it
+    /// may add others.
+    pub(crate) fn ignored_by(self, port: usize) -> Self {
+        Self { needed_by: self.needed_by & !(1 << port), ..self }
     }
 
     /// Declares that key groups are computed from other columns than the keys.

@@ -6,15 +6,17 @@
 //!
 //! - [`layout`]: what an operator declares about its tables
 //! - [`writer`]: sorts rows into runs
-//! - [`run`], with [`index`] and [`agenda`]: one run, and what is kept of it in memory
-//! - [`store`]: all runs of an operator, and fetching from them
+//! - [`run`], with [`blocks`], [`index`] and [`agenda`]: one run, and how its rows are found
+//! - [`store`], with [`plan`]: all runs of an operator, and fetching from them
 //! - [`delta`]: how runs enter checkpoints
 //! - [`spool`]: a downloaded checkpoint that is too large for memory
 
 mod agenda;
+mod blocks;
 pub(crate) mod delta;
 mod index;
 pub(crate) mod layout;
+pub(crate) mod plan;
 mod run;
 pub(crate) mod spool;
 pub(crate) mod store;

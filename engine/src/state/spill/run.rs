@@ -1,67 +1,26 @@
 //! One run: rows of a state table in a spill file, sorted by the positions of their keys.
 
-use std::ops::Range;
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use arrow::array::{BooleanBufferBuilder, RecordBatch, UInt32Array};
+use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::take_arrays;
-use arrow::error::ArrowError;
 
 use super::Positions;
 use super::agenda::Agenda;
-use super::index::PositionIndex;
-use crate::batch::{record_batch, views};
-use crate::memory::{Extent, SpillFile};
-use crate::state::checkpoint::file::block;
+use super::blocks::Blocks;
+use super::index::{PositionIndex, StoredIndex};
+use crate::Result;
 use crate::time::TimestampMs;
-use crate::{Error, Result};
-
-/// The immutable part of a run, which a checkpoint may still be reading after the run is dropped.
-#[derive(Debug)]
-pub(super) struct Blocks {
-    pub(super) file: SpillFile,
-    pub(super) all: Vec<Block>,
-}
-
-/// Consecutive rows that are read together.
-#[derive(Debug, Clone)]
-pub(super) struct Block {
-    pub(super) rows: Range<u32>,
-    /// The average size of its rows when they are decoded.
-    pub(super) row_bytes: usize,
-    pub(super) extent: Extent,
-}
-
-impl Blocks {
-    /// Returns the block that contains a row.
-    pub(super) fn of_row(&self, row: u32) -> &Block {
-        &self.all[self.all.partition_point(|block| block.rows.end <= row)]
-    }
-
-    /// Reads rows of one block, by their numbers in the run. They keep nothing else in memory.
-    pub(super) fn read(&self, block: &Block, rows: &[u32]) -> Result<RecordBatch> {
-        let all = block::decode(&self.file.read(block.extent)?).map_err(failed)?;
-        if rows.len() == all.num_rows() {
-            return Ok(all);
-        }
-        let places = UInt32Array::from_iter_values(rows.iter().map(|row| row - block.rows.start));
-        let columns = take_arrays(all.columns(), &places, None).map_err(failed)?;
-        record_batch(all.schema(), columns.iter().map(views::own).collect(), rows.len())
-            .map_err(failed)
-    }
-}
-
-pub(super) fn failed(error: ArrowError) -> Error {
-    Error::compute("spill state", error)
-}
 
 #[derive(Debug)]
 pub(crate) struct Run {
     /// The number of its table in the operator's layout.
     pub(super) table: usize,
     pub(super) blocks: Arc<Blocks>,
-    pub(super) index: PositionIndex,
+    /// `None` once it has been dropped to save memory. Each use then reads it from the file.
+    pub(super) index: Option<PositionIndex>,
+    stored_index: StoredIndex,
     pub(super) agenda: Agenda,
     /// The processing time at which its last row expires.
     pub(super) expires_at: Option<TimestampMs>,
@@ -80,15 +39,21 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(table: usize, blocks: Blocks, index: PositionIndex, agenda: Agenda) -> Self {
-        let rows = blocks.all.last().map_or(0, |block| block.rows.end as usize);
+    pub(super) fn new(
+        table: usize,
+        mut blocks: Blocks,
+        index: PositionIndex,
+        agenda: Agenda,
+    ) -> Result<Self> {
+        let rows = blocks.len() as usize;
         let mut live = BooleanBufferBuilder::new(rows);
         live.append_n(rows, true);
-        Self {
+        Ok(Self {
             table,
+            stored_index: index.store(&mut blocks.file)?,
             decoded_bytes: blocks.all.iter().map(|it| it.row_bytes * it.rows.len()).sum(),
             blocks: Arc::new(blocks),
-            index,
+            index: Some(index),
             agenda,
             expires_at: None,
             is_retiring: false,
@@ -97,7 +62,7 @@ impl Run {
             has_changed: false,
             live,
             live_rows: rows,
-        }
+        })
     }
 
     /// Returns the number of rows, including dead ones.
@@ -119,25 +84,33 @@ impl Run {
         self.live.finish_cloned()
     }
 
-    /// Returns the live rows whose keys may lie in `positions`.
     #[inline]
-    pub(super) fn find(&self, positions: &Positions) -> impl Iterator<Item = usize> {
-        let is_found =
-            |row: &usize| self.index.confirms(*row, positions) && self.live.get_bit(*row);
-        self.index.rows(positions).filter(is_found)
+    pub(super) fn is_live(&self, row: usize) -> bool {
+        self.live.get_bit(row)
     }
 
-    /// Returns the live rows in `positions` that must be fetched by `watermark` without any input
-    /// for their keys.
+    /// Returns an index that answers at least for the positions in `span`.
+    pub(super) fn index(&self, span: &Positions) -> Result<Cow<'_, PositionIndex>> {
+        match &self.index {
+            Some(index) => Ok(Cow::Borrowed(index)),
+            None => self.stored_index.load(&self.blocks.file, span).map(Cow::Owned),
+        }
+    }
+
+    /// Returns whether rows may have to be fetched by `watermark` without any input for their keys.
+    pub(super) fn has_due(&self, watermark: TimestampMs) -> bool {
+        self.is_retiring || self.agenda.has_due(watermark)
+    }
+
+    /// Returns the live rows in `span` that are due at `watermark`.
     pub(super) fn due(
         &self,
-        positions: &Positions,
+        index: &PositionIndex,
+        span: &Positions,
         watermark: TimestampMs,
     ) -> impl Iterator<Item = usize> {
-        let has_due = self.is_retiring || self.agenda.has_due(watermark);
-        let rows = if has_due { self.index.rows(positions) } else { 0..0 };
-        let is_due = self.agenda.due_at(watermark);
-        rows.filter(move |row| (self.is_retiring || is_due(*row)) && self.live.get_bit(*row))
+        let reached = if self.is_retiring { usize::MAX } else { self.agenda.reached(watermark) };
+        index.rows(span).filter(move |row| index.level(*row) < reached && self.is_live(*row))
     }
 
     /// Marks a live row as dead.
@@ -148,7 +121,7 @@ impl Run {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.index.memory_bytes()
+        self.index.as_ref().map_or(0, PositionIndex::memory_bytes)
             + self.agenda.memory_bytes()
             + self.len() / 8 * (1 + usize::from(self.saved.is_some()))
             + size_of_val(&*self.blocks.all)

@@ -4,12 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{BooleanArray, RecordBatch};
-use arrow::compute::{concat_batches, filter_record_batch};
+use arrow::compute::filter_record_batch;
 
 use super::Positions;
+use super::blocks::failed;
 use super::delta::SpilledDelta;
 use super::layout::{SpillLayout, TableLayout};
-use super::run::{Run, failed};
+use super::plan::{Demand, Fetch, Wanted};
+use super::run::Run;
 use crate::Result;
 use crate::batch::{TARGET_BATCH_ROWS, views};
 use crate::state::table::slots::SlotSet;
@@ -24,7 +26,7 @@ const LIVE_DIVISOR: usize = 4;
 /// With more runs than this, small ones are retired too, because a lookup visits each run.
 const RUNS_MAX: usize = 64;
 
-/// The spilled rows of an operator. The rows of a key are fetched all together.
+/// The spilled rows of an operator. The rows of a key in one table are fetched all together.
 ///
 /// Runs are never merged. A run that is mostly dead is *retired* instead: its rows are fetched, and
 /// go into a new run with the next eviction.
@@ -36,19 +38,6 @@ pub(crate) struct SpilledState {
     next_slot: u64,
     /// By table, the slots of the saved runs that were dropped since the last snapshot.
     deleted: Vec<Vec<Range<u64>>>,
-}
-
-/// A plan to fetch the wanted keys in a range of positions.
-#[derive(Debug)]
-pub(crate) struct Fetch {
-    /// The range in which it covers all wanted keys.
-    pub(crate) covered: Positions,
-    /// An estimate of the decoded size of the rows.
-    pub(crate) bytes: usize,
-    /// Ascending and disjoint.
-    wanted: Vec<Positions>,
-    /// For each run, the rows that may be wanted, each with its index in `wanted`.
-    candidates: Vec<Vec<(u32, u32)>>,
 }
 
 impl SpilledState {
@@ -77,82 +66,9 @@ impl SpilledState {
         self.runs.iter().any(|run| run.agenda.has_due(watermark))
     }
 
-    /// Plans to fetch `keys`, which are ascending positions, and the rows that are due at
-    /// `watermark`. The plan starts at the position `first`, and ends early if the rows would exceed
-    /// `bytes_max`. It makes progress even if a single key is larger.
-    pub(crate) fn plan(
-        &self,
-        keys: &[u64],
-        watermark: TimestampMs,
-        first: u64,
-        bytes_max: usize,
-    ) -> Fetch {
-        let mut covered = self.span_of_due(watermark, first, bytes_max);
-        let mut wanted = self.wanted(keys, watermark, &covered);
-        let mut sizes = vec![0; wanted.len()];
-        let mut find = |run: &Run| {
-            let mut found: Vec<(u32, u32)> = Vec::new();
-            for (number, positions) in wanted.iter().enumerate() {
-                for row in run.find(positions).map(|row| row as u32) {
-                    // A row can be a candidate for several neighbouring keys.
-                    if found.last().is_none_or(|(last, _)| *last < row) {
-                        sizes[number] += run.blocks.of_row(row).row_bytes;
-                        found.push((row, number as u32));
-                    }
-                }
-            }
-            found
-        };
-        let candidates = self.runs.iter().map(&mut find).collect();
-        let mut bytes = 0;
-        let excess = sizes.iter().position(|size| {
-            let is_full = bytes > 0 && *size > 0 && bytes + size > bytes_max;
-            bytes += if is_full { 0 } else { *size };
-            is_full
-        });
-        if let Some(excess) = excess {
-            covered = first..=wanted[excess].start() - 1;
-            wanted.truncate(excess);
-        }
-        Fetch { covered, bytes, wanted, candidates }
-    }
-
-    /// Returns a range from `first` on whose due rows fit in `bytes_max`, so that a plan never lists
-    /// many more rows than it can fetch. Positions are uniformly distributed.
-    fn span_of_due(&self, watermark: TimestampMs, first: u64, bytes_max: usize) -> Positions {
-        let mut length = u64::MAX - first;
-        loop {
-            let span = first..=first + length;
-            let (mut rows, mut bytes) = (0, 0);
-            for run in &self.runs {
-                let due = run.due(&span, watermark).take(bytes_max + TARGET_BATCH_ROWS).count();
-                (rows, bytes) = (rows + due, bytes + due * (run.decoded_bytes / run.len()));
-            }
-            // Rows that are this close together probably have the same key.
-            if bytes <= bytes_max || rows <= TARGET_BATCH_ROWS || length >> 48 == 0 {
-                return span;
-            }
-            length = (length / (bytes / bytes_max.max(1) + 1).min(1024) as u64).max(1 << 47);
-        }
-    }
-
-    fn wanted(&self, keys: &[u64], watermark: TimestampMs, span: &Positions) -> Vec<Positions> {
-        let (first, last) = (*span.start(), *span.end());
-        let keys = &keys[keys.partition_point(|key| *key < first)..];
-        let keys = &keys[..keys.partition_point(|key| *key <= last)];
-        let mut all: Vec<(u64, u64)> = keys.iter().map(|key| (*key, *key)).collect();
-        for run in &self.runs {
-            let due = run.index.positions(run.due(span, watermark));
-            all.extend(due.map(|it| (first.max(*it.start()), last.min(*it.end()))));
-        }
-        // A stable sort merges the ascending parts.
-        all.sort_by_key(|(first, _)| *first);
-        all.dedup_by(|next, previous| {
-            let overlaps = next.0 <= previous.1;
-            previous.1 = if overlaps { previous.1.max(next.1) } else { previous.1 };
-            overlaps
-        });
-        all.into_iter().map(|(first, last)| first..=last).collect()
+    /// See [`Fetch::plan`].
+    pub(crate) fn plan(&self, demand: &Demand, span: Positions, bytes_max: usize) -> Result<Fetch> {
+        Fetch::plan(&self.runs, &self.layout, demand, span, bytes_max)
     }
 
     /// Removes the rows of a plan, and returns those that have not expired by `now`. Nothing may
@@ -192,13 +108,12 @@ impl SpilledState {
         }
     }
 
-    /// Retires the run with the smallest share of live rows, if a quarter of its rows are dead. Dead
-    /// rows keep their place in the index.
-    pub(crate) fn retire_sparsest(&mut self) {
-        let percent_live = |run: &Run| run.live_rows() * 100 / run.len();
-        let sparsest = self.runs.iter_mut().min_by_key(|run| percent_live(run));
-        if let Some(run) = sparsest.filter(|run| percent_live(run) < 75) {
-            run.is_retiring = true;
+    /// Drops indexes from memory, oldest first, until the runs take at most `bytes_max`.
+    pub(crate) fn limit_memory(&mut self, bytes_max: usize) {
+        let mut excess = self.memory_bytes().saturating_sub(bytes_max);
+        for run in &mut self.runs {
+            let index = run.index.take_if(|_| excess > 0);
+            excess = excess.saturating_sub(index.map_or(0, |index| index.memory_bytes()));
         }
     }
 
@@ -273,17 +188,10 @@ fn take(
     run: &mut Run,
     layout: &TableLayout,
     numbers: &[u32],
-    wanted: &[Positions],
+    wanted: &[Wanted],
     now: TimestampMs,
 ) -> Result<RecordBatch> {
-    let (mut rest, mut batches) = (numbers, Vec::new());
-    while let Some(first) = rest.first() {
-        let block = run.blocks.of_row(*first);
-        let some;
-        (some, rest) = rest.split_at(rest.partition_point(|row| *row < block.rows.end));
-        batches.push(run.blocks.read(block, some)?);
-    }
-    let rows = concat_batches(batches[0].schema_ref(), &batches).map_err(failed)?;
+    let rows = run.blocks.read(numbers)?;
     let times = layout.lifetime_ms.zip(take_times(&mut rows.clone()));
     let has_expired = |row: usize| {
         times.as_ref().is_some_and(|(lifetime, times)| {
@@ -293,8 +201,8 @@ fn take(
     };
     let mut is_kept = Vec::with_capacity(numbers.len());
     for (row, position) in layout.positions(&rows)?.into_iter().enumerate() {
-        let next = wanted.get(wanted.partition_point(|it| *it.end() < position));
-        let is_wanted = next.is_some_and(|it| it.contains(&position));
+        let next = wanted.get(wanted.partition_point(|it| it.last < position));
+        let is_wanted = next.is_some_and(|it| it.first <= position);
         if is_wanted {
             run.remove(numbers[row]);
         }

@@ -6,22 +6,19 @@ use arrow::array::RecordBatch;
 use arrow::compute::{interleave_record_batch, max, min};
 
 use super::agenda::Agenda;
+use super::blocks::{Blocks, failed};
 use super::index::PositionIndex;
 use super::layout::{SpillLayout, TableLayout};
 pub(crate) use super::run::Run;
-use super::run::{Block, Blocks, failed};
 use crate::Result;
 use crate::batch::size::row_bytes;
-use crate::memory::{SpillDisk, SpillFile};
-use crate::state::checkpoint::file::block;
+use crate::memory::SpillDisk;
 use crate::state::checkpoint::narrow::widen;
 use crate::state::table::ttl::take_times;
 use crate::time::TimestampMs;
 
-/// The decoded size of a block. Fetching one key reads a whole block.
-const BLOCK_BYTES: usize = 64 << 10;
-/// This many blocks are gathered at once, because that has a cost for each input batch.
-const BLOCKS_AT_ONCE: usize = 32;
+/// Rows of this size are gathered at once, because that has a cost for each input batch.
+const GATHERED_BYTES: usize = 2 << 20;
 /// Rows of this size get a more exact index.
 const WIDE_ROW_BYTES: usize = 64;
 /// The memory that sorting takes for each row.
@@ -102,9 +99,8 @@ impl RunWriter {
         let layout = &self.layout.tables[table];
         let order = sort(layout, batches)?;
         let is_wide = batches.iter().map(row_bytes).sum::<usize>() >= order.len() * WIDE_ROW_BYTES;
-        let index = PositionIndex::new(order.iter().map(|row| row.position), is_wide);
-        let agenda = match &layout.due {
-            None => Agenda::default(),
+        let (agenda, levels) = match &layout.due {
+            None => Default::default(),
             Some(due) => {
                 let times = batches.iter().map(|rows| due(rows, self.passed));
                 let times = times.collect::<Result<Vec<_>>>()?;
@@ -112,29 +108,22 @@ impl RunWriter {
                 Agenda::new(sorted.collect(), self.passed)
             }
         };
-        let mut run = Run::new(table, self.write_blocks(batches, &order)?, index, agenda);
+        let index = PositionIndex::new(order.iter().map(|row| row.position), is_wide, levels);
+        let mut run = Run::new(table, self.write_blocks(batches, &order)?, index, agenda)?;
         run.expires_at = layout.lifetime_ms.and_then(|lifetime| expiry(batches, lifetime));
         Ok(run)
     }
 
     fn write_blocks(&self, batches: &[RecordBatch], order: &[SortedRow]) -> Result<Blocks> {
         let bytes: usize = batches.iter().map(row_bytes).sum();
-        let block_rows = (BLOCK_BYTES / bytes.div_ceil(order.len()).max(1)).max(1);
+        let rows_at_once = (GATHERED_BYTES / bytes.div_ceil(order.len()).max(1)).max(1);
+        let mut blocks = Blocks::create(&self.disk, batches[0].schema())?;
         let batches: Vec<&RecordBatch> = batches.iter().collect();
-        let (mut file, mut all, mut written) = (SpillFile::create(&self.disk)?, Vec::new(), 0);
-        for some in order.chunks(block_rows * BLOCKS_AT_ONCE) {
+        for some in order.chunks(rows_at_once) {
             let places: Vec<_> = some.iter().map(|it| (it.batch as _, it.row as _)).collect();
-            let gathered = interleave_record_batch(&batches, &places).map_err(failed)?;
-            for first in (0..some.len()).step_by(block_rows) {
-                let count = block_rows.min(some.len() - first);
-                let rows = gathered.slice(first, count);
-                let extent = file.append(&block::encode(&rows).map_err(failed)?)?;
-                let row_bytes = row_bytes(&rows).div_ceil(count);
-                all.push(Block { rows: written..written + count as u32, row_bytes, extent });
-                written += count as u32;
-            }
+            blocks.append(&interleave_record_batch(&batches, &places).map_err(failed)?)?;
         }
-        Ok(Blocks { file, all })
+        Ok(blocks)
     }
 }
 

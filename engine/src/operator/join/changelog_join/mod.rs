@@ -449,7 +449,10 @@ impl Operator for ChangelogJoin {
 
     fn spill_layout(&self) -> Option<SpillLayout> {
         let tables = self.keys.iter().enumerate().flat_map(|(side, keys)| {
-            [self.sides[side].layout(side, keys), Backlog::layout(side, keys)]
+            let rows = self.sides[side].layout(side, keys);
+            // An insertion only probes the other side, unless matches are being counted.
+            let only_adds = !self.sides[side].retracts() && self.counting.is_none();
+            [if only_adds { rows.ignored_by(side) } else { rows }, Backlog::layout(side, keys)]
         });
         SpillLayout::new(&self.keys, tables.collect())
     }

@@ -1,12 +1,13 @@
 //! `IntervalJoin`: append-only streams joined within an interval of event time.
 
+mod slices;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
-use arrow::buffer::ScalarBuffer;
-use arrow::compute::take_record_batch;
+use arrow::array::{BooleanArray, RecordBatch};
 
+use self::slices::{InputRows, SliceRows, rows_by_slice};
 use super::probe::cursor::Cursor;
 use super::probe::keys::{
     SharedUnit, TimeColumn, split_by_mask, time_columns, without_late, without_nulls,
@@ -21,7 +22,6 @@ use crate::batch::Batch;
 use crate::graph::{IntervalJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
-use crate::state::table::lists::ListProgress;
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -71,28 +71,6 @@ struct Probing {
     cursor: Cursor,
     /// Which rows have matched, if the side is tracked.
     found: Vec<bool>,
-}
-
-/// Rows of one side whose times fall into one slice.
-#[derive(Debug, Default)]
-struct SliceRows {
-    table: RowTable,
-    /// The time of each row.
-    times: Vec<i64>,
-    /// Whether each row has matched; empty if the side is not tracked.
-    marks: Vec<bool>,
-    /// The match flags at the last snapshot.
-    saved_marks: Vec<bool>,
-    /// The latest time of any row in the slice.
-    last: Option<i64>,
-}
-
-/// An input batch with its key hashes and times.
-#[derive(Debug)]
-struct InputRows {
-    rows: RecordBatch,
-    hashes: Vec<u64>,
-    times: ScalarBuffer<i64>,
 }
 
 impl IntervalJoin {
@@ -295,11 +273,7 @@ impl IntervalJoin {
             let number = slice_of(*first);
             return self.sides[side].entry(number).or_default().push(incoming, found);
         }
-        let mut by_slice: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
-        for (row, time) in incoming.times.iter().enumerate() {
-            by_slice.entry(slice_of(*time)).or_default().push(row as u32);
-        }
-        for (number, rows) in by_slice {
+        for (number, rows) in rows_by_slice(&incoming.times, self.slice) {
             let found: Vec<bool> =
                 rows.iter().filter_map(|row| found.get(*row as usize)).copied().collect();
             let part = incoming.take(&rows)?;
@@ -340,44 +314,6 @@ impl IntervalJoin {
 /// Returns whether a row needs no further match after its first.
 fn found_counts_once(role: Role) -> bool {
     matches!(role, Role::Semi | Role::Anti)
-}
-
-impl InputRows {
-    fn take(&self, rows: &[u32]) -> Result<Self> {
-        let indices = UInt32Array::from_iter_values(rows.iter().copied());
-        let taken = take_record_batch(&self.rows, &indices)
-            .map_err(|error| Error::compute("divide the rows of a join", error))?;
-        Ok(Self {
-            rows: taken,
-            hashes: rows.iter().map(|row| self.hashes[*row as usize]).collect(),
-            times: rows.iter().map(|row| self.times[*row as usize]).collect(),
-        })
-    }
-}
-
-impl SliceRows {
-    /// Returns the rows and their marks. The whole slice is rewritten if a saved row has gained its
-    /// first match.
-    fn for_snapshot(&mut self) -> (&mut RowTable, &[bool]) {
-        if !self.marks.starts_with(&self.saved_marks) {
-            self.table.saved = ListProgress::Nothing;
-        }
-        self.saved_marks.clone_from(&self.marks);
-        (&mut self.table, &self.marks)
-    }
-
-    fn push(&mut self, incoming: &InputRows, found: &[bool]) -> Result<()> {
-        self.last = self.last.max(incoming.times.iter().max().copied());
-        self.times.extend_from_slice(&incoming.times);
-        self.marks.extend_from_slice(found);
-        self.table.push(&incoming.rows, &incoming.hashes)
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.table.memory_bytes()
-            + self.times.capacity() * size_of::<i64>()
-            + 2 * self.marks.capacity()
-    }
 }
 
 impl Operator for IntervalJoin {
@@ -473,7 +409,7 @@ impl Operator for IntervalJoin {
             let end = move |time: i64| (time - time.rem_euclid(slice)).saturating_add(slice - 1);
             let due = move |time: i64| end(time).saturating_add(to);
             [
-                checkpoint::layout(side, keys, self.times[side], self.unit, due),
+                checkpoint::layout(side, keys, self.times[side], self.unit, due).ignored_by(side),
                 Backlog::layout(side, keys),
             ]
         });

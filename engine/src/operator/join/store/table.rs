@@ -7,7 +7,7 @@ use hashbrown::HashTable;
 
 use super::backlog::probes_until;
 use crate::batch::size::{BufferTracker, ReserveCompact};
-use crate::batch::views::compact;
+use crate::batch::views::{compact, compact_beyond};
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::operator::join::probe::pairs::SelectedRows;
 use crate::state::table::lists::ListProgress;
@@ -20,6 +20,11 @@ const NONE: u32 = u32::MAX;
 const SCANS_MAX: usize = 16;
 /// A sealed table up to this size is concatenated into one batch, which briefly doubles its memory.
 const GATHERED_BYTES_MAX: usize = 64 << 20;
+
+/// Strings are copied if their buffers exceed this percentage of their size. Two subtasks each use
+/// about half of a buffer. Both limits avoid 200, at which one would copy and the other retain it.
+const LASTING_PERCENT: usize = 150;
+const BRIEF_PERCENT: usize = 250;
 
 /// An append-only table of rows, indexed by key hash. A row's number is its position.
 #[derive(Debug, Default)]
@@ -146,6 +151,15 @@ impl RowTable {
     /// # Errors
     /// `Compute` if small batches cannot be concatenated.
     pub(crate) fn push(&mut self, rows: &RecordBatch, hashes: &[u64]) -> Result<()> {
+        self.append(compact_beyond(rows, LASTING_PERCENT), hashes)
+    }
+
+    /// Like [`push`](Self::push), for rows that will soon be dropped.
+    pub(crate) fn push_briefly(&mut self, rows: &RecordBatch, hashes: &[u64]) -> Result<()> {
+        self.append(compact_beyond(rows, BRIEF_PERCENT), hashes)
+    }
+
+    fn append(&mut self, rows: RecordBatch, hashes: &[u64]) -> Result<()> {
         debug_assert_eq!(rows.num_rows(), hashes.len(), "one hash per row");
         if rows.num_rows() == 0 {
             return Ok(());
@@ -153,7 +167,6 @@ impl RowTable {
         if self.len() + rows.num_rows() >= NONE as usize {
             return Err(Error::Internal("a join input has more than 2^32 rows".to_owned()));
         }
-        let rows = compact(rows);
         self.starts.push(self.len() as u32);
         self.hashes.make_room(self.len() + hashes.len());
         self.hashes.extend_from_slice(hashes);
