@@ -5,10 +5,9 @@ use std::borrow::Borrow;
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
 
-use super::value_counts::ValueCounts;
+use super::value_counts::{Occurrences, ValueCounts};
 use super::values::Values;
 use super::{GroupAccumulator, lists, unlist};
-use crate::graph::ChangelogMode;
 use crate::{Error, Result};
 
 /// The size of the cache of recent values, which is used once the table is `RECENT_SHARE` times as
@@ -23,21 +22,21 @@ type Recent<T> = Option<(u32, T)>;
 /// and a retraction when it disappears.
 ///
 /// State: a list of values, a list of their counts, then the inner state.
-pub(super) struct Distinct<V: Values> {
+pub(super) struct Distinct<V: Values, C> {
     values: V,
-    counts: ValueCounts<V>,
+    counts: ValueCounts<V, C>,
     /// A direct-mapped cache of recent values. Without retractions the counts do not matter, so a
     /// hit can skip the main table, which does not fit in the CPU cache.
     recent: Option<Vec<Recent<V::Owned>>>,
     inner: Box<dyn GroupAccumulator>,
 }
 
-impl<V: Values> Distinct<V> {
+impl<V: Values, C: Occurrences> Distinct<V, C> {
     /// Wraps `inner`, which receives the distinct values.
-    pub(super) fn new(values: V, inner: Box<dyn GroupAccumulator>, mode: ChangelogMode) -> Self {
+    pub(super) fn new(values: V, inner: Box<dyn GroupAccumulator>) -> Self {
         let counts = ValueCounts::default();
         let is_cheap = !std::mem::needs_drop::<V::Owned>();
-        let recent = (mode == ChangelogMode::AppendOnly && is_cheap).then(Vec::new);
+        let recent = (size_of::<C>() == 0 && is_cheap).then(Vec::new);
         Self { values, counts, recent, inner }
     }
 
@@ -95,7 +94,7 @@ fn take_rows(args: &[ArrayRef], rows: Vec<u32>) -> Result<Vec<ArrayRef>> {
         .map_err(|error| Error::compute("gather distinct values", error))
 }
 
-impl<V: Values> GroupAccumulator for Distinct<V> {
+impl<V: Values, C: Occurrences> GroupAccumulator for Distinct<V, C> {
     fn grow(&mut self, groups: usize) {
         self.counts.grow(groups);
         self.inner.grow(groups);
@@ -135,7 +134,7 @@ impl<V: Values> GroupAccumulator for Distinct<V> {
             let before = found.len();
             self.counts.of_group(*id).for_each(|(value, count)| {
                 found.push(value);
-                counts.push(*count);
+                counts.push(count.count());
             });
             lengths.push(found.len() - before);
         }
@@ -171,16 +170,16 @@ mod tests {
     use arrow::datatypes::{DataType, Int64Type};
 
     use super::*;
+    use crate::operator::aggregate::accumulators::value_counts::Once;
     use crate::operator::aggregate::accumulators::values::Natives;
     use crate::operator::aggregate::accumulators::{Count, integers};
 
     #[test]
     fn values_that_were_seen_lately_count_for_another_group_and_for_one_that_was_freed() {
         let values = Natives::<Int64Type>::new(&DataType::Int64);
-        let mut column =
-            Distinct::new(values, Box::new(Count::default()), ChangelogMode::AppendOnly);
+        let mut column = Distinct::new(values, Box::new(Count::default()));
         column.grow(2);
-        let count = |column: &mut Distinct<_>, id, values: i64| {
+        let count = |column: &mut Distinct<_, Once>, id, values: i64| {
             let args = [Arc::new(Int64Array::from_iter_values(0..values)) as ArrayRef];
             column.update(&vec![id; values as usize], &args, None).unwrap();
             integers(&column.read(&[id]).unwrap()).unwrap().value(0)

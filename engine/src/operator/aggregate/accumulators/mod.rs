@@ -192,7 +192,10 @@ fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn GroupAccumulator>> {
             Shape::MinMax(better) => Box::new(MinMax::new(values, better)),
             Shape::RetractableMinMax(better) => Box::new(RetractableMinMax::new(values, better)),
             Shape::FirstLast { last, nulls } => Box::new(FirstLast::new(values, last, nulls)),
-            Shape::Distinct(column, mode) => Box::new(Distinct::new(values, column, mode)),
+            Shape::Distinct(inner, ChangelogMode::AppendOnly) => {
+                Box::new(Distinct::<_, value_counts::Once>::new(values, inner))
+            }
+            Shape::Distinct(inner, _) => Box::new(Distinct::<_, i64>::new(values, inner)),
             Shape::SlidingFrame(fields, frame, column) => {
                 Box::new(SlidingFrame::new(values, fields, frame, column))
             }

@@ -13,20 +13,47 @@ use crate::state::memory::partitioned_table::PartitionedTable;
 /// A group with up to this many values keeps them in a list.
 const LISTED_MAX: usize = 8;
 
-/// A value and its count, which is never zero.
-pub(super) type Counted<T> = (T, i64);
+/// How often a value occurs, which is never zero.
+pub(super) trait Occurrences: Copy + Send + 'static {
+    fn of(count: i64) -> Self;
+    fn count(self) -> i64;
+}
+
+impl Occurrences for i64 {
+    fn of(count: i64) -> Self {
+        count
+    }
+
+    fn count(self) -> i64 {
+        self
+    }
+}
+
+/// The count of a value that is never retracted. It takes no memory.
+#[derive(Clone, Copy)]
+pub(super) struct Once;
+
+impl Occurrences for Once {
+    fn of(_count: i64) -> Self {
+        Self
+    }
+
+    fn count(self) -> i64 {
+        1
+    }
+}
 
 /// One set for each group, so that saving or freeing a group does not visit the others.
-pub(super) struct ValueCounts<V: Values> {
-    sets: Pages<Set<V::Owned>>,
+pub(super) struct ValueCounts<V: Values, C> {
+    sets: Pages<Set<(V::Owned, C)>>,
     hasher: DefaultHashBuilder,
     /// The heap memory of the sets and their values.
     heap_bytes: usize,
 }
 
 enum Set<T> {
-    Few(Vec<Counted<T>>),
-    Many(Box<PartitionedTable<Counted<T>>>),
+    Few(Vec<T>),
+    Many(Box<PartitionedTable<T>>),
 }
 
 impl<T> Default for Set<T> {
@@ -36,7 +63,7 @@ impl<T> Default for Set<T> {
 }
 
 impl<T> Set<T> {
-    fn iter(&self) -> impl Iterator<Item = &Counted<T>> {
+    fn iter(&self) -> impl Iterator<Item = &T> {
         let (few, many) = match self {
             Self::Few(list) => (&list[..], None),
             Self::Many(table) => (&[][..], Some(table)),
@@ -48,19 +75,19 @@ impl<T> Set<T> {
     fn heap_bytes(&self) -> usize {
         match self {
             Self::Few(list) if list.capacity() == 0 => 0,
-            Self::Few(list) => allocated_bytes(list.capacity() * size_of::<Counted<T>>()),
+            Self::Few(list) => allocated_bytes(list.capacity() * size_of::<T>()),
             Self::Many(table) => table.memory_bytes() + 2 * size_of_val(&**table),
         }
     }
 }
 
-impl<V: Values> Default for ValueCounts<V> {
+impl<V: Values, C> Default for ValueCounts<V, C> {
     fn default() -> Self {
         Self { sets: Pages::default(), hasher: DefaultHashBuilder::default(), heap_bytes: 0 }
     }
 }
 
-impl<V: Values> ValueCounts<V> {
+impl<V: Values, C: Occurrences> ValueCounts<V, C> {
     pub(super) fn grow(&mut self, groups: usize) {
         self.sets.grow(groups, Set::default);
     }
@@ -73,9 +100,10 @@ impl<V: Values> ValueCounts<V> {
     /// Prefetches the entries for pairs of a group and a hash. A loop that does nothing else lets
     /// the CPU overlap the cache misses.
     pub(super) fn warm(&self, wanted: &[(u32, u64)]) {
+        let is_present = |(value, _): &(V::Owned, C)| self.hash(value.borrow()) != 0;
         let is_known = |(id, hash): &&(u32, u64)| match &self.sets[*id as usize] {
-            Set::Few(list) => list.first().is_some_and(|(_, count)| *count > 0),
-            Set::Many(table) => table.find(*hash, |(_, count)| *count > 0).is_some(),
+            Set::Few(list) => list.first().is_some_and(is_present),
+            Set::Many(table) => table.find(*hash, is_present).is_some(),
         };
         std::hint::black_box(wanted.iter().filter(is_known).count());
     }
@@ -84,19 +112,19 @@ impl<V: Values> ValueCounts<V> {
     #[inline]
     pub(super) fn add(&mut self, id: u32, value: &V::Borrowed, weight: i64) -> i64 {
         let hash = self.hash(value);
-        let is_same = |(other, _): &Counted<V::Owned>| other.borrow() == value;
+        let is_same = |(other, _): &(V::Owned, C)| other.borrow() == value;
         let before = match &mut self.sets[id as usize] {
             Set::Few(list) => list.iter().position(is_same).map(|place| {
-                let before = list[place].1;
-                list[place].1 += weight;
+                let before = list[place].1.count();
+                list[place].1 = C::of(before + weight);
                 if before + weight == 0 {
                     list.swap_remove(place);
                 }
                 before
             }),
             Set::Many(table) => table.find_entry(hash, is_same).ok().map(|mut entry| {
-                let before = entry.get().1;
-                entry.get_mut().1 += weight;
+                let before = entry.get().1.count();
+                entry.get_mut().1 = C::of(before + weight);
                 if before + weight == 0 {
                     entry.remove();
                 }
@@ -104,18 +132,17 @@ impl<V: Values> ValueCounts<V> {
             }),
         };
         match before {
-            None => self.insert(id, hash, (value.into(), weight)),
+            None => self.insert(id, hash, (value.into(), C::of(weight))),
             Some(before) if before + weight == 0 => self.heap_bytes -= V::heap_bytes(value),
             Some(_) => {}
         }
         before.unwrap_or(0)
     }
 
-    fn insert(&mut self, id: u32, hash: u64, new: Counted<V::Owned>) {
+    fn insert(&mut self, id: u32, hash: u64, new: (V::Owned, C)) {
         self.heap_bytes += V::heap_bytes(new.0.borrow());
         let (set, hasher) = (&mut self.sets[id as usize], &self.hasher);
-        let hash_of =
-            |(value, _): &Counted<V::Owned>| hasher.hash_one::<&V::Borrowed>(value.borrow());
+        let hash_of = |(value, _): &(V::Owned, C)| hasher.hash_one::<&V::Borrowed>(value.borrow());
         let new = match set {
             Set::Many(table) => table.insert_within_capacity(hash, new, hash_of),
             Set::Few(_) => Err(new),
@@ -142,7 +169,7 @@ impl<V: Values> ValueCounts<V> {
     }
 
     /// Returns the values of a group, in arbitrary order.
-    pub(super) fn of_group(&self, id: u32) -> impl Iterator<Item = &Counted<V::Owned>> {
+    pub(super) fn of_group(&self, id: u32) -> impl Iterator<Item = &(V::Owned, C)> {
         self.sets[id as usize].iter()
     }
 
@@ -167,7 +194,7 @@ mod tests {
 
     #[test]
     fn small_and_large_groups_count_their_values_and_give_their_memory_back() {
-        let mut counts = ValueCounts::<RowValues>::default();
+        let mut counts = ValueCounts::<RowValues, i64>::default();
         counts.grow(3);
         let empty = counts.memory_bytes();
         for (id, size) in [(0, 3_u32), (1, 20), (2, 70_000)] {
