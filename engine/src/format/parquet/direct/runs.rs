@@ -154,7 +154,19 @@ impl Indexes {
 /// Fills `indexes` with the values of `width` bits from the position `bit` on. Returns the highest.
 fn unpack(data: &[u8], mut bit: usize, width: usize, indexes: &mut [u32]) -> usize {
     let (mask, mut highest) = ((1_u64 << width) - 1, 0);
-    for index in indexes {
+    let mut rest = indexes;
+    // Eight values lie within a window of fixed size, in which no read needs a bounds check.
+    while let Some(window) = data.get(bit / 8..).and_then(<[u8]>::first_chunk::<40>)
+        && let Some(group) = rest.split_off_mut(..8)
+    {
+        for (number, index) in group.iter_mut().enumerate() {
+            let at = (bit % 8 + number * width) % 256;
+            *index = (word(window, at / 8) >> (at % 8) & mask) as u32;
+            highest = highest.max(*index);
+        }
+        bit += 8 * width;
+    }
+    for index in rest {
         *index = (word(data, bit / 8) >> (bit % 8) & mask) as u32;
         highest = highest.max(*index);
         bit += width;

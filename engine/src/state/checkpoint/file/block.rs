@@ -25,6 +25,8 @@ type Result<T> = std::result::Result<T, ArrowError>;
 const PLAIN: &str = "block.plain";
 /// The size of the sample from which a column's compressibility is estimated.
 const SAMPLE_BYTES: usize = 2048;
+/// Room for the metadata and padding of a column in one stream.
+const FIELD_BYTES: usize = 1024;
 
 pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
     let rows = narrow(&views::compact(rows))?;
@@ -38,16 +40,13 @@ pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
         let nulls = nulls.with_metadata([(PLAIN.to_owned(), String::new())].into());
         Ok(Some((nulls, Arc::new(NullArray::new(column.len())) as _)))
     })?;
-    let mut block = Vec::new();
+    let mut block = Vec::with_capacity(row_bytes(&rows) + 2 * FIELD_BYTES * rows.num_columns());
     write_stream(&others, Some(CompressionType::LZ4_FRAME), &mut block)?;
     if !plain.is_empty() {
         let (fields, columns): (Vec<_>, _) = plain.into_iter().unzip();
         let plain = record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())?;
-        // Leaves room for the metadata and padding of each column.
-        block.reserve_exact(row_bytes(&plain) + 1024 * plain.num_columns());
         write_stream(&plain, None, &mut block)?;
     }
-    // The buffer has grown by doubling.
     block.shrink_to_fit();
     Ok(block)
 }
