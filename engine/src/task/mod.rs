@@ -21,6 +21,7 @@ mod metrics;
 mod output;
 mod run;
 mod source;
+mod wake;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

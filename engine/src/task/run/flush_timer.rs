@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::time::Instant;
 
 /// A task that receives this many rows within one buffer timeout is under load.
-const BUSY_ROWS: usize = 1024;
+pub(super) const BUSY_ROWS: usize = 1024;
 /// Under load, changes are buffered for this many timeouts, so a hot key is emitted rarely.
 const BUSY_TIMEOUTS: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(1);

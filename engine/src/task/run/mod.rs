@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use self::flush_timer::FlushTimer;
+use self::flush_timer::{BUSY_ROWS, FlushTimer};
 use super::chain::{Chain, Emitted, Step};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
@@ -18,6 +18,7 @@ use super::exchange::writer::{Control, FlushWhen};
 use super::input::{Command, LoopEvent, TaskInput, open_input};
 use super::output::TaskOutput;
 use super::source::SourceEvent;
+use super::wake::release_woken_task;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
 use crate::graph::SideOutput;
@@ -358,6 +359,10 @@ impl Running {
         self.metrics.inlet.output.count(&batch);
         self.unaccounted_bytes += batch.memory_bytes();
         self.flush_timer.add_rows(batch.num_rows(), now.instant);
+        if batch.num_rows() >= BUSY_ROWS && !self.input.is_source() {
+            // Receiving the batch may have woken its sender.
+            release_woken_task();
+        }
         self.step(Step::Rows(port, batch), now).await
     }
 
@@ -377,7 +382,11 @@ impl Running {
             match emitted {
                 Emitted::Rows(batch) => {
                     meter.input.count(&batch);
+                    let is_large = batch.num_rows() >= BUSY_ROWS;
                     meter.time_polls(self.output.write(batch, now.instant)).await?;
+                    if is_large && matches!(self.output, TaskOutput::Edges(_)) {
+                        release_woken_task();
+                    }
                 }
                 Emitted::Watermark(watermark) => {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);

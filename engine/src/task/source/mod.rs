@@ -241,7 +241,11 @@ impl SourceDriver {
         let own = self.choose();
         let index = match self.take_piece(own)? {
             Taken::Nothing => own,
-            Taken::Piece(piece) => Some(self.splits.push(OpenSplit::of_piece(piece))),
+            Taken::Piece(piece) => {
+                // Another subtask may have waited for the same cut, and can now begin the next.
+                super::wake::release_woken_task();
+                Some(self.splits.push(OpenSplit::of_piece(piece)))
+            }
             Taken::Cut(cut) => {
                 self.reading = Some((None, cut.map(|()| Ok(Found::Piece)).boxed()));
                 None
