@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
@@ -132,6 +133,24 @@ impl SpillFile {
         let written = file.seek(SeekFrom::Start(extent.offset)).and_then(|_| file.write_all(block));
         written.map_err(|error| failed("write", &self.disk.directory(), &error))?;
         Ok(extent)
+    }
+
+    /// Asks the system to read ascending blocks concurrently, before they are read one by one.
+    pub(crate) fn prefetch(&self, extents: impl Iterator<Item = Extent>) {
+        let ranges = extents.map(|it| it.offset..it.offset + u64::from(it.length));
+        let mut ranges: Vec<Range<u64>> = ranges.collect();
+        ranges.dedup_by(|next, previous| {
+            let is_adjacent = previous.end == next.start;
+            previous.end = if is_adjacent { next.end } else { previous.end };
+            is_adjacent
+        });
+        #[cfg(target_os = "linux")]
+        for range in ranges {
+            let length = std::num::NonZero::new(range.end - range.start);
+            let advice = rustix::fs::Advice::WillNeed;
+            // Without the hint, the reads are only slower.
+            let _ = rustix::fs::fadvise(&*lock(&self.file), range.start, length, advice);
+        }
     }
 
     pub(crate) fn read(&self, extent: Extent) -> Result<Vec<u8>> {

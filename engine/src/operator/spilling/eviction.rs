@@ -41,7 +41,7 @@ impl Spilling {
     /// Adds new runs, and returns the decoded size of their rows.
     fn add_runs(&mut self, runs: Vec<Run>) -> usize {
         let decoded_bytes = self.spilled.add(runs);
-        self.spilled.limit_memory(self.account.share() / 2);
+        self.spilled.limit_memory(self.account.share());
         decoded_bytes
     }
 

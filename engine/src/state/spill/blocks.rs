@@ -89,6 +89,7 @@ impl Blocks {
 
     /// Reads rows by their ascending numbers. They keep nothing else in memory.
     pub(super) fn read(&self, rows: &[u32]) -> Result<RecordBatch> {
+        self.file.prefetch(self.by_block(rows).map(|(block, _)| block.extent));
         let Some(codec) = self.codec() else {
             let batches = self.by_block(rows).map(|(block, rows)| self.read_columns(block, rows));
             let batches = batches.collect::<Result<Vec<_>>>()?;
