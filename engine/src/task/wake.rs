@@ -24,7 +24,7 @@ mod tests {
             let (sender, receiver) = std::sync::mpsc::channel();
             tokio::spawn(async move { sender.send(()) });
             release_woken_task();
-            receiver.recv_timeout(Duration::from_secs(60))
+            receiver.recv_timeout(Duration::from_mins(1))
         });
         assert_eq!(busy.await.unwrap(), Ok(()));
     }

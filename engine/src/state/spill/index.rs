@@ -73,10 +73,10 @@ impl PositionIndex {
 
     /// Returns the rows whose keys may lie in `positions`.
     #[inline]
+    #[expect(clippy::needless_bitwise_bool, reason = "a loop without branches is vectorised")]
     pub(super) fn rows(&self, positions: &Positions) -> Range<usize> {
         let (first, last) = (positions.start() >> self.shift, positions.end() >> self.shift);
         let (start, fingerprints) = self.bucket(first);
-        // Without branches, so that the compiler compares several fingerprints at a time.
         if first == last && !fingerprints.iter().fold(false, |has, it| has | (*it == first as u16))
         {
             return start..start;
