@@ -22,7 +22,8 @@ def table(rainstorm: Rainstorm, name: str, options: str) -> str:
 
 
 def counts(rainstorm: Rainstorm, name: str, options: str) -> Row:
-    if not any((rainstorm.directory / name).glob("_commits/0*1")):
+    # The first commit has no rows. Any later one may have been replaced by a pack.
+    if all(set(it.name) == {"0"} for it in (rainstorm.directory / name).glob("_commits/0*")):
         return {"n": 0, "ids": 0}
     query = f"SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids FROM {name}"
     return rainstorm.sql(table(rainstorm, name, options) + query)[-1]
