@@ -38,12 +38,12 @@ use crate::coerce::{
 use crate::execution::Engine;
 use crate::normalize::equality::Equality;
 use crate::normalize::{
-    chains, composite_calls, grouping_sets, in_lists, nondeterministic, repeated_ctes,
+    as_of, chains, composite_calls, grouping_sets, in_lists, nondeterministic, repeated_ctes,
 };
 use crate::options::options;
 use crate::session::QueryContext;
-use crate::stream::{Pinned, Sealed, node_of, plan_of};
-use crate::subquery::{extract, lateral, predicates, scalar};
+use crate::stream::{Pinned, Sealed, TemporalTable, node_of, plan_of};
+use crate::subquery::{by_key, extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
 use crate::walk::{has_expression, walk, with_outer_types};
 
@@ -60,11 +60,18 @@ pub(crate) fn prepare(
     let plan = repeated_ctes::renumber_repeated_calls(literals::narrow_integer_literals(
         with_typed_steps(plan)?,
     )?)?;
+    let plan = match engine {
+        Engine::Batch if has_node::<TemporalTable>(&plan)? => {
+            walk(plan, &[&|plan| as_of::expand_as_of_join(plan, functions)], &[])?
+        }
+        _ => plan,
+    };
     let plan = nondeterministic::project_nondeterministic_calls(walk(
         plan,
         &[&extract::extract_subqueries],
         &[&|expr, _| predicates::rename_shadowing_columns(expr)],
     )?)?;
+    let plan = walk(plan, &[&|plan| by_key::join_by_key(plan, functions)], &[])?;
     let plan = quotients::round_crowding_quotients(plan, context);
     let equality = Equality::new(functions)?;
     let plan = walk(

@@ -27,8 +27,8 @@ import org.codehaus.commons.compiler.CompileException;
 
 /**
  * Evaluates queries of one STRING column in Flink. Each line of input is a JSON object with "zone"
- * and "query". Each line of output is one with "rows" or with "error". An error is also
- * "refused" if Flink cannot plan or compile the query.
+ * and "query", and perhaps "statements" that precede it. Each line of output is one with "rows" or
+ * with "error". An error is also "refused" if Flink cannot plan or compile the query.
  */
 public class Oracle {
     private final TableEnvironment flink =
@@ -51,6 +51,9 @@ public class Oracle {
         boolean started = false;
         try {
             flink.getConfig().setLocalTimeZone(ZoneId.of(question.get("zone").asText()));
+            for (JsonNode statement : question.path("statements")) {
+                flink.executeSql(statement.asText());
+            }
             Table table = flink.sqlQuery(question.get("query").asText());
             RexLiteral constant = fold(table);
             var rows = new ArrayList<String>();

@@ -82,11 +82,14 @@ class Flink(ExitStack):
         return self.enter_context(subprocess.Popen(java, stdin=pipe, stdout=pipe, encoding="utf-8"))
 
     def ask(self, question: Question) -> Answer:
-        assert self.process.stdin and self.process.stdout
-        request = {"zone": question.zone, "query": question.query()}
-        print(json.dumps(request), file=self.process.stdin, flush=True)
-        reply = json.loads(self.process.stdout.readline())
+        reply = self.request({"zone": question.zone, "query": question.query()})
         return {**question._asdict(), **reply}
+
+    def request(self, request: dict[str, Any]) -> Answer:
+        assert self.process.stdin and self.process.stdout
+        print(json.dumps(request), file=self.process.stdin, flush=True)
+        reply: Answer = json.loads(self.process.stdout.readline())
+        return reply
 
 
 def update(flink: Flink, family: str, *, ask_all: bool) -> None:

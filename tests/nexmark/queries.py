@@ -6,6 +6,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 NAMES = [f"q{number}" for number in range(24)]
+# DuckDB has no patterns, so these run only if they are named.
+PATTERN_NAMES = [f"cep{number}" for number in range(4)]
 BLACKHOLE = "'connector' = 'blackhole'"
 PRINT = "'connector' = 'print'"
 # The only query that writes files, and the only one whose windows follow the clock.

@@ -1,10 +1,11 @@
-"""Fixtures: one broker for all tests, and a working directory for each."""
+"""Fixtures: one broker for all tests, and a working directory and a database for each."""
 
 import os
 from pathlib import Path
 
 import pytest
 from broker import Broker
+from postgres import postgres_server
 from program import Rainstorm
 
 
@@ -28,3 +29,10 @@ def rainstorm(tmp_path):
     program = Rainstorm(Path(os.environ["TEST_PROGRAM"]).resolve(), tmp_path)
     yield program
     program.close()
+
+
+@pytest.fixture
+def postgres():
+    """A server of the test's own. It loses nothing in a crash of its processes."""
+    with postgres_server("wal_level=logical", "fsync=off") as server:
+        yield server

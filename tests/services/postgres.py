@@ -7,7 +7,9 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
+import psycopg
 from broker import free_ports
 
 # The server refuses to run as root.
@@ -20,22 +22,72 @@ def tool(name: str) -> Path:
     return Path(found)
 
 
+class Postgres:
+    """A server that trusts the user `postgres`. Its methods use the database `self.database`."""
+
+    def __init__(self, data: Path, settings: tuple[str, ...]) -> None:
+        self.data = data
+        (self.port,) = free_ports(1)
+        self.database = "postgres"
+        place = (f"port={self.port}", "listen_addresses=127.0.0.1", "unix_socket_directories=")
+        self.settings = [*place, *settings]
+
+    def run(self, name: str, *arguments: str, check: bool = True) -> None:
+        command = [str(tool(name)), "-D", str(self.data), *arguments]
+        subprocess.run(command, user=ACCOUNT, cwd=self.data, stdout=subprocess.DEVNULL, check=check)
+
+    def start(self) -> None:
+        options = " ".join(f"-c {it}" for it in self.settings)
+        self.run("pg_ctl", "-l", f"{self.data}/log", "-o", options, "start")
+
+    def stop(self, mode: str = "immediate") -> None:
+        """Stops the server. The mode `immediate` is a crash, and `fast` an orderly shutdown."""
+        self.run("pg_ctl", f"--mode={mode}", "stop")
+
+    def write(self, name: str, text: str) -> None:
+        """Writes a private file into the data directory."""
+        (self.data / name).write_text(text)
+        (self.data / name).chmod(0o600)
+        if ACCOUNT:
+            shutil.chown(self.data / name, ACCOUNT)
+
+    @property
+    def address(self) -> str:
+        return f"host=127.0.0.1 port={self.port} user=postgres dbname={self.database}"
+
+    def sql(self, text: str) -> list[tuple[Any, ...]]:
+        """Runs statements in one transaction, and returns the rows of the first."""
+        with psycopg.connect(self.address, autocommit=True) as connection:
+            result = connection.execute(text.encode())
+            return result.fetchall() if result.description else []
+
+    def cdc(self, table: str, more: str = "", user: str = "postgres") -> str:
+        """Returns the WITH clause that reads the changes of a table."""
+        return (
+            f"WITH ('connector' = 'postgres-cdc', 'hostname' = '127.0.0.1', "
+            f"'port' = '{self.port}', 'username' = '{user}', 'database-name' = '{self.database}', "
+            f"'table-name' = '{table}'{more and ', '}{more})"
+        )
+
+    def jdbc(self, table: str, more: str = "", user: str = "postgres") -> str:
+        """Returns the WITH clause that scans or writes a table."""
+        url = f"jdbc:postgresql://127.0.0.1:{self.port}/{self.database}"
+        return (
+            f"WITH ('connector' = 'jdbc', 'url' = '{url}', 'username' = '{user}', "
+            f"'table-name' = '{table}'{more and ', '}{more})"
+        )
+
+
 @contextmanager
-def postgres_server(*settings: str) -> Iterator[str]:
-    """Starts a server with settings such as `work_mem=8MB`, and yields its connection string."""
-    (port,) = free_ports(1)
-    every = (f"port={port}", "listen_addresses=127.0.0.1", "unix_socket_directories=", *settings)
+def postgres_server(*settings: str) -> Iterator[Postgres]:
+    """Starts a server with settings such as `work_mem=8MB`."""
     with tempfile.TemporaryDirectory() as data:
         if ACCOUNT:
             shutil.chown(data, ACCOUNT)
-
-        def run(name: str, *arguments: str) -> None:
-            command = [str(tool(name)), "-D", data, *arguments]
-            subprocess.run(command, user=ACCOUNT, cwd=data, stdout=subprocess.DEVNULL, check=True)
-
-        run("initdb", "--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-sync")
-        run("pg_ctl", "-l", f"{data}/log", "-o", " ".join(f"-c {it}" for it in every), "start")
+        server = Postgres(Path(data), settings)
+        server.run("initdb", "--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-sync")
+        server.start()
         try:
-            yield f"host=127.0.0.1 port={port} user=postgres"
+            yield server
         finally:
-            run("pg_ctl", "--mode=immediate", "stop")
+            server.run("pg_ctl", "--mode=immediate", "stop", check=False)

@@ -35,6 +35,7 @@ impl Coordinator {
         let workers = Workers::new(&node);
         let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
         let runner = JobRunner::new(&node, &workers, &jobs);
+        tokio::spawn(runner.clone().sweep_leases());
         Ok(Self { node, jobs, workers, admin, runner })
     }
 }

@@ -7,6 +7,8 @@ const CONNECTORS: &[&dyn Connector] = &[
     &rainstorm_kafka::Kafka,
     #[cfg(feature = "kafka")]
     &rainstorm_kafka::UpsertKafka,
+    &rainstorm_postgres::Jdbc,
+    &rainstorm_postgres::PostgresCdc,
 ];
 
 /// Makes the connectors that this program was built with known to the planner and the engine.

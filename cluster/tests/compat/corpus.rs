@@ -136,6 +136,7 @@ macro_rules! items {
 }
 
 items! {
+    temporal_joins_and_patterns_of_0_2_0_resume: "0.2.0-patterns/ordered",
     views_users_and_owners_of_0_2_0_are_kept: "0.2.0-views/views",
     inferred_and_added_columns_of_0_2_0_are_kept: "0.2.0-files/definitions",
     jobs_of_0_2_0_resume_inside_irregular_files: "0.2.0-files/inside_irregular_files",

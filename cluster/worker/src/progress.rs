@@ -27,6 +27,7 @@ pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
             accepted_rows: rows.accepted,
             rejected_rows: rows.rejected,
             lag_records: None,
+            retained_bytes: None,
         }));
         if stage.source.as_ref().is_some_and(|source| source.watermark.is_some()) {
             let mark = counters.inlet.watermark_ms.load(Relaxed);
@@ -67,6 +68,7 @@ pub(crate) fn source_counts(stage: &Stage, counts: Counts) -> Option<SourceCount
         accepted_rows: counts.rows_in,
         rejected_rows: counts.skipped_rows,
         lag_records: None,
+        retained_bytes: None,
     })
 }
 
@@ -106,6 +108,7 @@ pub(crate) fn measures(
         rows_out,
         watermark: table_watermark(stage, metrics),
         lag_records: metrics.lag(),
+        retained_bytes: metrics.retained_bytes(),
     }
 }
 

@@ -5,13 +5,15 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use datafusion::logical_expr::Expr;
+use futures::future::BoxFuture;
 
+use super::lookup::LookupSource;
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
-use crate::OperatorId;
 use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject};
 use crate::storage::Storage;
 use crate::time::SimulatedClock;
+use crate::{OperatorId, Result};
 
 type Values = BTreeMap<String, String>;
 
@@ -61,7 +63,7 @@ pub struct FormatSlot {
 
 /// A kind of table, named by the option `'connector'`.
 ///
-/// No method does I/O, because the planner calls them too.
+/// No method does I/O before its result is used, because the planner calls them too.
 pub trait Connector: Debug + Send + Sync {
     /// Returns the name, as in `'connector' = 'kafka'`.
     fn name(&self) -> &'static str;
@@ -116,6 +118,47 @@ pub trait Connector: Debug + Send + Sync {
         let (table, name) = (&spec.table, self.name());
         let message = format!("table '{table}' cannot be written: connector '{name}' only reads");
         Err(OptionError::new(OptionSubject::Connector, message))
+    }
+
+    /// Returns whether a lookup join asks [`lookup`](Self::lookup) for rows, instead of reading the
+    /// table once.
+    fn answers_lookups(&self, _options: &Values) -> bool {
+        false
+    }
+
+    /// Creates the source that answers lookups by these columns of `spec.schema`.
+    ///
+    /// # Errors
+    /// If the table cannot be looked up by these columns.
+    fn lookup(
+        &self,
+        spec: &SourceSpec,
+        _keys: &[usize],
+        _context: &ConnectorContext,
+    ) -> OptionResult<Box<dyn LookupSource>> {
+        let message = format!("table '{}' does not answer lookups", spec.table);
+        Err(OptionError::new(OptionSubject::Connector, message))
+    }
+
+    /// Returns the name of the log that a table is read from, if all tables of a job with that log
+    /// must be read by one source. That source gets them as [`SharedTable`](super::SharedTable)s.
+    fn shared_log(&self, _options: &Values) -> Option<String> {
+        None
+    }
+
+    /// Returns the key of the metadata column whose time is the progress of a shared source.
+    fn progress_metadata(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Releases what a source held, given the options of its [`Lease`](super::Lease). It succeeds if
+    /// that is gone already.
+    fn release(
+        &self,
+        _options: Values,
+        _context: ConnectorContext,
+    ) -> BoxFuture<'static, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
     }
 
     /// Returns whether an option says *which* data the table has, as a topic does. A stopped job

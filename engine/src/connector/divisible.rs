@@ -47,6 +47,11 @@ pub trait Watch: Debug + Send + Sync {
     /// pieces, and returns it again when there is more data.
     fn follows(&self) -> bool;
 
+    /// Returns whether the last look has left out a file because it may still be written.
+    fn has_incomplete_files(&self) -> bool {
+        false
+    }
+
     /// Reports the position up to which a growing split has been cut, and whether another piece is
     /// available now.
     fn cut(&self, id: &str, position: &str, has_more: bool);

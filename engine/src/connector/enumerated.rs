@@ -7,8 +7,9 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 
-use super::{Read, RowDetails, Source, SourceRef, Split, SplitReader};
+use super::{Lease, Read, RowDetails, Source, SourceRef, Split, SplitReader};
 use crate::Result;
+use crate::time::TimestampMs;
 
 /// Finds the splits of a table, and creates the readers that share them.
 ///
@@ -37,6 +38,19 @@ pub trait SplitEnumerator: Debug + Send + Sync {
     /// `External`. After a transient error the caller tries again at the next interval.
     async fn discover(&self) -> Result<Vec<Split>> {
         Ok(Vec::new())
+    }
+
+    /// Returns what a job with these splits holds in the other system.
+    fn lease(&self, _splits: &[Split]) -> Option<Lease> {
+        None
+    }
+
+    /// See [`Source::check_restore`].
+    ///
+    /// # Errors
+    /// `Restore` if the splits cannot be read any more, and `External`.
+    async fn check_restore(&self, _splits: &[Split]) -> Result<()> {
+        Ok(())
     }
 
     /// Creates a reader without splits.
@@ -94,6 +108,22 @@ pub trait SourceReader: Send {
         false
     }
 
+    /// Returns whether the positions cover exactly the rows returned so far. While they do not, as
+    /// within a transaction, barriers wait. The answer may change only with a fetch.
+    fn can_checkpoint(&self) -> bool {
+        true
+    }
+
+    /// Returns the watermark after the rows returned so far, if it does not come from the rows.
+    fn progress(&self) -> Option<TimestampMs> {
+        None
+    }
+
+    /// Returns how many bytes of log the other system keeps for this reader, if that is known.
+    fn retained_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Reports that a checkpoint with these positions has been committed. It must not wait.
     fn checkpoint_committed(&mut self, _splits: &[Split]) {}
 
@@ -128,6 +158,10 @@ impl Source for Enumerated {
         let mut reader = self.0.reader().await?;
         reader.add(split)?;
         Ok(Box::new(OneSplit { reader, details: RowDetails::default(), has_ended: false }))
+    }
+
+    async fn check_restore(&self, splits: &[Split]) -> Result<()> {
+        self.0.check_restore(splits).await
     }
 
     fn enumerator(&self) -> Option<Arc<dyn SplitEnumerator>> {

@@ -44,6 +44,8 @@ mod enumerated;
 mod error_policy;
 pub mod filesystem;
 mod layout;
+mod lease;
+pub mod lookup;
 pub mod maintenance;
 pub mod nexmark;
 mod options;
@@ -53,6 +55,7 @@ pub mod print;
 mod random;
 mod registry;
 mod row_numbers;
+mod shared;
 pub mod system;
 pub mod values;
 
@@ -72,17 +75,19 @@ pub use divisible::{Divisible, PieceSize, Pieces, Watch};
 pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
 pub use error_policy::ErrorPolicy;
 pub use layout::{PRIMARY_KEY, TableLayout};
+pub use lease::{Lease, LeaseStore};
 pub(crate) use options::WatermarkOptions;
 pub use options::{
-    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, DIALECT, EMIT_STRATEGY,
-    IDLE_TIMEOUT, LAST_REMOVAL, NULLABLE_KEY, POSITIONS, SCAN_PARALLELISM, SINK_OPTIONS,
-    SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, AS_UPSERTS, DIALECT,
+    EMIT_STRATEGY, IDLE_TIMEOUT, IS_TEMPORARY, LAST_REMOVAL, NULLABLE_KEY, POSITIONS,
+    SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
 };
 pub use registry::{
     AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,
-    data_identity, describe, enforces, is_read_once, named, names, overlap, reads_same_rows,
-    register, sink, source, supplies_positions, validate,
+    data_identity, describe, enforces, is_read_once, lookup_source, named, names, overlap,
+    reads_same_rows, register, sink, source, supplies_positions, validate,
 };
+pub use shared::{CONTROL_COLUMNS, LOOKUPS_READY, RowAction, SharedTable};
 
 use self::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::batch::Batch;

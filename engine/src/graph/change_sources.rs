@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ChangelogMode, JobGraph, OperatorSpec, SourceSpec};
+use super::{ChangelogMode, JobGraph, OperatorSpec, SourceSpec, Stage};
 use crate::OperatorId;
 
 /// The option with which the planner marks a source whose rows have weights.
@@ -11,7 +11,16 @@ pub const EMITS_CHANGES: &str = "emits changes";
 /// The value of [`EMITS_CHANGES`] if the changes are applied by the table's primary key.
 pub const CHANGES_BY_KEY: &str = "by key";
 
+/// The option with which the planner marks a source whose existing rows a lookup join waits for. The
+/// source has no watermark until it has read those rows, and then has the final one.
+pub const FEEDS_LOOKUPS: &str = "feeds lookups";
+
 impl SourceSpec {
+    /// Returns whether the source has [`FEEDS_LOOKUPS`].
+    pub(crate) fn feeds_lookups(&self) -> bool {
+        self.options.contains_key(FEEDS_LOOKUPS)
+    }
+
     /// Returns whether the source emits retractions or deletions. The rows of each split must then
     /// stay in order, in one subtask.
     #[must_use]
@@ -22,6 +31,15 @@ impl SourceSpec {
     /// Returns whether only the key of a retraction is used. Its other values may be NULL or stale.
     pub(crate) fn deletes_by_key(&self) -> bool {
         self.options.get(EMITS_CHANGES).is_some_and(|value| value == CHANGES_BY_KEY)
+    }
+}
+
+impl Stage {
+    /// Returns whether the stage joins a stream (port 0) with the present rows of a changing table
+    /// (port 1). The stream waits for the table's final watermark, and its end is that of the join.
+    pub(crate) fn looks_up_changes(&self) -> bool {
+        let first = self.chain.first().map(|node| &node.spec);
+        matches!(first, Some(OperatorSpec::TemporalJoin(join)) if join.left_time.is_none())
     }
 }
 

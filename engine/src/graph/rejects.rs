@@ -11,8 +11,8 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::Column;
 
 use super::{
-    ChangelogMode, Edge, JobGraph, OperatorNode, OperatorSpec, Partitioning, SinkSpec, SourceSpec,
-    Stage, WindowSpec,
+    ChangelogMode, Edge, JobGraph, OperatorNode, OperatorSpec, Partitioning, PatternTime, SinkSpec,
+    SourceSpec, Stage, WindowSpec,
 };
 use crate::{Error, OperatorId, Result, StageId};
 
@@ -192,7 +192,10 @@ impl JobGraph {
             OperatorSpec::ChangelogJoin(spec) => spec.horizon.is_some(),
             OperatorSpec::RunningAggregate(spec) => !spec.order_by.is_empty(),
             OperatorSpec::TopN(spec) => spec.window.is_some(),
-            OperatorSpec::SessionAssign(_)
+            OperatorSpec::TemporalJoin(spec) => spec.left_time.is_some(),
+            OperatorSpec::MatchRecognize(spec) => spec.time == PatternTime::Event,
+            OperatorSpec::TemporalSort(_)
+            | OperatorSpec::SessionAssign(_)
             | OperatorSpec::ChangelogSession(_)
             | OperatorSpec::IntervalJoin(_)
             | OperatorSpec::WindowJoin(_) => true,

@@ -1,24 +1,30 @@
 //! Builds operators from the nodes of a job graph.
 
 use super::aggregate::group_aggregate::GroupAggregate;
+use super::changelog::complete::ChangelogComplete;
 use super::changelog::drop_update_before::DropUpdateBefore;
 use super::changelog::normalize::ChangelogNormalize;
 use super::changelog::time_filter::TimeFilter;
 use super::join::changelog_join::ChangelogJoin;
+use super::join::external_lookup::ExternalLookupJoin;
 use super::join::interval_join::IntervalJoin;
 use super::join::lookup_join::LookupJoin;
+use super::join::temporal_join::TemporalJoin;
 use super::join::window_join::WindowJoin;
 use super::over::over_aggregate::OverAggregate;
 use super::over::running_aggregate::RunningAggregate;
+use super::pattern::MatchRecognize;
 use super::rank::limit::Limit;
 use super::rank::materialize::Materialize;
 use super::rank::sort::Sort;
+use super::rank::temporal_sort::TemporalSort;
 use super::rank::top_n::TopN;
 use super::stateless::adapter::TransformOperator;
 use super::stateless::changelog_encode::ChangelogEncode;
 use super::stateless::convert_watermark::ConvertWatermark;
 use super::stateless::filter::Filter;
 use super::stateless::project::Project;
+use super::stateless::replace_watermark::ReplaceWatermark;
 use super::stateless::unnest::Unnest;
 use super::window::changelog_session::ChangelogSession;
 use super::window::local_window_aggregate::LocalWindowAggregate;
@@ -88,5 +94,13 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::TopN(spec) => Box::new(TopN::new(spec, node, context)?),
         OperatorSpec::Limit(spec) => Box::new(Limit::new(*spec)),
         OperatorSpec::Sort(spec) => Box::new(Sort::new(spec, &node.inputs[0])?),
+        OperatorSpec::TemporalJoin(spec) => Box::new(TemporalJoin::new(spec, node, context)?),
+        OperatorSpec::ExternalLookupJoin(spec) => {
+            Box::new(ExternalLookupJoin::new(spec, node, context)?)
+        }
+        OperatorSpec::MatchRecognize(spec) => Box::new(MatchRecognize::new(spec, node, context)?),
+        OperatorSpec::TemporalSort(spec) => Box::new(TemporalSort::new(spec, node, context)?),
+        OperatorSpec::ChangelogComplete(spec) => Box::new(ChangelogComplete::new(*spec, node)?),
+        OperatorSpec::ReplaceWatermark(spec) => Box::new(ReplaceWatermark::new(spec)),
     })
 }

@@ -2,24 +2,27 @@
 //!
 //! | family | operators |
 //! | --- | --- |
-//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark |
 //! | `aggregate` | GroupAggregate, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
-//! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |
+//! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
-//! | `rank` | TopN, Sort, Limit, Materialize |
-//! | `changelog` | ChangelogNormalize, DropUpdateBefore, TimeFilter |
+//! | `pattern` | MatchRecognize |
+//! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, TimeFilter |
 //!
 //! `spilling` wraps a keyed operator, so that its state may exceed the memory budget.
 //!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
 mod aggregate;
+mod batch_watermark;
 mod build;
 mod changelog;
 mod join;
 mod late_rows;
 mod over;
+mod pattern;
 mod rank;
 mod spilling;
 mod stateless;
@@ -40,6 +43,7 @@ use crate::memory::{MemoryBudget, Reservation};
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
+pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
 pub(crate) use join::probe::match_counts::MatchCounts;
 pub(crate) use spilling::Spilling;
@@ -307,6 +311,8 @@ pub struct Output {
     unaccounted_bytes: usize,
     /// The late rows of the current call; `None` if they go to no table.
     late: Option<Vec<RecordBatch>>,
+    /// The keys that the task is asked to look up, and the rows that it has found.
+    lookup: (Option<RecordBatch>, Option<Vec<RecordBatch>>),
 }
 
 impl Output {
@@ -385,6 +391,26 @@ impl Output {
     /// input in between. A fan-out of any size therefore needs little memory.
     pub fn pause(&mut self) {
         self.is_paused = true;
+    }
+
+    /// Pauses until the task has looked up these keys in the operator's table.
+    fn look_up(&mut self, keys: RecordBatch) {
+        self.lookup.0 = Some(keys);
+        self.pause();
+    }
+
+    /// Removes the keys that must be looked up and [answered](Self::answer) before a resumption.
+    pub(crate) fn take_lookup(&mut self) -> Option<RecordBatch> {
+        self.lookup.0.take()
+    }
+
+    /// Stores the result of a [lookup](crate::connector::lookup::LookupSource::look_up).
+    pub(crate) fn answer(&mut self, found: Option<Vec<RecordBatch>>) {
+        self.lookup.1 = found;
+    }
+
+    fn take_answer(&mut self) -> Option<Vec<RecordBatch>> {
+        self.lookup.1.take()
     }
 
     /// Returns whether an operator that emits many batches, which may be tiny, should pause now.

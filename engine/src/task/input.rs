@@ -8,7 +8,7 @@ use super::exchange::gate::{Event, Gate};
 use super::source::SourceEvent;
 use super::source::task_source::TaskSource;
 use super::{LocalSources, Meter, Task};
-use crate::graph::Stage;
+use crate::graph::{LOOKUP_TABLE, Stage};
 use crate::memory::MemoryUsage;
 use crate::operator::OperatorContext;
 use crate::{Epoch, Result};
@@ -48,6 +48,14 @@ impl TaskInput {
         matches!(self, Self::Source(..))
     }
 
+    /// Returns whether a barrier may follow the rows so far.
+    pub(super) fn can_checkpoint(&self) -> bool {
+        match self {
+            Self::Gate(_) => true,
+            Self::Source(source) => source.can_checkpoint(),
+        }
+    }
+
     /// Returns the next event. It is cancellation safe.
     pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<LoopEvent> {
         match self {
@@ -73,5 +81,6 @@ pub(super) async fn open_input(
         return TaskSource::open(task, spec, context, sources).await.map(TaskInput::Source);
     }
     let clock = Arc::clone(&task.connectors.clock);
-    Ok(TaskInput::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)))
+    let gate = Gate::new(std::mem::take(&mut task.inputs), clock);
+    Ok(TaskInput::Gate(gate.catching_up_on(stage.looks_up_changes().then_some(LOOKUP_TABLE))))
 }

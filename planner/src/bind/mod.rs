@@ -4,6 +4,7 @@
 //! changelog tables and hints.
 
 mod aggregates;
+mod as_of;
 mod casts;
 mod changelog;
 mod dates;
@@ -15,6 +16,7 @@ mod group_window;
 mod hinted;
 mod materialized;
 mod metadata;
+mod pattern;
 mod pinned;
 mod probe;
 mod relation;
@@ -22,6 +24,7 @@ mod row_star;
 mod staged;
 mod state_ttl;
 mod strings;
+mod table;
 mod temporal;
 mod ties;
 mod time_zones;
@@ -29,8 +32,8 @@ mod unnest;
 mod watermark;
 mod window_table;
 
-use std::borrow::Cow;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
@@ -48,6 +51,7 @@ use datafusion::logical_expr::{
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
 use rainstorm_engine::function::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
 use rainstorm_engine::semantics::Semantics;
+use rainstorm_engine::time::Zone;
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
@@ -59,19 +63,15 @@ use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
-use crate::catalog::{
-    CatalogTable, ColumnKind, Relation, TableDefinition, ViewDefinition, followed,
-};
+use crate::catalog::{Relation, ViewDefinition, followed};
 use crate::coerce::decimals::DecimalOperations;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
-use crate::parse::pin::needs_no_pin;
 use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
 use crate::session::QueryContext;
-use crate::settings::Overflow;
-use crate::stream::{Pinned, Results, WINDOW_COLUMNS, derive, plan_of};
-use crate::types::coarser_unit;
+use crate::settings::{Overflow, RuntimeMode};
+use crate::stream::{Pinned, WINDOW_COLUMNS, plan_of};
 use crate::visit::check_cancelled;
 
 /// Binds a query. Tables become scans, and views are inlined.
@@ -79,7 +79,7 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    finish(context, Binder::new(context).query(query)?)
+    finish(context, Binder::new(context).with_versions(|binder| binder.query(query))?)
 }
 
 /// Like [`bind_query`], but reads `rainstorm.logs` as an unbounded stream.
@@ -88,7 +88,7 @@ pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<Log
 /// As [`bind_query`].
 pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
     let binder = Binder { follows: true, ..Binder::new(context) };
-    finish(context, binder.query(query)?)
+    finish(context, binder.with_versions(|binder| binder.query(query))?)
 }
 
 /// Applies the rules that need the whole plan of a query, with its views inlined.
@@ -101,7 +101,8 @@ fn finish(context: QueryContext<'_>, plan: LogicalPlan) -> Result<LogicalPlan> {
 /// # Errors
 /// A [`ViewError`], because positions in the view's text do not refer to the script.
 pub(crate) fn bind_view(context: QueryContext<'_>, view: &ViewDefinition) -> Result<LogicalPlan> {
-    changelog::window_changelog_lines(Binder::new(context).view_plan(view)?, context.functions)
+    let plan = Binder::new(context).with_versions(|binder| binder.view_plan(view))?;
+    changelog::window_changelog_lines(plan, context.functions)
 }
 
 /// Binds an expression over the columns of a schema.
@@ -159,6 +160,8 @@ struct Binder<'a> {
     open_views: RefCell<Vec<String>>,
     /// Whether `rainstorm.logs` is read as an unbounded stream.
     follows: bool,
+    /// The tables of which a join must see every version.
+    versioned: BTreeSet<String>,
     staged: StagedFunctions,
     pinned: PinnedFunctions,
     probes: Arc<Probes>,
@@ -180,15 +183,29 @@ impl<'a> Binder<'a> {
                 Arc::new(hinted::HintedTablePlanner),
                 Arc::new(state_ttl::StateTtlPlanner),
                 Arc::new(window_table::WindowTablePlanner(context.semantics())),
-                Arc::new(temporal::TemporalTablePlanner),
+                Arc::new(temporal::TemporalTablePlanner {
+                    is_utc: context.semantics().zone == Zone::UTC,
+                }),
+                Arc::new(as_of::AsOfPlanner),
+                Arc::new(pattern::PatternPlanner {
+                    is_batch: context.session.settings.runtime_mode() == RuntimeMode::Batch,
+                }),
                 Arc::new(unnest::UnnestPlanner::new(context)),
             ],
             open_views: RefCell::default(),
             follows: false,
+            versioned: BTreeSet::new(),
             staged: StagedFunctions::default(),
             pinned: PinnedFunctions::default(),
             probes,
         }
+    }
+
+    /// Binds a plan, and again if only that shows which tables are read as versions.
+    fn with_versions(mut self, bind: impl Fn(&Self) -> Result<LogicalPlan>) -> Result<LogicalPlan> {
+        let plan = bind(&self)?;
+        self.versioned = temporal::versioned_tables(&plan)?;
+        if self.versioned.is_empty() { Ok(plan) } else { bind(&self) }
     }
 
     fn query(&self, query: &Query) -> Result<LogicalPlan> {
@@ -224,6 +241,7 @@ impl<'a> Binder<'a> {
         }
         casts::disambiguate_casts(&mut query, self.context.functions);
         state_ttl::mark_tables(&mut query);
+        as_of::mark_joins(&mut query);
         self.staged.stage(self.context, &mut query);
         let statement = Statement::Query(Box::new(query));
         let mut plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
@@ -231,7 +249,6 @@ impl<'a> Binder<'a> {
             let is_outermost = self.open_views.borrow().is_empty();
             plan = distinct_on::rewrite(plan, is_outermost, self.context.functions)?;
         }
-        temporal::check(&plan)?;
         Ok(plan)
     }
 
@@ -257,79 +274,13 @@ impl<'a> Binder<'a> {
     ) -> Result<LogicalPlan> {
         let session = &self.context.session.with_semantics(semantics);
         let binder = Binder::new(QueryContext { session, ..self.context });
-        let binder =
-            Binder { open_views: self.open_views.clone(), follows: self.follows, ..binder };
+        let binder = Binder {
+            open_views: self.open_views.clone(),
+            follows: self.follows,
+            versioned: self.versioned.clone(),
+            ..binder
+        };
         Ok(plan_of(Pinned { input: bind(&binder)?, semantics }))
-    }
-
-    /// Binds a table in its own dialect and in the query's time zone.
-    fn table_in_dialect(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let semantics = Semantics { dialect: table.dialect(), ..self.context.semantics() };
-        if semantics == self.context.semantics() || table.expressions().all(needs_no_pin) {
-            return self.table(table);
-        }
-        let name = TableReference::bare(table.name.as_str());
-        let plan = self.pinned_plan(semantics, |binder| {
-            let source = binder.table(table)?;
-            match source.get_logical_plan().map(Cow::into_owned) {
-                Some(plan) => Ok(plan),
-                None => LogicalPlanBuilder::scan(name, source, None)?.build(),
-            }
-        })?;
-        Ok(Arc::new(PlannedRelation::new(plan)))
-    }
-
-    fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
-        let read = Arc::new(table.for_source().map_err(fail)?);
-        let lines = read.ordered_lines().map(Arc::new);
-        let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));
-        let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
-        let shortened =
-            table.physical_columns().any(|column| coarser_unit(&column.declared).is_some());
-        let has_changes = table.emits_changes();
-        if !computed && !shortened && !has_changes && table.watermark.is_none() && lines.is_none() {
-            return Ok(source);
-        }
-        let name = TableReference::bare(table.name.as_str());
-        let mut scan = LogicalPlanBuilder::scan(name, source, None)?;
-        if table.has_upserts() {
-            scan = changelog::last_rows(scan, &table.primary_key, self.context.functions)?;
-        } else if lines.is_some() {
-            scan = changelog::rows(scan, self.context.functions)?;
-        }
-        if shortened || table.columns.iter().any(|column| column.metadata_key().is_some()) {
-            let given = table.columns.iter().filter(|column| !column.is_computed());
-            let columns = given.map(|column| self.declared(column, scan.schema()));
-            let columns = columns.collect::<Result<Vec<_>>>()?;
-            scan = scan.project(columns)?;
-        }
-        let scan = scan.build()?;
-        let mut columns = Vec::with_capacity(table.columns.len());
-        for column in &table.columns {
-            columns.push(match &column.kind {
-                ColumnKind::Physical | ColumnKind::Metadata(_) => physical(&column.name),
-                ColumnKind::Computed(expr) => {
-                    self.expression(expr, scan.schema())?.alias(&column.name)
-                }
-            });
-        }
-        if has_changes {
-            return Ok(Arc::new(PlannedRelation::new(self.changes(table, &scan, columns)?)));
-        }
-        let mut builder = LogicalPlanBuilder::from(scan);
-        if computed {
-            builder = builder.project(columns)?;
-        }
-        let mut plan = builder.build()?;
-        // No watermark applies if an upsert can change a row of any age, or if the changelog is
-        // bounded and all its changes count.
-        let keeps_time = lines.is_none()
-            || !(table.has_upserts() || derive(&plan, Results::Changes)?.properties.bounded);
-        if let Some((time, expr)) = table.watermark.as_ref().filter(|_| keeps_time) {
-            plan = self.with_watermark(plan, time, expr)?;
-        }
-        Ok(Arc::new(PlannedRelation::new(plan)))
     }
 
     fn view(&self, view: &ViewDefinition) -> Result<Arc<dyn TableSource>> {

@@ -34,7 +34,7 @@ const OF_CLUSTER: [(&str, &str); 11] = [
          bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
          watermark TIMESTAMP(3), lag_ms BIGINT, spilled_bytes BIGINT"),
     ("rainstorm.sources", "job_id STRING, source STRING, rows_read BIGINT, rows_accepted BIGINT,
-         rows_rejected BIGINT, lag_records BIGINT"),
+         rows_rejected BIGINT, lag_records BIGINT, retained_bytes BIGINT"),
     ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
          alignment_ms BIGINT, state_bytes BIGINT, written_bytes BIGINT, error STRING"),
     ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),

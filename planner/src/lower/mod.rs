@@ -29,6 +29,7 @@ use sqlparser::tokenizer::Span;
 pub(crate) use self::dead_letters::add_checks;
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
+use self::node::shared_source::SharedSource;
 pub(crate) use self::node::sink::{results_for, results_of, stored_sink_of};
 use self::relation::{Layout, PendingWindow, Relation, Slot, field_of};
 use self::scan_site::{ScanSite, ScanSites};
@@ -46,6 +47,10 @@ pub(crate) struct Lowering<'a> {
     sites: ScanSites,
     /// The flow node of each source that has been created.
     sources: BTreeMap<usize, FlowId>,
+    /// The sources that read several tables, by the name of their log.
+    shared: BTreeMap<String, SharedSource>,
+    /// Whether the job is a SELECT, which is never resumed.
+    is_temporary: bool,
     rejects: &'a Rejects,
     settings: &'a JobSettings,
     parallelism: usize,
@@ -93,6 +98,8 @@ impl<'a> Lowering<'a> {
             sites: ScanSites::of(&plans),
             rejects,
             sources: BTreeMap::new(),
+            shared: BTreeMap::new(),
+            is_temporary: false,
             settings,
             parallelism,
             results: Results::Changes,
@@ -193,6 +200,10 @@ impl<'a> Lowering<'a> {
             (LogicalPlan::Union(union), inputs) => self.union(union, inputs),
             (LogicalPlan::Values(values), _) => self.values(values),
             (LogicalPlan::EmptyRelation(empty), _) => self.empty(empty),
+            (plan, [left, right]) if let Some(join) = node_of(plan) => {
+                self.temporal_join(join, [left, right])
+            }
+            (plan, [input]) if let Some(pattern) = node_of(plan) => self.recognize(pattern, input),
             (LogicalPlan::Extension(_), [input]) => self.extension(node, input),
             (LogicalPlan::Sort(sort), [input]) => self.sort(sort, input, u64::MAX),
             (LogicalPlan::Limit(limit), [input]) => self.first(limit, input),

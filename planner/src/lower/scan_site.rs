@@ -17,7 +17,9 @@ use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
 use crate::inspect::{Measure, enforces, leaf};
 use crate::rewrite::Inlined;
-use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, reads_watermark, unaliased};
+use crate::stream::{
+    TemporalJoin, TemporalTable, Watermark, is_lookup, node_of, reads_watermark, unaliased,
+};
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -262,7 +264,8 @@ impl ScanSites {
             self.add(self.placed(site, lookups));
             return;
         }
-        let is_lookup = matches!(plan, LogicalPlan::Join(join) if is_lookup(join));
+        let is_lookup = matches!(plan, LogicalPlan::Join(join) if is_lookup(join))
+            || node_of(plan).is_some_and(TemporalJoin::is_lookup);
         for (place, input) in plan.inputs().into_iter().enumerate() {
             self.collect(input, lookups + usize::from(is_lookup && place == 1));
         }

@@ -2,6 +2,7 @@
 //!
 //! [`crate::analyzer`] runs them.
 
+pub(crate) mod as_of;
 pub(crate) mod chains;
 pub(crate) mod composite_calls;
 pub(crate) mod equality;

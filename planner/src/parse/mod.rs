@@ -18,6 +18,7 @@ pub(crate) mod json;
 mod like;
 mod materialized;
 mod paths;
+pub(crate) mod pattern;
 pub(crate) mod pin;
 mod query;
 mod secret;
@@ -30,7 +31,7 @@ mod table;
 mod table_argument;
 mod template;
 mod tokens;
-mod tree;
+pub(crate) mod tree;
 mod types;
 mod user;
 

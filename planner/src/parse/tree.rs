@@ -36,3 +36,8 @@ pub(crate) fn named_type(data_type: &arrow::datatypes::DataType) -> SqlType {
 pub(crate) fn custom_type(text: String) -> SqlType {
     SqlType::Custom(ObjectName::from(vec![Ident::new(text)]), Vec::new())
 }
+
+/// Returns whether an expression is the literal TRUE.
+pub(crate) fn is_true(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(literal) if literal.value == sqlparser::ast::Value::Boolean(true))
+}

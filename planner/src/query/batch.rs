@@ -26,7 +26,9 @@ use crate::lower::{add_checks, free_name, part_name, physical};
 use crate::rejects::Rejects;
 use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
 use crate::settings::Settings;
-use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
+use crate::stream::{
+    AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
+};
 use crate::visit::Rewrite;
 
 /// A query planned for the batch engine.
@@ -270,11 +272,13 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
 /// Rejects our extension nodes and sources of changes, which only the streaming engine supports.
 fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|node| {
-        let what = if node_of::<TemporalTable>(node).is_some() {
+        let what = if node_of::<TemporalTable>(node).is_some_and(|it| it.time != AsOf::Condition) {
             "a join FOR SYSTEM_TIME AS OF"
         } else if node_of::<WindowTable>(node).is_some() || node_of::<SessionTable>(node).is_some()
         {
             "a windowing function"
+        } else if node_of::<Recognize>(node).is_some() {
+            "MATCH_RECOGNIZE"
         } else if let LogicalPlan::TableScan(scan) = node
             && CatalogTable::definition_of(&scan.source).is_some_and(|it| it.emits_changes())
         {

@@ -252,10 +252,10 @@ fn select_job(
 
 /// Rejects ORDER BY over unbounded input, and LIMIT over unbounded updating input.
 fn needs_an_end(is_limit: bool) -> SqlError {
-    let what = if is_limit {
-        "LIMIT over an unbounded updating input"
+    let (what, help) = if is_limit {
+        ("LIMIT over an unbounded updating input", "use a bounded source")
     } else {
-        "ORDER BY over an unbounded input"
+        ("ORDER BY over an unbounded input", "begin with the event time, ascending, or add a LIMIT")
     };
-    unsupported(Span::empty(), format!("{what} is not supported")).with_help("use a bounded source")
+    unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)
 }

@@ -14,6 +14,7 @@ use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::inspect::describe;
 use crate::lower::Coverage;
 use crate::settings::RuntimeMode;
+use crate::stream::{AsOf, Recognize, TemporalTable};
 use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
 
 /// A plan for either engine.
@@ -37,8 +38,8 @@ pub(super) struct Inputs {
     suits_batch: bool,
     /// Whether a table is a pipe or standard input.
     reads_pipe: bool,
-    /// Whether a source emits changes, which only the streaming engine applies.
-    reads_changes: bool,
+    /// Whether the query has a pattern or a source of changes, which the batch engine lacks.
+    needs_streaming: bool,
     /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
     ordered_calls: Vec<String>,
     /// The name of a table with a dead-letter table, which only a streaming job can write.
@@ -56,18 +57,21 @@ impl Inputs {
             are_files: true,
             suits_batch: false,
             reads_pipe: false,
-            reads_changes: false,
+            needs_streaming: false,
             ordered_calls: Vec::new(),
             with_dead_letters: None,
         };
         plan.apply_with_subqueries(|node| {
-            inputs.suits_batch |= suits_batch(node)?;
+            let is_as_of =
+                node_of::<TemporalTable>(node).is_some_and(|it| it.time == AsOf::Condition);
+            inputs.suits_batch |= is_as_of || suits_batch(node)?;
+            inputs.needs_streaming |= node_of::<Recognize>(node).is_some();
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
                     Some(table) => {
                         let is_pipe = is_read_once(&table.connector, &table.options);
                         inputs.reads_pipe |= is_pipe;
-                        inputs.reads_changes |= table.emits_changes();
+                        inputs.needs_streaming |= table.emits_changes();
                         if table.has_dead_letters() {
                             inputs.with_dead_letters = Some(table.name.clone());
                         }
@@ -84,7 +88,7 @@ impl Inputs {
                 },
                 // Only the streaming engine reports retractions that match no row.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
-                _ if node_of::<Pinned>(node).is_some() => {}
+                _ if is_as_of || node_of::<Pinned>(node).is_some() => {}
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 other => inputs.are_files &= !orders_by_arrival(other)?,
             }
@@ -154,7 +158,7 @@ pub(super) fn choose<S, B>(
         return with_dead_letters(table, inputs, stream).map(Planned::Stream);
     }
     match (mode, &inputs.unbounded) {
-        (_, None) if inputs.reads_changes => stream(Coverage::All).map(Planned::Stream),
+        (_, None) if inputs.needs_streaming => stream(Coverage::All).map(Planned::Stream),
         // Streaming accepts these only if the changelog's rows all arrive at its end, unordered.
         (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
         {

@@ -14,6 +14,7 @@ use crate::inspect::free_name;
 use crate::rewrite::{first_rows, needs_top_n};
 use crate::script::SortColumn;
 use crate::stream::{Results, derive, unaliased};
+use crate::stream::{TimeColumn, time_in, times_of};
 
 /// A query with its outermost ORDER BY, OFFSET and LIMIT taken off.
 #[derive(Debug)]
@@ -39,9 +40,12 @@ impl Output {
         })
     }
 
-    /// Moves the LIMIT into the job if it needs a Top-N.
+    /// Moves the LIMIT into the job if it needs a Top-N, and an ORDER BY of event time if the input
+    /// has no end.
     pub(super) fn updating(self) -> Result<Self> {
-        let Some(count) = self.limit else { return Ok(self) };
+        if self.limit.is_none() && self.order_by.is_empty() {
+            return Ok(self);
+        }
         let known = derive(&self.plan, Results::Changes)?.properties;
         let columns = self.plan.schema().columns();
         let order_by = self.order_by.iter().map(|by| SortExpr {
@@ -50,6 +54,18 @@ impl Output {
             nulls_first: by.nulls_first,
         });
         let order_by: Vec<_> = order_by.collect();
+        let Some(count) = self.limit else {
+            let times = times_of(&self.plan)?;
+            let is_time = |first: &SortExpr| {
+                let time = time_in(&first.expr, self.plan.schema(), &times);
+                first.asc && time.and_then(TimeColumn::above_watermark).is_some()
+            };
+            if known.bounded || !order_by.first().is_some_and(is_time) {
+                return Ok(self);
+            }
+            let plan = LogicalPlanBuilder::from(self.plan).sort(order_by)?.build()?;
+            return Ok(Self { plan, order_by: Vec::new(), ..self });
+        };
         if !needs_top_n(&order_by, self.plan.schema(), &known) {
             return Ok(self);
         }

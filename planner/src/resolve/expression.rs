@@ -31,6 +31,7 @@ use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
 use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
 use crate::parse::interval;
+use crate::parse::pattern::PATTERN_FUNCTIONS;
 use crate::parse::pin::{Pin, is_marker};
 use crate::statement::ObjectKind;
 use crate::visit::visit_expressions;
@@ -216,7 +217,8 @@ impl Resolver<'_> {
             let message = format!("{} without OVER is not supported", name.value.to_uppercase());
             self.errors.push(SqlError::at(SqlErrorCode::Unsupported, name.span, message));
         }
-        if known {
+        if known || (self.is_in_pattern && PATTERN_FUNCTIONS.contains(&&*name.value.to_uppercase()))
+        {
             return;
         }
         if let Some(refusal) = refuse_function(&name.value, name.span) {

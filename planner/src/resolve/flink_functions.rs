@@ -30,9 +30,13 @@ const FAMILIES: &[(&str, &[&str], &str)] = &[
     (
         "pattern function",
         &["CLASSIFIER", "MATCH_NUMBER", "MATCH_PROCTIME", "MATCH_ROWTIME", "NEXT", "PREV"],
-        "there is no MATCH_RECOGNIZE; use LAG or LEAD",
+        "outside MATCH_RECOGNIZE, use LAG or LEAD",
     ),
-    ("pattern function", &["FIRST", "LAST"], "use FIRST_VALUE or LAST_VALUE"),
+    (
+        "pattern function",
+        &["FIRST", "LAST"],
+        "outside MATCH_RECOGNIZE, use FIRST_VALUE or LAST_VALUE",
+    ),
     ("function", &["ARRAY"], "write ARRAY[…], or (SELECT ARRAY_AGG(…) …) for a subquery"),
     ("function", &["APPROX_COUNT_DISTINCT"], "use APPROX_DISTINCT"),
     (

@@ -10,6 +10,7 @@ mod expression;
 mod flink_functions;
 mod names;
 mod output;
+mod pattern;
 mod relation;
 mod scope;
 mod star;
@@ -111,11 +112,20 @@ struct Resolver<'a> {
     view_depth: usize,
     /// Whether the result goes into the catalog, where functions must be expanded.
     is_stored: bool,
+    /// Whether the expression is in DEFINE or MEASURES.
+    is_in_pattern: bool,
 }
 
 impl<'a> Resolver<'a> {
     fn new(context: QueryContext<'a>) -> Self {
-        Self { context, errors: Vec::new(), ctes: Vec::new(), view_depth: 0, is_stored: false }
+        Self {
+            context,
+            errors: Vec::new(),
+            ctes: Vec::new(),
+            view_depth: 0,
+            is_stored: false,
+            is_in_pattern: false,
+        }
     }
 
     /// Creates a resolver that starts with the errors for unsupported syntax in `node`.

@@ -71,9 +71,15 @@ impl Resolver<'_> {
     }
 
     /// Resolves a relation, adds its columns to the scope, and returns those that `*` expands to.
-    fn table_factor(&mut self, factor: &mut TableFactor, scope: &mut Scope<'_>) -> Vec<StarColumn> {
+    pub(super) fn table_factor(
+        &mut self,
+        factor: &mut TableFactor,
+        scope: &mut Scope<'_>,
+    ) -> Vec<StarColumn> {
         let span = factor.span();
         let is_refused = refuse_table_function(factor).is_some();
+        let is_pattern = matches!(factor, TableFactor::MatchRecognize { .. });
+        let matches = if is_pattern { self.match_recognize(factor) } else { Columns::open() };
         let (qualifier, columns, alias) = match factor {
             TableFactor::Table { name, alias, args: None, version, with_hints, .. } => {
                 if let Some(TableVersion::ForSystemTimeAsOf(expr)) = version {
@@ -114,9 +120,8 @@ impl Resolver<'_> {
                 name_elements(&types.collect::<Vec<_>>(), alias);
                 (None, Columns::open(), alias)
             }
-            TableFactor::MatchRecognize { table, alias, .. }
-            | TableFactor::Pivot { table, alias, .. }
-            | TableFactor::Unpivot { table, alias, .. } => {
+            TableFactor::MatchRecognize { alias, .. } => (None, matches, alias),
+            TableFactor::Pivot { table, alias, .. } | TableFactor::Unpivot { table, alias, .. } => {
                 let mut inner = Scope { outer: scope.outer, ..Scope::default() };
                 self.table_factor(table, &mut inner);
                 (None, Columns::open(), alias)
@@ -395,7 +400,9 @@ impl Resolver<'_> {
 /// Gives an unnamed subquery in a join a generated alias. The names of its tables are not visible
 /// outside it, and could collide with those of the other side.
 fn name_subquery(factor: &mut TableFactor, number: usize) {
-    if let TableFactor::Derived { alias: alias @ None, .. } = factor {
+    if let TableFactor::Derived { alias: alias @ None, .. }
+    | TableFactor::MatchRecognize { alias: alias @ None, .. } = factor
+    {
         let name = Ident::with_quote('"', format!("({number})"));
         *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
     }

@@ -221,8 +221,8 @@ fn syntax_of_others_is_refused_by_its_name() {
             "unsupported 1:15: PIVOT is not supported",
         ),
         (
-            "SELECT * FROM auction MATCH_RECOGNIZE (PATTERN (a) DEFINE a AS id > 1)",
-            "unsupported 1:15: MATCH_RECOGNIZE is not supported",
+            "SELECT * FROM auction TABLESAMPLE (10 PERCENT)",
+            "unsupported 1:15: TABLESAMPLE is not supported",
         ),
         (
             "SELECT 1 FROM (SELECT id FROM auction) AS t TABLESAMPLE (10 PERCENT)",

@@ -178,7 +178,6 @@ impl Visitor for Refusals {
         let (what, span) = match factor {
             TableFactor::Pivot { table, .. } => ("PIVOT", table.span()),
             TableFactor::Unpivot { table, .. } => ("UNPIVOT", table.span()),
-            TableFactor::MatchRecognize { table, .. } => ("MATCH_RECOGNIZE", table.span()),
             TableFactor::JsonTable { json_expr, .. } => ("JSON_TABLE", json_expr.span()),
             TableFactor::OpenJsonTable { json_expr, .. } => ("OPENJSON", json_expr.span()),
             TableFactor::XmlTable { row_expression, .. } => ("XMLTABLE", row_expression.span()),

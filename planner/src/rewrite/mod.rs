@@ -11,6 +11,8 @@ mod grouping_sets;
 mod metadata;
 pub(crate) mod nested_fields;
 mod overrides;
+mod patterns;
+mod temporal;
 mod top_n;
 mod volatile;
 mod watermarks;
@@ -20,6 +22,7 @@ use std::sync::Arc;
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
+use datafusion::optimizer::decorrelate_lateral_join::DecorrelateLateralJoin;
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
@@ -68,6 +71,7 @@ fn rules(plan: &LogicalPlan) -> Result<Rules> {
         Arc::new(DecorrelatePredicateSubquery::new()),
         Arc::new(MarkSubqueries),
         Arc::new(ScalarSubqueryToJoin::new()),
+        Arc::new(DecorrelateLateralJoin::new()),
         Arc::new(ExtractEquijoinPredicate::new()),
         Arc::new(EliminateDuplicatedExpr::new()),
         Arc::new(EliminateFilter::new()),
@@ -98,6 +102,7 @@ fn last_rules() -> Rules {
 /// # Errors
 /// If one of DataFusion's rules or [`stream::check`] rejects the plan.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
+    let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan)?)?;
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
     let plan = volatile::project_volatile_calls(run(rules(&plan)?, plan)?, results)?;
     // A Top-N emits retractions even if the OVER that it replaced did not.

@@ -6,12 +6,12 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, Volatility};
 use rainstorm_engine::graph::ChangelogMode;
 use sqlparser::tokenizer::Span;
 
-use super::Derived;
-use super::join::{JoinMethod, as_of};
-use super::nodes::{TemporalTable, WindowTable, describe_shape, node_of};
+use super::join::JoinMethod;
+use super::nodes::{WindowTable, describe_shape, node_of};
 use super::property::{OutputWatermark, Properties, TimeColumn, TimeDomain};
 use super::rules::{column_of, reads_watermark, time_in, watermarked};
 use super::time_filter::TimeFilter;
+use super::{Derived, TemporalJoin, TemporalTable, as_of};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
 /// Checks a plan whose subqueries have been decorrelated.
@@ -90,7 +90,9 @@ fn current_watermark(node: &Derived<'_>) -> Result<()> {
 fn awaited_watermark(node: &Derived<'_>) -> Result<()> {
     let Properties { waits, bounded, .. } = node.properties;
     let comes = |input: &Derived<'_>| input.properties.watermark.domain().is_some();
-    if !waits || bounded || node.inputs.iter().all(comes) {
+    // A bounded side of a temporal join needs none, and lowering checks the others.
+    let is_temporal = node_of::<TemporalJoin>(node.plan).is_some();
+    if !waits || bounded || is_temporal || node.inputs.iter().all(comes) {
         return Ok(());
     }
     refuse(

@@ -3,13 +3,13 @@
 use datafusion::common::{JoinSide, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
+use datafusion::logical_expr::{BinaryExpr, Expr, Join, Operator};
 use rainstorm_engine::graph::{ChangelogMode, Horizon};
 use rainstorm_engine::time::Zone;
 
 use super::aggregate::times_of_window;
+use super::as_of::as_of;
 use super::interval::{self, Bounds};
-use super::nodes::{TemporalTable, node_of};
 use super::property::{
     OutputWatermark, Properties, RowWindow, State, TimeColumn, WindowPart, together,
 };
@@ -70,19 +70,9 @@ impl JoinMethod {
     }
 }
 
-/// Returns whether the right side of a join has FOR SYSTEM_TIME AS OF.
+/// Returns whether the right side of a join is read as of a time.
 pub(crate) fn is_lookup(join: &Join) -> bool {
     as_of(&join.right).is_some()
-}
-
-/// Returns the time in FOR SYSTEM_TIME AS OF, if the plan is such a table.
-pub(crate) fn as_of(plan: &LogicalPlan) -> Option<&str> {
-    match plan {
-        LogicalPlan::SubqueryAlias(alias) => as_of(&alias.input),
-        LogicalPlan::Projection(projection) => as_of(&projection.input),
-        LogicalPlan::Filter(filter) => as_of(&filter.input),
-        plan => node_of::<TemporalTable>(plan).map(|table| table.time.as_str()),
-    }
 }
 
 /// Returns the predicates of a join other than its equi-join keys.

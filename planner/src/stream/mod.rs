@@ -8,18 +8,22 @@
 //! own.
 
 mod aggregate;
+mod as_of;
 mod changes;
 mod check;
+mod conjuncts;
 mod deduplication;
 mod interval;
 mod join;
 mod nodes;
 mod over;
+mod pattern;
 mod pinned;
 mod property;
 mod rules;
 mod session;
 mod state_ttl;
+mod temporal;
 mod time_filter;
 mod top_n;
 
@@ -29,15 +33,16 @@ use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::graph::ChangelogMode;
 
 pub(crate) use aggregate::{GroupWindow, emission};
+pub(crate) use as_of::{AsOf, PROCTIME, TemporalTable, as_of, version_time};
 pub(crate) use changes::{ChangelogLines, ChangelogNormalize, Normalization};
 pub(crate) use check::check;
+pub(crate) use conjuncts::{AsOfCondition, Comparison, conjuncts};
 pub(crate) use deduplication::waits_above_deduplication;
 pub(crate) use interval::Bounds;
-pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
-pub(crate) use nodes::{
-    TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of, window_fields,
-};
+pub(crate) use join::{JoinMethod, WindowPairs, conditions, is_lookup};
+pub(crate) use nodes::{WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of, window_fields};
 pub(crate) use over::{RunningCalls, goes_by_arrival, is_arrival};
+pub(crate) use pattern::{MatchValue, Navigation, PatternRule, Recognize};
 pub(crate) use pinned::{Pinned, Sealed};
 pub(crate) use property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowPart,
@@ -45,6 +50,7 @@ pub(crate) use property::{
 pub(crate) use rules::{column_of, reads_watermark, time_in, unaliased};
 pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
+pub(crate) use temporal::{TemporalJoin, VersionChoice, is_temporal_sort};
 pub(crate) use time_filter::TimeFilter;
 pub(crate) use top_n::{TopN, rank_bound};
 
@@ -65,6 +71,14 @@ impl Derived<'_> {
         match self.plan {
             // A lookup join loads its whole table first, regardless of its watermark.
             LogicalPlan::Join(join) if is_lookup(join) => vec![above, false],
+            plan if let Some(join) = node_of::<TemporalJoin>(plan) => {
+                match self.inputs.as_slice() {
+                    [left, right] if !join.is_lookup() => {
+                        join.timed_sides([&left.properties, &right.properties]).to_vec()
+                    }
+                    _ => vec![above, false],
+                }
+            }
             // Processing-time windows are closed by the clock, not by the input's watermark.
             plan if node_of::<WindowTable>(plan).is_some_and(|table| table.time.is_none()) => {
                 vec![false]

@@ -30,6 +30,7 @@ use super::session::SessionTable;
 use super::state_ttl::StateTtl;
 use super::time_filter::TimeFilter;
 use super::top_n::TopN;
+use super::{Recognize, TemporalJoin, TemporalTable};
 
 /// The columns that a windowing table function adds.
 pub(crate) const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -55,14 +56,6 @@ pub(crate) struct WindowTable {
     /// The zone that aligns the windows if the time is an instant. Without one, no time is.
     pub(crate) session_zone: Option<Zone>,
     schema: DFSchemaRef,
-}
-
-/// A table FOR SYSTEM_TIME AS OF a processing time: the right side of a lookup join.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
-pub(crate) struct TemporalTable {
-    pub(crate) input: LogicalPlan,
-    /// The time as written: a column of the left side, or PROCTIME().
-    pub(crate) time: String,
 }
 
 /// A logical node of Rainstorm's, which can derive its stream properties.
@@ -113,7 +106,9 @@ known_nodes!(
     Sealed,
     ChangelogNormalize,
     ChangelogLines,
-    TimeFilter
+    TimeFilter,
+    TemporalJoin,
+    Recognize
 );
 
 /// Wraps a node as a plan.
@@ -318,46 +313,6 @@ impl UserDefinedLogicalNodeCore for WindowTable {
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
         let columns = self.input.schema().fields().len();
         Some(vec![output_columns.iter().copied().filter(|column| *column < columns).collect()])
-    }
-}
-
-impl Node for TemporalTable {
-    fn properties(&self, inputs: &[&Properties], _: Results) -> Result<Properties> {
-        Ok(only(inputs)?.passed())
-    }
-}
-
-impl UserDefinedLogicalNodeCore for TemporalTable {
-    fn name(&self) -> &'static str {
-        "TemporalTable"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
-
-    fn expressions(&self) -> Vec<Expr> {
-        Vec::new()
-    }
-
-    fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
-        HashSet::new()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TemporalTable: FOR SYSTEM_TIME AS OF {}", self.time)
-    }
-
-    fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
-        Ok(Self { input: one(inputs)?, time: self.time.clone() })
-    }
-
-    fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
-        Some(vec![output_columns.to_vec()])
     }
 }
 

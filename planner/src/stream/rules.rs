@@ -10,8 +10,8 @@ use rainstorm_engine::function::{CURRENT_WATERMARK, sql_name};
 use rainstorm_engine::graph::{ChangelogMode, hash_of};
 use rainstorm_engine::time::without_instants;
 
-use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
-use super::{aggregate, join, nodes, over};
+use super::property::{OutputWatermark, Properties, Results, State, TimeColumn, together};
+use super::{aggregate, is_temporal_sort, join, nodes, over};
 use crate::catalog::CatalogTable;
 use crate::inspect::{describe, leaf};
 
@@ -40,6 +40,11 @@ pub(super) fn properties(
         | LogicalPlan::Subquery(_)
         | LogicalPlan::Limit(_)
         | LogicalPlan::Repartition(_) => only(inputs)?.passed(),
+        LogicalPlan::Sort(sort)
+            if is_temporal_sort(&sort.expr, sort.input.schema(), only(inputs)?) =>
+        {
+            sorted_by_time(&sort.expr[0].expr, sort.input.schema(), only(inputs)?)
+        }
         LogicalPlan::Sort(_) => held_to_end(only(inputs)?),
         LogicalPlan::Aggregate(node) => aggregate::properties(node, only(inputs)?, results),
         LogicalPlan::Distinct(Distinct::All(_)) => aggregate::distinct(only(inputs)?, results),
@@ -94,6 +99,17 @@ fn scanned(scan: &TableScan) -> Result<Properties> {
 fn unnested(unnest: &Unnest, input: &Properties) -> Properties {
     let times = unnest.dependency_indices.iter().map(|column| input.times[*column]).collect();
     Properties { times, upsert_keys: Vec::new(), ..input.passed() }
+}
+
+/// A row waits, so the watermark may pass its other times.
+fn sorted_by_time(time: &Expr, schema: &DFSchema, input: &Properties) -> Properties {
+    let (mut known, time) = (input.passed(), column_of(time, schema));
+    for (column, attribute) in known.times.iter_mut().enumerate() {
+        let is_event =
+            |it: &mut TimeColumn| matches!(it, TimeColumn::Event | TimeColumn::Nested(_));
+        attribute.take_if(|it| Some(column) != time && is_event(it));
+    }
+    Properties { waits: true, state: State::Interval, ..known }
 }
 
 fn held_to_end(input: &Properties) -> Properties {

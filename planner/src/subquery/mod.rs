@@ -3,6 +3,8 @@
 //!
 //! [`crate::analyzer`] runs all of them except [`mark_joins`], which is an optimizer rule.
 
+pub(crate) mod by_key;
+mod correlation;
 pub(crate) mod extract;
 pub(crate) mod lateral;
 pub(crate) mod mark_joins;

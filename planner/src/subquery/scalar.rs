@@ -21,7 +21,7 @@ use crate::inspect::internal_name;
 use crate::stream::{Sealed, node_of};
 use crate::walk::with_parts_joined;
 
-const ROWS: &str = "rows of a subquery";
+pub(super) const ROWS: &str = "rows of a subquery";
 
 /// Applies the rewrite to one node. DataFusion's own rule handles correlated scalar subqueries.
 pub(crate) fn join_scalar_subqueries(

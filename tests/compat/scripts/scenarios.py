@@ -8,6 +8,7 @@ import formats
 import inputs
 import jobs
 import maintained
+import ordered
 import semantics
 import views
 from checkpoints import describe_state, latest_manifests
@@ -153,6 +154,13 @@ class Formats(Streams):
 
     def final_checks(self) -> dict[str, Command]:
         return super().final_checks() | {"late_rows": query(formats.LATE_ROWS_QUERY)}
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
+
+
+class Ordered(Streams):
+    """Jobs whose rows wait for the watermark, and are then removed from state."""
 
     def is_enough(self, job: Job, state: str) -> bool:
         return Scenario.is_enough(self, job, state)
@@ -578,6 +586,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Streams("ranks", jobs.RANKS),
         Streams("tables", jobs.TABLES),
         Formats("formats"),
+        Ordered("ordered", ordered.JOBS),
         Maintained("maintained"),
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),

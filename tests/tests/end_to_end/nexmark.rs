@@ -4,9 +4,9 @@ use libtest_mimic::{Failed, Trial};
 
 use super::program::{Place, expect_contains, trial};
 
-const QUERIES: [&str; 24] = [
+const QUERIES: [&str; 28] = [
     "q0", "q1", "q2", "q3", "q4", "q5", "q6", "q7", "q8", "q9", "q10", "q11", "q12", "q13", "q14",
-    "q15", "q16", "q17", "q18", "q19", "q20", "q21", "q22", "q23",
+    "q15", "q16", "q17", "q18", "q19", "q20", "q21", "q22", "q23", "cep0", "cep1", "cep2", "cep3",
 ];
 
 pub(crate) fn trials() -> Vec<Trial> {

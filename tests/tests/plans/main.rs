@@ -13,6 +13,7 @@ mod expression;
 mod generate;
 mod interpret;
 mod named;
+mod ordered;
 mod random;
 mod shrink;
 mod table;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::{files_under, no_complaints, root, without_tests};
 
 /// The directories of all crates. A crate may depend only on those before it.
-const CRATES: [&str; 17] = [
+const CRATES: [&str; 18] = [
     "proto",
     "cluster/base",
     "cluster/net",
@@ -17,6 +17,7 @@ const CRATES: [&str; 17] = [
     "cluster/logs",
     "engine",
     "engine/connectors/kafka",
+    "engine/connectors/postgres",
     "planner",
     "cluster/jobs",
     "cluster/worker",

@@ -14,6 +14,7 @@
 mod adoption;
 pub mod attempts;
 mod committer;
+mod leases;
 mod outboxes;
 mod preparation;
 mod removed_data;

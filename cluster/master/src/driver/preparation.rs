@@ -87,6 +87,7 @@ impl Preparation {
             Some(start) => start,
             None => self.beginning().await?,
         };
+        self.runner.hold_leases(&self.job, &self.graph, &start).await?;
         Ok(with_head(held, start))
     }
 

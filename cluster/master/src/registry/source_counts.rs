@@ -62,6 +62,7 @@ impl SourceLedger {
             accepted_rows,
             rejected_rows,
             lag_records: None,
+            retained_bytes: None,
         };
         tables.into_iter().map(counts).collect()
     }
@@ -72,7 +73,13 @@ mod tests {
     use super::*;
 
     fn counts(accepted_rows: u64, rejected_rows: u64) -> [SourceCounts; 1] {
-        [SourceCounts { table: "t".to_owned(), accepted_rows, rejected_rows, lag_records: None }]
+        [SourceCounts {
+            table: "t".to_owned(),
+            accepted_rows,
+            rejected_rows,
+            lag_records: None,
+            retained_bytes: None,
+        }]
     }
 
     #[test]

@@ -67,19 +67,21 @@ impl SourceStatus {
     }
 }
 
-/// Sets the lag of each table for which all tasks know theirs. `tasks` is by stage and subtask.
+/// Sets the lag of each table for which all tasks know theirs, and the log that it retains. `tasks`
+/// is by stage and subtask.
 pub(crate) fn set_lags(
     sources: &mut [SourceCounts],
     graph: &JobGraph,
     tasks: &BTreeMap<(u32, u32), TaskMeasures>,
 ) {
-    for SourceCounts { table, lag_records, .. } in sources {
+    for SourceCounts { table, lag_records, retained_bytes, .. } in sources {
         let reads = |stage: &&Stage| stage.source.as_ref().is_some_and(|it| it.table == *table);
         let subtasks = |stage: &Stage| {
             let id = stage.id.0;
             (0..stage.parallelism as u32).map(move |subtask| (id, subtask))
         };
         let readers = graph.stages.iter().filter(reads).flat_map(subtasks);
+        *retained_bytes = readers.clone().filter_map(|task| tasks.get(&task)?.retained_bytes).max();
         // A table that a batch query reads has no tasks of its own.
         let mut lags = readers.map(|task| tasks.get(&task)?.lag_records).peekable();
         *lag_records = if lags.peek().is_some() { lags.sum() } else { None };

@@ -139,6 +139,8 @@ families! {
             "Rows of the table that were skipped or sent to a dead-letter table",
         SOURCE_LAG_RECORDS = "source_lag_records":
             "Records of the table that the job has yet to read, if that is known",
+        SOURCE_RETAINED_BYTES = "source_retained_bytes":
+            "Write-ahead log that the replication slot of the job retains",
     }
     Worker ["job_id", "stage", "subtask"] {
         TASK_BUSY_SECONDS = "task_busy_seconds_total": "Time that the task spent computing",

@@ -103,6 +103,7 @@ pub(super) fn sources(jobs: &[Job]) -> Rows {
         .count("rows_accepted", |(_, it)| it.accepted_rows)
         .count("rows_rejected", |(_, it)| it.rejected_rows)
         .number("lag_records", &|(_, it)| i64::try_from(it.lag_records?).ok())
+        .number("retained_bytes", &|(_, it)| i64::try_from(it.retained_bytes?).ok())
         .finish()
 }
 

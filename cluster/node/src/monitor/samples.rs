@@ -119,6 +119,9 @@ fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
             if let Some(records) = source.lag_records {
                 own.count(&families::SOURCE_LAG_RECORDS, records);
             }
+            if let Some(bytes) = source.retained_bytes {
+                own.count(&families::SOURCE_RETAINED_BYTES, bytes);
+            }
         }
         let later = job.checkpoints.iter().filter(|it| it.epoch > job.epoch);
         let failed = later.filter(|it| !it.error.is_empty()).count() as u64;

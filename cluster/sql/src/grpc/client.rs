@@ -200,6 +200,8 @@ impl ClientService for ClientApi {
         }
         let removed = leader(&self.0)?.coordinator.jobs.remove(&name);
         let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let released = leader(&self.0)?.coordinator.runner.release_leases(&name).await;
+        released.map_err(|error| Status::unavailable(error.to_string()))?;
         let files = leader(&self.0)?.coordinator.node.job_records().remove(&name).await;
         let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
         if files == 0 && !were_known {

@@ -11,17 +11,19 @@ use super::options::{ALLOW_EMPTY, SAMPLE_SIZE, STRICT};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
+use super::source::upserts::{Upserts, lines_of};
 use super::{FilesystemSink, FilesystemSource};
+use crate::connector::lookup::{LookupSource, ReloadedTable};
 use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
 use crate::connector::{
-    Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef, Source,
-    SourceMode, SourceRef, TableOptions,
+    AS_UPSERTS, Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef,
+    Source, SourceMode, SourceRef, TableOptions,
 };
 use crate::format::message::MessageFormat;
 use crate::format::message_format;
 use crate::graph::{SinkSpec, SourceSpec};
 use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
-use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec};
+use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
 use crate::storage::s3;
 
 type Values = BTreeMap<String, String>;
@@ -35,6 +37,12 @@ const fn fixed(key: &'static str, value: &'static [&'static str]) -> OptionSpec 
     OptionSpec::new(key, Choice(value), "Accepted for Flink's table definitions, with this value.")
         .or(value[0])
 }
+
+const LOOKUP_TTL: OptionSpec = OptionSpec::new(
+    "lookup.join.cache.ttl",
+    Duration,
+    "How long a lookup join uses the table before it reads it again. Without it, it is read once.",
+);
 
 const SPECS: &[OptionSpec] = &[
     OptionSpec::new("path", Path, "Required. A file, a directory or a pattern."),
@@ -203,7 +211,8 @@ impl Connector for Filesystem {
     }
 
     fn options(&self) -> &'static [OptionSpec] {
-        static ALL: LazyLock<Vec<OptionSpec>> = LazyLock::new(|| [SPECS, s3::OPTIONS].concat());
+        static ALL: LazyLock<Vec<OptionSpec>> =
+            LazyLock::new(|| [SPECS, &[LOOKUP_TTL], s3::OPTIONS].concat());
         &ALL
     }
 
@@ -214,7 +223,9 @@ impl Connector for Filesystem {
     fn affects_rows(&self, key: &str, _options: &Values) -> bool {
         !["csv.write-header", "auto-compaction", "retention", "added-columns"].contains(&key)
             && key != ALLOW_EMPTY
-            && !["compaction.", "inference.", "s3."].iter().any(|prefix| key.starts_with(prefix))
+            && !["compaction.", "inference.", "lookup.", "s3."]
+                .iter()
+                .any(|prefix| key.starts_with(prefix))
     }
 
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {
@@ -224,6 +235,12 @@ impl Connector for Filesystem {
 
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
         let spec = table.source_spec(self.name());
+        if let Some(lines) = lines_of(&spec) {
+            let source = FilesystemSource::from_spec(&lines, &ConnectorContext::for_planning())?;
+            let bounded = source.bounded();
+            return Ok(Capabilities { source: Some(SourceMode::Upsert), sink: None, bounded });
+        }
+        Options::new(&table.options).check(&LOOKUP_TTL)?;
         let source = FilesystemSource::from_spec(&spec, &ConnectorContext::for_planning())?;
         source.check_decoder(&table.partition_by)?;
         let name = |index: &usize| table.table_schema.field(*index).name().as_str();
@@ -247,12 +264,38 @@ impl Connector for Filesystem {
     }
 
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
-        let source = FilesystemSource::from_spec(spec, context)?;
+        let lines = lines_of(spec);
+        let files = Arc::new(FilesystemSource::from_spec(lines.as_ref().unwrap_or(spec), context)?);
+        let is_ordered = files.has_changes() || lines.is_some() || spec.feeds_lookups();
         // A pipe is one split already.
-        if source.has_changes() && !source.waits() {
-            return Ok(Arc::new(FileSequence::new(Arc::new(source))));
+        let source: SourceRef = if is_ordered && !files.waits() {
+            Arc::new(FileSequence::new(files).announcing_catch_up(spec.feeds_lookups()))
+        } else {
+            files
+        };
+        Ok(match lines {
+            Some(_) => Arc::new(Upserts { lines: source, schema: Arc::clone(&spec.schema) }),
+            None => source,
+        })
+    }
+
+    fn answers_lookups(&self, options: &Values) -> bool {
+        options.contains_key(LOOKUP_TTL.key)
+    }
+
+    fn lookup(
+        &self,
+        spec: &SourceSpec,
+        _keys: &[usize],
+        context: &ConnectorContext,
+    ) -> OptionResult<Box<dyn LookupSource>> {
+        let (options, source) = (Options::new(&spec.options), self.source(spec, context)?);
+        if !source.bounded() || super::is_read_once(&spec.options) {
+            return Err(options
+                .error(&LOOKUP_TTL, "needs files that can be read again and are not followed"));
         }
-        Ok(Arc::new(source))
+        let interval = options.duration(&LOOKUP_TTL)?.unwrap_or_default();
+        Ok(Box::new(ReloadedTable::new(source, Arc::clone(&context.clock), interval)))
     }
 
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
@@ -260,7 +303,7 @@ impl Connector for Filesystem {
     }
 
     fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
-        super::enforces(table, filter)
+        !table.options.contains_key(AS_UPSERTS) && super::enforces(table, filter)
     }
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {

@@ -49,10 +49,17 @@ pub const LAST_REMOVAL: &str = "last removal";
 /// The option that allows NULL in the primary key of a materialized view's table.
 pub const NULLABLE_KEY: &str = "nullable key";
 
+/// The option with which the planner reads the lines of a changelog table as upserts, in their
+/// order. It replaces `changelog.column`, and has the same value.
+pub const AS_UPSERTS: &str = "lines as upserts";
+
+/// The option with which the planner marks the sources of a SELECT, which is never resumed.
+pub const IS_TEMPORARY: &str = "is temporary";
+
 /// Returns whether the planner adds an option to a table's definition.
 pub(super) fn is_set_by_planner(key: &str) -> bool {
     [DIALECT, POSITIONS, PRIMARY_KEY, crate::graph::EMITS_CHANGES].contains(&key)
-        || [LAST_REMOVAL, NULLABLE_KEY].contains(&key)
+        || [LAST_REMOVAL, NULLABLE_KEY, AS_UPSERTS].contains(&key)
 }
 
 /// Returns whether an option is for the planner or the task, so that a connector may ignore it.

@@ -17,7 +17,7 @@ use super::ledger::Checkpoint;
 use super::staged::{Staged, stamp_of};
 use crate::connector::Committable;
 use crate::storage::Storage;
-use crate::{Attempt, Error, OperatorId, Result};
+use crate::{Attempt, Epoch, Error, OperatorId, Result};
 
 const DELAYED: &str = "delayed";
 
@@ -55,6 +55,28 @@ impl Staging {
     pub async fn is_published(&self, committables: &[Committable]) -> Result<bool> {
         let Some(first) = committables.first() else { return Ok(true) };
         Ok(!self.exists(&Staged::decode(first)?.file_name(0)).await?)
+    }
+
+    /// Checks a commit of a sink that has no outbox. It has committables only if its guarantee was
+    /// changed while the job was stopped. `table` is the name of the sink's table.
+    ///
+    /// # Errors
+    /// `Restore` if their rows have not all been published; `Storage`.
+    pub async fn require_published(
+        storage: &Storage,
+        (sink, table): (OperatorId, &str),
+        epoch: Epoch,
+        committables: &[Committable],
+    ) -> Result<()> {
+        let Some(staging) = Self::find(storage, sink) else { return Ok(()) };
+        if staging.is_published(committables).await? {
+            return Ok(());
+        }
+        let reason = format!(
+            "its rows for table '{table}' are not completely published. Restore the job with \
+             exactly-once delivery first, and change the guarantee afterwards"
+        );
+        Err(Error::Restore { what: format!("checkpoint {epoch}"), reason })
     }
 
     /// Tells the writers that the publication of these committables is taking long, so that they

@@ -13,6 +13,7 @@ pub use self::keys::AcceptedOption;
 use super::blackhole::Blackhole;
 use super::datagen::Datagen;
 use super::filesystem::Filesystem;
+use super::lookup::LookupSource;
 use super::nexmark::Nexmark;
 use super::options::{OptionError, OptionResult, OptionSubject, check_generic, suggest};
 use super::print::Print;
@@ -193,6 +194,18 @@ pub fn overlap(
 /// `Invalid` if the connector does not exist, has no source, or rejects the options.
 pub fn source(spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
     Ok(find(&spec.connector)?.source(spec, context)?)
+}
+
+/// Creates the source that answers lookups by these columns of `spec.schema`.
+///
+/// # Errors
+/// `Invalid` if the connector does not exist, or cannot look these columns up.
+pub fn lookup_source(
+    spec: &SourceSpec,
+    keys: &[usize],
+    context: &ConnectorContext,
+) -> Result<Box<dyn LookupSource>> {
+    Ok(find(&spec.connector)?.lookup(spec, keys, context)?)
 }
 
 /// Creates the sink of a table.

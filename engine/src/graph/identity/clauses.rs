@@ -29,6 +29,7 @@ impl OperatorSpec {
             Self::WindowJoin(_)
             | Self::IntervalJoin(_)
             | Self::ChangelogJoin(_)
+            | Self::TemporalJoin(_)
             | Self::LookupJoin(_) => ("the JOIN", "type or ON condition"),
             Self::SessionAssign(_) | Self::ChangelogSession(_) => {
                 ("the SESSION window", "gap or PARTITION BY")
@@ -38,7 +39,9 @@ impl OperatorSpec {
             Self::ChangelogNormalize(_) => ("the rows of a changelog", "key"),
             Self::TimeFilter(_) => ("the comparison with the current time", "predicate"),
             Self::Limit(_) => ("the LIMIT", "row count"),
-            Self::Sort(_) => ("the ORDER BY", "sort order or LIMIT"),
+            Self::MatchRecognize(_) => ("the MATCH_RECOGNIZE", "definition"),
+            Self::ChangelogComplete(_) => ("the rows of a database table", "columns"),
+            Self::Sort(_) | Self::TemporalSort(_) => ("the ORDER BY", "sort order or LIMIT"),
             _ => ("the updated rows", "key or non-deterministic functions"),
         };
         let parts = vec![(part, with_sql_types(&self.explain(inputs)))];

@@ -150,11 +150,13 @@ fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
             spec.inputs.contains(&ChangelogMode::Retract)
                 || !matches!(spec.join_type, Inner | LeftSemi | RightSemi)
         }
-        OperatorSpec::ChangelogNormalize(_) => true,
+        OperatorSpec::ChangelogNormalize(_) | OperatorSpec::ChangelogComplete(_) => true,
         OperatorSpec::TimeFilter(spec) => {
             spec.expires || ports.iter().flatten().any(|it| it.retracts)
         }
-        OperatorSpec::LookupJoin(_) => ports.iter().take(1).flatten().any(|it| it.retracts),
+        OperatorSpec::LookupJoin(_) | OperatorSpec::TemporalJoin(_) => {
+            ports.iter().take(1).flatten().any(|it| it.retracts)
+        }
         _ => false,
     }
 }

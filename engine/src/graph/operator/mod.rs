@@ -8,6 +8,7 @@ mod aggregate;
 mod changelog;
 mod join;
 mod over;
+mod pattern;
 mod rank;
 mod stateless;
 mod window;
@@ -17,26 +18,35 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+pub use self::changelog::complete::ChangelogCompleteSpec;
 pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
 pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::changelog::time_filter::TimeFilterSpec;
 pub use self::join::changelog_join::{ChangelogJoinSpec, Horizon};
+pub use self::join::external_lookup::{ExternalLookupSpec, LookupTable};
 pub use self::join::interval_join::IntervalJoinSpec;
 pub(crate) use self::join::lookup_join::LOOKUP_TABLE;
 pub use self::join::lookup_join::LookupJoinSpec;
+pub use self::join::temporal_join::{Nearest, TemporalJoinSpec};
 pub use self::join::window_join::WindowJoinSpec;
 pub use self::over::over_aggregate::{OverAggregateSpec, OverCall};
 pub use self::over::running_aggregate::{
     Distance, RunningAggregateSpec, RunningCall, RunningFrame,
 };
+pub use self::pattern::match_recognize::{
+    AfterMatch, MatchRecognizeSpec, PatternTime, Reference, RowOfMatch,
+};
+pub use self::pattern::row_pattern::RowPattern;
 pub use self::rank::limit::LimitSpec;
 pub use self::rank::materialize::MaterializeSpec;
 pub use self::rank::sort::SortSpec;
+pub use self::rank::temporal_sort::TemporalSortSpec;
 pub use self::rank::top_n::{Ranking, TopNSpec};
 pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
 pub use self::stateless::convert_watermark::ConvertWatermarkSpec;
 pub use self::stateless::filter::FilterSpec;
 pub use self::stateless::project::ProjectSpec;
+pub use self::stateless::replace_watermark::ReplaceWatermarkSpec;
 pub use self::stateless::unnest::UnnestSpec;
 pub use self::window::changelog_session::ChangelogSessionSpec;
 pub use self::window::final_window_aggregate::FinalWindowAggregateSpec;
@@ -161,4 +171,16 @@ operators! {
     DropUpdateBefore(DropUpdateBeforeSpec),
     /// Retracts or inserts rows when the current time passes them.
     TimeFilter(TimeFilterSpec),
+    /// Joins each row with the version of its key at the row's time, or with the last version.
+    TemporalJoin(TemporalJoinSpec),
+    /// Joins a stream with the rows that a connector looks up for each batch.
+    ExternalLookupJoin(ExternalLookupSpec),
+    /// Emits one row for each match of a pattern.
+    MatchRecognize(MatchRecognizeSpec),
+    /// Emits rows in the order of their event time, in one subtask.
+    TemporalSort(TemporalSortSpec),
+    /// Supplies the old and the unchanged values that a database leaves out of its log.
+    ChangelogComplete(ChangelogCompleteSpec),
+    /// Gives rows another watermark than that of their source.
+    ReplaceWatermark(ReplaceWatermarkSpec),
 }

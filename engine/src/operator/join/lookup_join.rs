@@ -95,6 +95,13 @@ impl LookupJoin {
         self.table.push(&rows, &hashes)
     }
 
+    /// Replaces the whole table.
+    pub(super) fn replace_table(&mut self, rows: &[Batch]) -> Result<()> {
+        self.table = RowTable::default();
+        rows.iter().try_for_each(|batch| self.add(batch.rows()))?;
+        self.complete()
+    }
+
     fn complete(&mut self) -> Result<()> {
         self.is_complete = true;
         self.table.seal()

@@ -1,4 +1,4 @@
-//! The four joins, and the code that they share.
+//! The joins, and the code that they share.
 //!
 //! Each input's rows are stored in [`store`]: in columnar [tables](store::table::RowTable) indexed
 //! by key hash or, if they can be retracted, as [counted](store::counted::CountedRows) distinct
@@ -10,10 +10,12 @@
 //! padded with NULL in an outer join, or by itself in a semi, anti or mark join.
 
 pub(super) mod changelog_join;
+pub(super) mod external_lookup;
 pub(super) mod interval_join;
 pub(super) mod lookup_join;
 pub(super) mod probe;
 mod store;
+pub(super) mod temporal_join;
 #[cfg(test)]
 mod testing;
 pub(super) mod window_join;

@@ -3,4 +3,5 @@
 pub(super) mod limit;
 pub(super) mod materialize;
 pub(super) mod sort;
+pub(super) mod temporal_sort;
 pub(super) mod top_n;

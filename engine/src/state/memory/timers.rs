@@ -18,6 +18,11 @@ impl Timers {
         self.len += 1;
     }
 
+    /// Returns the earliest time.
+    pub(crate) fn first(&self) -> Option<TimestampMs> {
+        self.ids.keys().next().copied()
+    }
+
     /// Removes and returns the ids that are due by `now`, earliest first.
     pub(crate) fn take_due(&mut self, now: TimestampMs) -> Vec<u32> {
         let due: Vec<u32> =

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::Meter;
+use arrow::array::RecordBatch;
+
 use crate::batch::Batch;
 use crate::function;
 use crate::graph::OperatorNode;
@@ -56,6 +58,8 @@ pub(crate) enum Emitted {
     Watermark(Watermark),
     /// An operator has paused, so the task may yield before it continues.
     Pause,
+    /// The operator with this index waits for the [answer](Chain::answer) to a lookup of keys.
+    Lookup(usize, RecordBatch),
 }
 
 /// A set of input ports.
@@ -208,6 +212,11 @@ impl Chain {
         }
     }
 
+    /// Gives an operator the result of its lookup.
+    pub(crate) fn answer(&mut self, index: usize, found: Option<Vec<RecordBatch>>) {
+        self.links[index].output.answer(found);
+    }
+
     /// Runs a whole step and returns its rows.
     pub(crate) fn run(&mut self, step: Step, now: TimestampMs) -> Result<Vec<Batch>> {
         self.begin(step, now);
@@ -225,6 +234,9 @@ impl Chain {
     fn forward(&mut self, index: usize) -> Result<Option<Emitted>> {
         let Link { operator, output, meter, .. } = &mut self.links[index];
         let Some(batch) = output.drain().next() else {
+            if let Some(keys) = output.take_lookup() {
+                return Ok(Some(Emitted::Lookup(index, keys)));
+            }
             output.take_pause();
             meter.time(|| function::with_current_time(self.now, || operator.resume(output)))?;
             return Ok(Some(Emitted::Pause));

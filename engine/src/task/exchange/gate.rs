@@ -54,6 +54,8 @@ pub(crate) struct Gate {
     clock: ClockRef,
     watermark: Watermark,
     idle: bool,
+    /// The only port that is read, until all its channels have delivered the final watermark.
+    catching_up: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -63,6 +65,13 @@ struct Channel {
     idle: bool,
     ended: bool,
     barrier_seen: bool,
+}
+
+impl Channel {
+    /// Returns whether the channel will never hold the watermark back again.
+    fn is_final(&self) -> bool {
+        self.ended || self.watermark == Watermark::MAX
+    }
 }
 
 impl Gate {
@@ -89,7 +98,13 @@ impl Gate {
             clock,
             watermark: Watermark::MIN,
             idle: false,
+            catching_up: None,
         }
+    }
+
+    /// Makes the other ports wait until this one has reached the final watermark.
+    pub(crate) fn catching_up_on(self, port: Option<usize>) -> Self {
+        Self { catching_up: port, ..self }
     }
 
     /// Polls for the next event, reading only from `ports`.
@@ -145,6 +160,7 @@ impl Gate {
         ports: Ports,
     ) -> Poll<Result<(usize, Message, usize)>> {
         let count = self.channels.len();
+        let ports = self.catching_up.map_or(ports, |port| Ports(1 << port));
         let held_back = self.channels.iter().any(|channel| !ports.contains(channel.input.port));
         for offset in 0..count {
             let index = (self.next + offset) % count;
@@ -191,6 +207,12 @@ impl Gate {
             Message::Barrier(epoch) => self.barrier(index, epoch),
             Message::End => self.end(index),
         }
+        if let Some(port) = self.catching_up
+            && self.channels.iter().all(|it| it.input.port != port || it.is_final())
+        {
+            self.catching_up = None;
+            self.release(port)?;
+        }
         Ok(())
     }
 
@@ -235,7 +257,7 @@ impl Gate {
     }
 
     fn merge_watermarks(&mut self) {
-        let open = || self.channels.iter().filter(|channel| !channel.ended);
+        let open = || self.channels.iter().filter(|channel| !channel.is_final());
         let all_idle = open().next().is_some() && open().all(|channel| channel.idle);
         let merged = self
             .channels
@@ -260,7 +282,9 @@ impl Gate {
         let edge = channel.input.receiver.edge;
         let same =
             self.channels.iter().filter(|it| edge.is_some() && it.input.receiver.edge == edge);
-        same.filter(|it| !it.ended).map(|it| it.watermark).fold(channel.watermark, Watermark::max)
+        same.filter(|it| !it.is_final())
+            .map(|it| it.watermark)
+            .fold(channel.watermark, Watermark::max)
     }
 }
 

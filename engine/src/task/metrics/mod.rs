@@ -40,6 +40,8 @@ pub struct TaskMetrics {
     pub(super) batch_tables: TableCounts,
     /// The lag plus one, or 0 if it is unknown.
     lag: AtomicU64,
+    /// The retained bytes plus one, or 0 if they are unknown.
+    retained_bytes: AtomicU64,
 }
 
 impl TaskMetrics {
@@ -79,6 +81,16 @@ impl TaskMetrics {
 
     pub(super) fn set_lag(&self, records: Option<u64>) {
         self.lag.store(records.map_or(0, |records| records.saturating_add(1)), Relaxed);
+    }
+
+    /// Returns how much log the other system keeps for the task's source, if the source knows that.
+    #[must_use]
+    pub fn retained_bytes(&self) -> Option<u64> {
+        self.retained_bytes.load(Relaxed).checked_sub(1)
+    }
+
+    pub(super) fn set_retained_bytes(&self, bytes: Option<u64>) {
+        self.retained_bytes.store(bytes.map_or(0, |bytes| bytes.saturating_add(1)), Relaxed);
     }
 
     pub(super) fn lock_watermark_splits(&self) -> MutexGuard<'_, WatermarkSplits> {

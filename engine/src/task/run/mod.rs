@@ -2,7 +2,9 @@
 
 mod accounting;
 mod flush_timer;
+mod lookups;
 
+use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +13,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
+use self::lookups::Lookups;
 use super::chain::{Chain, Emitted, Step};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
@@ -89,21 +92,16 @@ async fn run_to_end(
 ) -> Result<TaskEvent> {
     let mut running = Running::start(task, spool, sources).await?;
     running.resume().await?;
-    let mut is_satisfied = false;
+    let (mut is_satisfied, mut barriers) = (false, VecDeque::new());
     loop {
-        if !is_satisfied && running.chain.is_satisfied() {
+        if !is_satisfied && (running.chain.is_satisfied() || running.has_joined_all) {
             is_satisfied = true;
             let _ = events.send(TaskEvent::Satisfied);
         }
         let event = running.wait(&mut orders).await?;
         match event {
             LoopEvent::Command(Command::End) => return running.finish().await,
-            LoopEvent::Command(Command::Barrier(epoch)) => {
-                let snapshot = running.barrier(epoch).await?;
-                // If the receiver was dropped, the worker is gone and the command channel closes
-                // too.
-                let _ = events.send(snapshot);
-            }
+            LoopEvent::Command(Command::Barrier(epoch)) => barriers.push_back(epoch),
             LoopEvent::Input(event) => {
                 if let Some(snapshot) = running.input(event).await? {
                     let _ = events.send(snapshot);
@@ -113,6 +111,10 @@ async fn run_to_end(
             LoopEvent::Source(event) => running.source_event(event).await?,
             LoopEvent::InputEnded => return running.finish().await,
             LoopEvent::Tick => running.tick().await?,
+        }
+        while let Some(epoch) = barriers.pop_front_if(|_| running.input.can_checkpoint()) {
+            // If the receiver was dropped, the worker is gone and the command channel closes too.
+            let _ = events.send(running.barrier(epoch).await?);
         }
         running.send_dead_letters().await?;
         running.yield_periodically().await?;
@@ -131,6 +133,10 @@ struct Now {
 struct Running {
     input: TaskInput,
     chain: Chain,
+    lookups: Lookups,
+    /// Whether the task is a lookup in a changing table, and whether its stream has ended.
+    looks_up_changes: bool,
+    has_joined_all: bool,
     output: TaskOutput,
     dead_letters: DeadLetterOutput,
     clock: ClockRef,
@@ -188,6 +194,9 @@ impl Running {
         Ok(Self {
             input,
             chain,
+            lookups: Lookups::open(stage, &task.connectors)?,
+            looks_up_changes: stage.looks_up_changes(),
+            has_joined_all: false,
             output,
             dead_letters,
             flush_timer: FlushTimer::new(graph.settings.buffer_timeout, clock.instant()),
@@ -348,6 +357,7 @@ impl Running {
             Event::PortEnded(port) => {
                 self.flush_timer.mark(now.instant);
                 self.step(Step::PortEnded(port), now).await?;
+                self.has_joined_all |= self.looks_up_changes && port == 0;
             }
             Event::Ended => {}
         }
@@ -391,6 +401,10 @@ impl Running {
                 Emitted::Watermark(watermark) => {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
                     self.output.watermark(watermark, now.instant).await?;
+                }
+                Emitted::Lookup(index, keys) => {
+                    let found = self.lookups.look_up(index, &keys).await?;
+                    self.chain.answer(index, found);
                 }
                 Emitted::Pause => {
                     self.send_dead_letters().await?;

@@ -1,7 +1,6 @@
 //! Drives the source of a task: chooses the next split to read and generates watermarks.
 
 pub(super) mod alignment;
-mod batch_watermark;
 mod checkpointed_reader;
 mod enumerated;
 mod indexed;
@@ -23,7 +22,6 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use self::alignment::{Member, UNCONSTRAINED};
-use self::batch_watermark::batch_watermark;
 use self::indexed::Indexed;
 use self::pool::{SplitPool, Taken};
 use self::prepare::{Prepared, Preparer};
@@ -32,6 +30,7 @@ use super::{TaskMetrics, TaskSplits};
 use crate::batch::Batch;
 use crate::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
 use crate::graph::WatermarkSpec;
+use crate::operator::batch_watermark;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
 
@@ -72,6 +71,8 @@ pub(crate) struct SourceDriver {
     epoch: Epoch,
     preparer: Preparer,
     watermark: Option<WatermarkSpec>,
+    /// See [`FEEDS_LOOKUPS`](crate::graph::FEEDS_LOOKUPS).
+    feeds_lookups: bool,
     idle_timeout: Option<Duration>,
     /// How long splits stay open after their last row.
     stays_open: Option<Duration>,
@@ -155,6 +156,7 @@ impl SourceDriver {
             epoch: Epoch::default(),
             preparer,
             watermark: spec.watermark.clone(),
+            feeds_lookups: spec.feeds_lookups(),
             idle_timeout,
             stays_open: None,
             limit: spec.limit,
@@ -427,7 +429,7 @@ impl SourceDriver {
             if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
                 split.state.watermark = split.state.watermark.max(known);
             } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
-                let watermark = batch_watermark(spec, batch.rows())?;
+                let watermark = batch_watermark(&spec.expr, batch.rows())?;
                 let is_deferred = split.reader.as_ref().is_some_and(|it| it.joins_inputs());
                 split.advance(watermark, is_deferred);
                 match self.pool.as_ref().zip(split.piece_of) {

@@ -19,6 +19,13 @@ impl SourceDriver {
     /// Returns the minimum watermark of the unfinished, non-idle splits, if it has advanced since
     /// the last call.
     pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
+        if self.feeds_lookups {
+            let has_caught_up =
+                self.splits.values().all(|it| it.has_caught_up || it.state.finished);
+            let watermark =
+                Some(Watermark::MAX).filter(|it| has_caught_up && *it > self.emitted_watermark);
+            return watermark.inspect(|watermark| self.emitted_watermark = *watermark);
+        }
         self.watermark.as_ref()?;
         let held = self.lowest_split();
         let (watermark, id) = match &held {

@@ -28,6 +28,8 @@ pub(crate) struct OpenSplit {
     not_before: Instant,
     /// Whether that time was still ahead when the clock was last read.
     is_waiting: bool,
+    /// Whether the reader has ever had no rows, so that it has read those that existed.
+    pub(crate) has_caught_up: bool,
     /// Whether its reader has ended and it only stays open until that time.
     is_ending: bool,
     /// Since when the reader has found no rows, excluding the time in which it was not polled;
@@ -48,6 +50,7 @@ impl OpenSplit {
             reader_bytes: 0,
             not_before,
             is_waiting: false,
+            has_caught_up: false,
             is_ending: false,
             silent_since: None,
         }
@@ -85,7 +88,7 @@ impl OpenSplit {
     /// Records that the reader has no rows before the given time.
     pub(crate) fn found_none_before(&mut self, time: Instant) {
         self.not_before = time;
-        self.is_waiting = true;
+        (self.is_waiting, self.has_caught_up) = (true, true);
     }
 
     /// Records the reader's position.

@@ -77,6 +77,14 @@ impl TaskSource {
         }
     }
 
+    /// Returns whether a barrier may follow the rows so far.
+    pub(crate) fn can_checkpoint(&self) -> bool {
+        match self {
+            Self::Simple(_) => true,
+            Self::Enumerated(driver) => driver.can_checkpoint(),
+        }
+    }
+
     /// Handles a barrier, and returns the splits for its checkpoint.
     pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
         match self {

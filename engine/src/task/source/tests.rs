@@ -230,7 +230,7 @@ fn a_watermark_before_1970_is_not_beyond_its_rows() {
     let rows = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(times)]).expect("one column");
     let spec = WatermarkSpec { time: 0, expr: col("ts", &rows.schema()).expect("a column") };
     // More rows may arrive within the millisecond that starts at -1.
-    assert_eq!(batch_watermark(&spec, &rows).expect("a time"), -2);
+    assert_eq!(batch_watermark(&spec.expr, &rows).expect("a time"), -2);
 }
 
 #[test]

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::connector::SourceMode;
-use rainstorm_engine::connector::filesystem::CHANGELOG_MODE;
+use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_engine::connector::{AS_UPSERTS, SourceMode};
 use rainstorm_engine::graph::{CHANGES_BY_KEY, EMITS_CHANGES};
 use sqlparser::tokenizer::Span;
 
@@ -36,6 +36,7 @@ impl Binder<'_> {
         &self,
         table: Arc<TableDefinition>,
     ) -> Result<Arc<TableDefinition>> {
+        let table = if self.versioned.contains(&table.name) { as_upserts(table) } else { table };
         let has_lines = table.lines().is_some() && !table.has_upserts();
         let is_changelog = has_lines || table.source_mode() == Some(SourceMode::Changelog);
         let repeats = is_changelog && self.context.session.settings.repeats_changes();
@@ -96,6 +97,7 @@ impl Binder<'_> {
         outputs: &[Expr],
     ) -> Result<Option<Watermark>> {
         let is_streamed = self.context.session.settings.runtime_mode() == RuntimeMode::Streaming
+            || self.versioned.contains(&table.name)
             || !describe(table)?.bounded;
         let Some((time, expr)) = table.watermark.as_ref().filter(|_| is_streamed) else {
             return Ok(None);
@@ -149,6 +151,16 @@ impl Binder<'_> {
         let keys = keys.into_iter().map(Expr::Column).collect();
         plan_of(ChangelogNormalize { input, keys, partition_keys, purpose, restored, origins })
     }
+}
+
+/// Makes the source of a changelog table with a key emit each line as an upsert, in their order.
+fn as_upserts(mut table: Arc<TableDefinition>) -> Arc<TableDefinition> {
+    if table.lines().is_some() && !table.primary_key.is_empty() {
+        let options = &mut Arc::make_mut(&mut table).options;
+        let kind = options.remove(CHANGELOG_COLUMN);
+        options.extend(kind.map(|kind| (AS_UPSERTS.to_owned(), kind)));
+    }
+    table
 }
 
 /// Returns whether each change of a plan derives from one change of a source that emits changes.

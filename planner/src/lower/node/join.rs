@@ -1,4 +1,4 @@
-//! Lowers window joins, interval joins, regular joins and lookup joins.
+//! Lowers window joins, interval joins and regular joins.
 
 use std::sync::Arc;
 
@@ -9,8 +9,7 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{
-    ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, LookupJoinSpec, OperatorSpec,
-    WindowJoinSpec,
+    ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, OperatorSpec, WindowJoinSpec,
 };
 use rainstorm_engine::time::Zone;
 use rainstorm_engine::wording::with_sql_types;
@@ -25,11 +24,11 @@ use crate::stream::{
 };
 
 /// Both sides of a join, projected to the columns that it needs.
-struct Sides {
-    left: Relation,
-    right: Relation,
+pub(super) struct Sides {
+    pub(super) left: Relation,
+    pub(super) right: Relation,
     /// The equi-join keys, as (left, right) column indices of the nodes.
-    on: Vec<(usize, usize)>,
+    pub(super) on: Vec<(usize, usize)>,
 }
 
 impl Lowering<'_> {
@@ -41,12 +40,7 @@ impl Lowering<'_> {
     ) -> Result<Relation> {
         let method = JoinMethod::of(join, &left.properties, &right.properties)?;
         if matches!(method, JoinMethod::Lookup) {
-            if join.null_equality == NullEquality::NullEqualsNull {
-                return self.unsupported("IS NOT DISTINCT FROM with FOR SYSTEM_TIME AS OF", "");
-            }
-            let stream = self.lower(left)?;
-            let table = self.lookup_table(right)?;
-            return self.lookup_join(join, stream, table, left.properties.changes);
+            return self.lookup_join(join, [left, right]);
         }
         if join.join_type == JoinType::LeftMark && self.share == Coverage::Preferred {
             // The batch engine does not keep the marked rows.
@@ -66,26 +60,9 @@ impl Lowering<'_> {
         }
     }
 
-    /// Lowers the table of a lookup join, skipping the node that marks it.
-    fn lookup_table(&mut self, right: &Derived<'_>) -> Result<Relation> {
-        if !right.properties.bounded {
-            return self.unsupported(
-                "FOR SYSTEM_TIME AS OF over an unbounded table",
-                "a lookup join loads its whole table before it starts",
-            );
-        }
-        if right.properties.changes == ChangelogMode::Retract {
-            return self.unsupported("FOR SYSTEM_TIME AS OF over an updating query", "");
-        }
-        self.lookups += 1;
-        let table = self.lower(right);
-        self.lookups -= 1;
-        table?.assign_windows(&mut self.flow)
-    }
-
     /// Projects both sides, and adds columns for the join keys. `leave_out` lists the equalities
     /// that are handled elsewhere.
-    fn sides(
+    pub(super) fn sides(
         &mut self,
         join: &Join,
         left: Relation,
@@ -106,7 +83,7 @@ impl Lowering<'_> {
     }
 
     /// Adds a dummy column to rows that have none, so that their count survives an exchange.
-    fn with_a_column(&mut self, mut side: Relation) -> Result<Relation> {
+    pub(super) fn with_a_column(&mut self, mut side: Relation) -> Result<Relation> {
         let schema = Arc::clone(side.schema(&self.flow)?);
         if schema.fields().is_empty() {
             let one = datafusion::physical_expr::expressions::lit(true);
@@ -139,16 +116,16 @@ impl Lowering<'_> {
 
     /// Converts a join's predicates to an expression over the left and then the right physical
     /// columns.
-    fn condition(
+    pub(super) fn condition(
         &self,
-        join: &Join,
+        schemas: [&DFSchemaRef; 2],
         sides: &Sides,
         conditions: Vec<Expr>,
     ) -> Result<Option<Arc<dyn PhysicalExpr>>> {
         let Some(condition) = conjunction(conditions) else { return Ok(None) };
-        let both = join.left.schema().join(join.right.schema())?;
+        let both = schemas[0].join(schemas[1])?;
         let (left, right) = (sides.left.schema(&self.flow)?, sides.right.schema(&self.flow)?);
-        let left_columns = join.left.schema().fields().len();
+        let left_columns = schemas[0].fields().len();
         renumber(crate::lower::expr::condition(&condition, &both)?, |column| {
             if column < left_columns {
                 let index = sides.left.node_column(column)?;
@@ -171,7 +148,8 @@ impl Lowering<'_> {
         let mut sides = self.sides(join, left, right, &pairs.on)?;
         let left_window = self.with_bounds(&mut sides.left, known[0], pairs.left)?;
         let right_window = self.with_bounds(&mut sides.right, known[1], pairs.right)?;
-        let filter = self.condition(join, &sides, conditions(join))?;
+        let filter =
+            self.condition([join.left.schema(), join.right.schema()], &sides, conditions(join))?;
         let spec = OperatorSpec::WindowJoin(WindowJoinSpec {
             join_type: join.join_type,
             on: sides.on.clone(),
@@ -207,7 +185,7 @@ impl Lowering<'_> {
     ) -> Result<Relation> {
         let Bounds { left_time, right_time, lower_ms, upper_ms, rest } = bounds;
         let sides = self.sides(join, left, right, &[])?;
-        let filter = self.condition(join, &sides, rest)?;
+        let filter = self.condition([join.left.schema(), join.right.schema()], &sides, rest)?;
         let place = |side: &Relation, column| side.node_column(column).unwrap_or_default();
         let spec = OperatorSpec::IntervalJoin(IntervalJoinSpec {
             join_type: join.join_type,
@@ -235,7 +213,8 @@ impl Lowering<'_> {
                 [sides.left.node_column(it.times[0])?, sides.right.node_column(it.times[1])?];
             Some(Horizon { times, ..it })
         });
-        let filter = self.condition(join, &sides, conditions(join))?;
+        let filter =
+            self.condition([join.left.schema(), join.right.schema()], &sides, conditions(join))?;
         let inputs = known.map(|side| side.properties.changes);
         let spec = ChangelogJoinSpec {
             join_type: join.join_type,
@@ -305,50 +284,7 @@ impl Lowering<'_> {
         Ok(())
     }
 
-    fn lookup_join(
-        &mut self,
-        join: &Join,
-        left: Relation,
-        right: Relation,
-        changelog: ChangelogMode,
-    ) -> Result<Relation> {
-        if !matches!(join.join_type, JoinType::Inner | JoinType::Left) {
-            return self.unsupported(
-                format!("{} FOR SYSTEM_TIME AS OF", join_sql(join)),
-                "use JOIN or LEFT JOIN",
-            );
-        }
-        let sides = self.sides(join, left, right, &[])?;
-        let filter = self.condition(join, &sides, conditions(join))?;
-        let spec = OperatorSpec::LookupJoin(LookupJoinSpec {
-            join_type: join.join_type,
-            on: sides.on.clone(),
-            filter,
-        });
-        let Sides { left, right, .. } = &sides;
-        let mut partitions =
-            left.nodes.iter().map(|node| self.flow.node(*node).partitioned.clone());
-        let partitioned = if left.nodes.len() == 1 { partitions.next().flatten() } else { None };
-        let node = FlowNode {
-            kind: FlowKind::Operator(spec),
-            ports: vec![
-                Port { from: left.nodes.clone(), distribution: Distribution::Forward },
-                Port { from: right.nodes.clone(), distribution: Distribution::Broadcast },
-            ],
-            schema: joined_schema(
-                left.schema(&self.flow)?,
-                right.schema(&self.flow)?,
-                join.join_type,
-            ),
-            changelog,
-            parallelism: left.parallelism(&self.flow),
-            partitioned,
-        };
-        let columns = joined_columns(&sides, join.join_type, &self.flow)?;
-        Ok(Relation { nodes: vec![self.flow.add(node)], columns, pending: None })
-    }
-
-    fn add_join(
+    pub(super) fn add_join(
         &mut self,
         spec: OperatorSpec,
         join_type: JoinType,
@@ -399,7 +335,7 @@ fn fills_right_with_nulls(join_type: JoinType) -> bool {
     matches!(join_type, JoinType::Left | JoinType::Full)
 }
 
-fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> SchemaRef {
+pub(super) fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> SchemaRef {
     let side = |schema: &SchemaRef, output: bool, nulls: bool| -> Vec<FieldRef> {
         let fields = schema.fields().iter().filter(|_| output);
         fields
@@ -419,7 +355,7 @@ fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> Sc
 }
 
 /// Returns the columns of a join's output.
-fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec<Slot>> {
+pub(super) fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec<Slot>> {
     let (has_left, has_right) = outputs(join_type);
     let shift = if has_left { sides.left.schema(flow)?.fields().len() } else { 0 };
     let shifted = |column: &Slot| match *column {

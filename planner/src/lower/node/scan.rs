@@ -11,9 +11,10 @@ use datafusion::logical_expr::utils::conjunction;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::TableLayout;
 use rainstorm_engine::graph::{
-    ChangelogMode, OperatorNode, OperatorSpec, SourceSpec, WatermarkSpec,
+    ChangelogMode, FEEDS_LOOKUPS, OperatorNode, OperatorSpec, SourceSpec, WatermarkSpec,
 };
 
+use super::shared_source::{shared_log, watermark_rule};
 use crate::error::{fail, unsupported};
 use crate::inspect::{check_source, describe, narrowed, source_options};
 use crate::lower::expr::physical;
@@ -36,7 +37,10 @@ impl Lowering<'_> {
             *node
         } else {
             let merged = self.sites.merged[index].clone();
-            let node = self.source(&merged)?;
+            let node = match shared_log(&merged.table) {
+                Some(log) => self.shared_table(index, &merged, log)?,
+                None => self.source(&merged)?,
+            };
             self.sources.insert(index, node);
             node
         };
@@ -66,34 +70,13 @@ impl Lowering<'_> {
                 ),
             )));
         }
-        let table_schema = site.table.physical_schema();
         let checks = self.rejects.checks(&site.table, site.watermark.is_some())?;
-        let used = site.columns.iter().chain(checks.iter().map(|check| &check.expr));
-        let schema = match narrowed(&table_schema, used)? {
-            _ if site.table.has_dead_letters() => Arc::clone(&table_schema),
-            none if none.fields().is_empty() => cheapest(&TableLayout::of(&table_schema).physical),
-            schema => schema,
-        };
-        let schema = with_whole_rows(schema, &table_schema, site);
+        let schema = read_schema(site, checks.iter().map(|check| &check.expr))?;
         let steps = steps(&[], outputs(&site.columns), &schema)?;
-        let declared = DFSchema::try_from(Arc::clone(&table_schema))?;
-        let mut spec = SourceSpec {
-            id: OperatorId(0),
-            table: site.table.name.clone(),
-            connector: site.table.connector.clone(),
-            options: source_options(&site.table),
-            table_schema,
-            schema: Arc::clone(&schema),
-            filters: site
-                .filters
-                .iter()
-                .map(|filter| physical(filter, &declared))
-                .collect::<Result<_>>()?,
-            limit: None,
-            prepare: Vec::new(),
-            watermark: None,
-            query: None,
-        };
+        let mut spec = source_spec(site, Arc::clone(&schema))?;
+        if site.lookups > 0 && !info.bounded {
+            spec.options.insert(FEEDS_LOOKUPS.to_owned(), String::new());
+        }
         check_source(&spec)?;
         let output = steps.last().map_or(&schema, |(_, output)| output).clone();
         let watermark = watermark(site, &output)?;
@@ -120,6 +103,55 @@ impl Lowering<'_> {
         });
         Ok(if prepared_at_source { node } else { chain(&mut self.flow, node, steps) })
     }
+
+    /// Lowers a table that is in the source of a shared log.
+    fn shared_table(&mut self, index: usize, site: &ScanSite, log: String) -> Result<FlowId> {
+        let node = self.shared_changes(index, log)?;
+        let steps = steps(&[], outputs(&site.columns), self.flow.schema(node))?;
+        let node = chain(&mut self.flow, node, steps);
+        let schema = Arc::clone(self.flow.schema(node));
+        Ok(match watermark_rule(site, &schema)? {
+            Some(rule) => self.flow.chain(node, OperatorSpec::ReplaceWatermark(rule), schema, Some),
+            None => node,
+        })
+    }
+}
+
+/// Returns the columns that a source reads for a site, and for the `checks` of its rows.
+pub(super) fn read_schema<'e>(
+    site: &'e ScanSite,
+    checks: impl Iterator<Item = &'e Expr>,
+) -> Result<SchemaRef> {
+    let table_schema = site.table.physical_schema();
+    let schema = match narrowed(&table_schema, site.columns.iter().chain(checks))? {
+        _ if site.table.has_dead_letters() => Arc::clone(&table_schema),
+        none if none.fields().is_empty() => cheapest(&TableLayout::of(&table_schema).physical),
+        schema => schema,
+    };
+    Ok(with_whole_rows(schema, &table_schema, site))
+}
+
+/// Returns the source of a site that reads these columns.
+pub(super) fn source_spec(site: &ScanSite, schema: SchemaRef) -> Result<SourceSpec> {
+    let table_schema = site.table.physical_schema();
+    let declared = DFSchema::try_from(Arc::clone(&table_schema))?;
+    Ok(SourceSpec {
+        id: OperatorId(0),
+        table: site.table.name.clone(),
+        connector: site.table.connector.clone(),
+        options: source_options(&site.table),
+        table_schema,
+        schema,
+        filters: site
+            .filters
+            .iter()
+            .map(|filter| physical(filter, &declared))
+            .collect::<Result<_>>()?,
+        limit: None,
+        prepare: Vec::new(),
+        watermark: None,
+        query: None,
+    })
 }
 
 fn chain(flow: &mut Flow, node: FlowId, steps: Vec<(OperatorSpec, SchemaRef)>) -> FlowId {
@@ -268,7 +300,7 @@ fn name_of(expr: &Expr) -> String {
 }
 
 /// Rewrites the watermark expression over the prepared columns.
-fn watermark(site: &ScanSite, prepared: &SchemaRef) -> Result<Option<WatermarkSpec>> {
+pub(super) fn watermark(site: &ScanSite, prepared: &SchemaRef) -> Result<Option<WatermarkSpec>> {
     let Some((time, expr)) = &site.watermark else { return Ok(None) };
     let place = |expr: &Expr| site.columns.iter().position(|column| column == expr);
     let time = place(time).ok_or_else(|| internal_datafusion_err!("the event time is not read"))?;

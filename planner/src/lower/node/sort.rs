@@ -1,16 +1,18 @@
-//! Lowers ORDER BY over bounded input and LIMIT inside a query.
+//! Lowers ORDER BY over bounded input or by event time, and LIMIT inside a query.
 
 use std::sync::Arc;
 
 use datafusion::error::Result;
 use datafusion::logical_expr::{FetchType, Limit, LogicalPlan, SkipType, Sort};
-use rainstorm_engine::graph::{ChangelogMode, LimitSpec, OperatorSpec, SortKey, SortSpec};
+use rainstorm_engine::graph::{
+    ChangelogMode, LimitSpec, OperatorSpec, SortKey, SortSpec, TemporalSortSpec,
+};
 
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port};
 use crate::lower::relation::{Relation, field_of};
 use crate::lower::scan_site::ScanSite;
-use crate::stream::Derived;
+use crate::stream::{Derived, is_temporal_sort};
 
 impl Lowering<'_> {
     /// Gathers all rows in one subtask and applies a limit.
@@ -70,10 +72,11 @@ impl Lowering<'_> {
         input: &Derived<'_>,
         count: u64,
     ) -> Result<Relation> {
-        if !Self::ends(input) {
+        let is_temporal = is_temporal_sort(&sort.expr, sort.input.schema(), &input.properties);
+        if !Self::ends(input) && !is_temporal {
             return self.unsupported(
                 "ORDER BY inside a streaming query",
-                "ORDER BY works on the result of a SELECT over bounded tables",
+                "ORDER BY needs bounded tables, or insertions and their ascending event time first",
             );
         }
         let rows = self.lower(input)?.assign_windows(&mut self.flow)?;
@@ -90,8 +93,11 @@ impl Lowering<'_> {
             descending: !key.asc,
             nulls_first: key.nulls_first,
         });
-        let spec = SortSpec { keys: keys.collect(), count };
-        self.single(rows, OperatorSpec::Sort(spec))
+        let keys = keys.collect();
+        if is_temporal {
+            return self.single(rows, OperatorSpec::TemporalSort(TemporalSortSpec { keys }));
+        }
+        self.single(rows, OperatorSpec::Sort(SortSpec { keys, count }))
     }
 
     /// Returns whether an input is bounded and append-only.

@@ -1,5 +1,7 @@
 //! Flink's syntax that is recognised on tokens, because sqlparser has no hook for it.
 
+mod as_of;
+mod pattern;
 mod qualified;
 mod refusal;
 mod schema;
@@ -12,10 +14,10 @@ pub(super) use self::values::with_parenthesized_values;
 use crate::error::SqlError;
 
 /// Removes the tokens that change nothing: the catalog, database or schema in front of a name,
-/// and LATERAL in front of UNNEST.
+/// and LATERAL in front of UNNEST. ASOF joins and patterns get the form that sqlparser knows.
 ///
 /// # Errors
-/// If a name would mean something else without its database.
+/// If a name would mean something else without its database, or an ASOF join is malformed.
 pub(super) fn without_redundant(
     tokens: Vec<TokenWithSpan>,
 ) -> Result<Vec<TokenWithSpan>, SqlError> {
@@ -26,7 +28,12 @@ pub(super) fn without_redundant(
             kept.push(token);
         }
     }
-    Ok(kept)
+    as_of::rewrite(pattern::rewrite(kept))
+}
+
+/// Returns a keyword.
+fn word(text: &str) -> Token {
+    Token::make_keyword(text)
 }
 
 /// Returns whether a token is this name, with or without quotes and ignoring case.

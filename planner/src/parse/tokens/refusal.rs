@@ -37,7 +37,7 @@ const USE_ARRAY: &str = "use an ARRAY";
 
 /// Clauses, as their tokens, their name and a hint. `_` is any token, and `^` is the start.
 const CLAUSES: &[(&[&str], &str, &str)] = &[
-    (&["MATCH_RECOGNIZE ("], "MATCH_RECOGNIZE", ""),
+    (&["SUBSET _ = ("], "SUBSET in MATCH_RECOGNIZE", ""),
     (&["ML_PREDICT ("], "the model function ML_PREDICT", ""),
     (&["ML_EVALUATE ("], "the model function ML_EVALUATE", ""),
     (&["VECTOR_SEARCH ("], "the table function VECTOR_SEARCH", ""),
@@ -64,7 +64,6 @@ const CLAUSES: &[(&[&str], &str, &str)] = &[
     (&["ALLOW PARTIAL", "DISALLOW PARTIAL"], "ALLOW PARTIAL or DISALLOW PARTIAL", ""),
     (&["EXCLUDE CURRENT ROW", "EXCLUDE GROUP", "EXCLUDE TIES"], "EXCLUDE in a frame", ""),
     (&["EXCLUDE NO OTHERS"], "EXCLUDE in a frame", "leave it out"),
-    (&["ASOF JOIN"], "ASOF JOIN", ""),
     (&["SOME ( _ ,", "ANY ( _ ,"], "SOME or ANY over a list", "write ANY(ARRAY[…])"),
     (
         &[

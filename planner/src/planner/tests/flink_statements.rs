@@ -62,7 +62,7 @@ fn unsupported_features_are_refused_by_name() {
         ("SELECT * FROM TO_CHANGELOG(input => TABLE orders)", "TO_CHANGELOG"),
         ("SELECT * FROM TABLE(f(TABLE orders, 1))", "process table function F"),
         ("SELECT * FROM f(r => TABLE orders PARTITION BY id ORDER BY ts)", "table function F"),
-        ("SELECT * FROM (SELECT 1) MATCH_RECOGNIZE (PATTERN (a))", "MATCH_RECOGNIZE"),
+        ("SELECT * FROM t MATCH_RECOGNIZE (PATTERN (a) SUBSET u = (a))", "SUBSET"),
     ] {
         let errors = planned(sql).unwrap_err().0;
         let [error] = errors.as_slice() else { panic!("{sql}: {errors:?}") };

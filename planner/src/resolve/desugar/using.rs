@@ -1,13 +1,15 @@
-//! Rewrites USING and NATURAL in RIGHT and FULL joins.
+//! Rewrites USING and NATURAL in RIGHT, FULL and ASOF joins.
 //!
 //! DataFusion always takes a merged key from the left side, which is wrong for these joins. Such a
 //! join, and every join after it, gets an explicit ON. Unqualified references to the key become the
-//! right side's column, or a COALESCE of both sides.
+//! right side's column, or a COALESCE of both sides. An ASOF join without MATCH_CONDITION compares
+//! its last key with `>=`.
 
 use sqlparser::ast::{BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Spanned, Value};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode};
+use crate::parse::tree::is_true;
 use crate::resolve::Resolver;
 use crate::resolve::relation::constraint;
 use crate::resolve::scope::Scope;
@@ -24,14 +26,22 @@ impl Resolver<'_> {
         scope: &mut Scope<'_>,
     ) -> Vec<StarColumn> {
         let operator = &mut join.join_operator;
-        let keeps_right = matches!(
+        let needs_on = matches!(
             operator,
-            JoinOperator::Right(_) | JoinOperator::RightOuter(_) | JoinOperator::FullOuter(_)
+            JoinOperator::Right(_)
+                | JoinOperator::RightOuter(_)
+                | JoinOperator::FullOuter(_)
+                | JoinOperator::AsOf { .. }
         );
+        let last = match operator {
+            JoinOperator::AsOf { match_condition, .. } if is_true(match_condition) => {
+                BinaryOperator::GtEq
+            }
+            _ => BinaryOperator::Eq,
+        };
         let shown = star::of_join(operator, left.clone(), right.clone());
         let names = star::merged(operator, &left, &right);
-        let Some(constraint) =
-            constraint(operator).filter(|_| keeps_right || !scope.keys.is_empty())
+        let Some(constraint) = constraint(operator).filter(|_| needs_on || !scope.keys.is_empty())
         else {
             return shown;
         };
@@ -41,7 +51,7 @@ impl Resolver<'_> {
             JoinConstraint::On(_) | JoinConstraint::None => return shown,
         };
         let span = join.relation.span();
-        match condition(&names, [left, right], scope, span).filter(|_| is_whole) {
+        match condition(&names, &last, [left, right], scope, span).filter(|_| is_whole) {
             Some(condition) => *constraint = JoinConstraint::On(condition),
             None => self.errors.push(unsupported_using(span)),
         }
@@ -50,10 +60,11 @@ impl Resolver<'_> {
     }
 }
 
-/// Builds the equality of the keys. Returns `None` unless each side has exactly one column for each
-/// key, and it can be qualified.
+/// Builds the equality of the keys, except that `last` compares the last. Returns `None` unless each
+/// side has exactly one column for each key, and it can be qualified.
 fn condition(
     names: &[String],
+    last: &BinaryOperator,
     sides: [Vec<StarColumn>; 2],
     scope: &Scope<'_>,
     span: Span,
@@ -66,7 +77,8 @@ fn condition(
     let binary =
         |left, op, right| Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) };
     names.iter().try_fold(Expr::value(Value::Boolean(true)), |all, name| {
-        let equal = binary(key(&left, name)?, BinaryOperator::Eq, key(&right, name)?);
+        let operator = if names.last() == Some(name) { last.clone() } else { BinaryOperator::Eq };
+        let equal = binary(key(&left, name)?, operator, key(&right, name)?);
         Some(binary(all, BinaryOperator::And, equal))
     })
 }

@@ -359,6 +359,7 @@ impl Keeper {
         let deleted = node.files.delete_stream(self.files()).try_collect::<Vec<_>>().await;
         deleted
             .map_err(|error| Error::storage("delete the files of a materialized view", error))?;
+        self.scripts.runner.release_leases(&self.name).await?;
         node.job_records().remove(&self.name).await?;
         jobs.remove(&self.name).map(drop)
     }

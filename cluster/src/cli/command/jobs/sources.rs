@@ -18,12 +18,14 @@ pub(super) fn table(sources: &[SourceCounts]) -> Result<RecordBatch, ArrowError>
     };
     let names = StringArray::from_iter_values(sources.iter().map(|source| &source.table));
     let lags: UInt64Array = sources.iter().map(|source| source.lag_records).collect();
+    let retained: UInt64Array = sources.iter().map(|source| source.retained_bytes).collect();
     RecordBatch::try_from_iter([
         ("source", Arc::new(names) as ArrayRef),
         ("rows_read", number(SourceCounts::read_rows)),
         ("rows_accepted", number(|source| source.accepted_rows)),
         ("rows_rejected", number(|source| source.rejected_rows)),
         ("lag_records", Arc::new(lags) as ArrayRef),
+        ("retained_bytes", Arc::new(retained) as ArrayRef),
     ])
 }
 

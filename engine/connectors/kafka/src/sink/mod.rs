@@ -23,7 +23,7 @@ use rainstorm_engine::connector::{
 };
 use rainstorm_engine::graph::SinkSpec;
 use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_engine::{OperatorId, Result};
 
 use self::definition::{Guarantee, SinkTable};
 use self::encoder::RecordEncoder;
@@ -83,21 +83,13 @@ impl Sink for KafkaSink {
         Ok(Box::new(KafkaWriter::new(table, RecordEncoder::new(table)?, limits, delivery)))
     }
 
-    /// The messages have been sent, or the outbox publishes them. A sink without an outbox has
-    /// committables only if its guarantee was changed while the job was stopped.
+    /// The messages have been sent, or the outbox publishes them.
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
-        if self.outbox.is_none()
-            && let Some(staging) = Staging::find(&self.table.context.storage, self.id)
-            && !staging.is_published(committables).await?
-        {
-            let reason = format!(
-                "its rows for table '{}' are not completely published. Restore the job with \
-                 exactly-once delivery first, and change the guarantee afterwards",
-                self.table.name
-            );
-            return Err(Error::Restore { what: format!("checkpoint {}", id.epoch), reason });
+        if self.outbox.is_some() {
+            return Ok(());
         }
-        Ok(())
+        let (storage, sink) = (&self.table.context.storage, (self.id, self.table.name.as_str()));
+        Staging::require_published(storage, sink, id.epoch, committables).await
     }
 
     /// Messages cannot be deleted. The outbox refuses a rollback, and the other guarantees allow

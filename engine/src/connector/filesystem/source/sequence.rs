@@ -17,6 +17,7 @@ use crate::connector::position_version::versioned;
 use crate::connector::{
     Divisible, PieceSize, Pieces, Read, RowDetails, Source, Split, SplitReader, SplitState, Watch,
 };
+use crate::time::Instant;
 use crate::{Error, Result};
 
 /// The newest version of the position that this release reads.
@@ -26,18 +27,26 @@ const ALL_FILES: &str = "/all files";
 
 /// A table whose files are read in order.
 #[derive(Debug)]
-pub(crate) struct FileSequence(Arc<FilesystemSource>);
+pub(crate) struct FileSequence {
+    files: Arc<FilesystemSource>,
+    announces_catch_up: bool,
+}
 
 impl FileSequence {
     pub(crate) fn new(files: Arc<FilesystemSource>) -> Self {
-        Self(files)
+        Self { files, announces_catch_up: false }
+    }
+
+    /// Makes the reader return [`Read::NotBefore`] once, when it has read the files that existed.
+    pub(crate) fn announcing_catch_up(self, announces_catch_up: bool) -> Self {
+        Self { announces_catch_up, ..self }
     }
 }
 
 #[async_trait]
 impl Source for FileSequence {
     fn bounded(&self) -> bool {
-        self.0.bounded()
+        self.files.bounded()
     }
 
     fn waits(&self) -> bool {
@@ -45,32 +54,33 @@ impl Source for FileSequence {
     }
 
     fn split_name(&self, _id: &str) -> String {
-        self.0.options.path.clone()
+        self.files.options.path.clone()
     }
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
-        let mut files = self.0.splits(1).await?;
+        let mut files = self.files.splits(1).await?;
         files.sort_by_cached_key(FilesystemSource::rank_of);
         let entries: Vec<_> = files.iter().map(entry).collect();
         Ok(vec![Split { id: ALL_FILES.to_owned(), position: print(&entries) }])
     }
 
     async fn check_restore(&self, splits: &[Split]) -> Result<()> {
-        self.0.check_restore(splits).await
+        self.files.check_restore(splits).await
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         let mut files: Vec<_> =
             parse(&split.position)?.into_iter().map(SplitState::unread).collect();
-        let watch = self.0.watch(&mut files)?;
+        let watch = self.files.watch(&mut files)?;
         Ok(Box::new(SequenceReader {
-            source: Arc::clone(&self.0),
+            source: Arc::clone(&self.files),
             current: None,
             queue: files.into_iter().map(|file| queued(file.split)).collect(),
             appended: VecDeque::new(),
             pieces: None,
             watch,
             look: None,
+            looks: self.announces_catch_up.then_some(0),
             skipped_rows: 0,
         }))
     }
@@ -130,12 +140,22 @@ struct SequenceReader {
     watch: Option<Arc<dyn Watch>>,
     /// The pending poll.
     look: Option<BoxFuture<'static, Result<Vec<Split>>>>,
+    /// The number of finished polls, until the reader has announced that it has caught up.
+    looks: Option<usize>,
     /// The skipped rows of the finished readers.
     skipped_rows: u64,
 }
 
 impl SequenceReader {
-    /// Opens the next file or piece. Returns `None` at the end of a bounded table. Cancel safe.
+    /// Returns whether the polls so far have found all files that existed. A file that has just been
+    /// written is found by the second.
+    fn has_found_all(&self) -> bool {
+        let is_waiting = self.watch.as_ref().is_some_and(|watch| watch.has_incomplete_files());
+        self.looks.is_some_and(|looks| looks > usize::from(is_waiting))
+    }
+
+    /// Opens the next file or piece. Returns `None` at the end of a bounded table, and when catching
+    /// up is to be announced. Cancel safe.
     async fn open_next(&mut self) -> Result<Option<(String, Box<dyn SplitReader>)>> {
         loop {
             if let Some((_, file)) = self.queue.front() {
@@ -157,12 +177,15 @@ impl SequenceReader {
                 self.pieces = Some(self.source.pieces(file, size).await?);
                 continue;
             }
+            if self.has_found_all() {
+                return Ok(None);
+            }
             let look = || {
                 let watch = Arc::clone(&watch);
                 async move { watch.look().await }.boxed()
             };
             let found = self.look.get_or_insert_with(look).await;
-            self.look = None;
+            (self.look, self.looks) = (None, self.looks.map(|looks| looks + 1));
             let found = found?;
             watch.add(&found);
             if watch.follows() {
@@ -186,6 +209,10 @@ impl SplitReader for SequenceReader {
                 self.current = None;
             }
             self.current = self.open_next().await?;
+            if self.current.is_none() && self.has_found_all() {
+                self.looks = None;
+                return Ok(Read::NotBefore(Instant::MIN));
+            }
             if self.current.is_none() {
                 return Ok(Read::End);
             }

@@ -12,12 +12,12 @@ use self::discovery::Discovery;
 use self::schedule::{Advance, Schedule};
 use super::SourceEvent;
 use super::alignment::{self, Member, UNCONSTRAINED};
-use super::batch_watermark::batch_watermark;
 use super::checkpointed_reader::CheckpointedReader;
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
 use crate::connector::{Fetch, Split, SplitEnumerator, SplitState};
 use crate::graph::{SourceSpec, WatermarkSpec};
+use crate::operator::batch_watermark;
 use crate::task::{SplitWatermark, TaskId, TaskMetrics};
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
@@ -49,6 +49,8 @@ pub(crate) struct EnumeratedDriver {
     commits: watch::Receiver<Epoch>,
     pub(super) preparer: Preparer,
     watermark: Option<WatermarkSpec>,
+    /// See [`FEEDS_LOOKUPS`](crate::graph::FEEDS_LOOKUPS).
+    feeds_lookups: bool,
     emitted_watermark: Watermark,
     said_idle: bool,
     /// How long the subtask outlasts its splits; `None` if the source is unbounded.
@@ -103,6 +105,7 @@ impl EnumeratedDriver {
             commits: sources.commits(),
             preparer,
             watermark: spec.watermark.clone(),
+            feeds_lookups: spec.feeds_lookups(),
             emitted_watermark: Watermark::MIN,
             said_idle: false,
             finished_at: None,
@@ -165,6 +168,7 @@ impl EnumeratedDriver {
         let (now, reader) = (self.clock.instant(), &self.reader.reader);
         self.schedule.observe(now, reader.as_ref());
         self.metrics.set_lag(self.schedule.lag());
+        self.metrics.set_retained_bytes(reader.retained_bytes());
         now
     }
 
@@ -205,12 +209,12 @@ impl EnumeratedDriver {
         let has_input = rows.num_rows() > 0 || !details.rejected.is_empty();
         let prepared = self.preparer.prepare(rows, details, self.clock.now_ms())?;
         let watermark = match (&self.watermark, &prepared.batch) {
-            (Some(spec), Some(batch)) => batch_watermark(spec, batch.rows())?,
+            (Some(spec), Some(batch)) => batch_watermark(&spec.expr, batch.rows())?,
             _ => TimestampMs::MIN,
         };
+        self.schedule.count(split, prepared.accepted_rows);
         self.observe();
-        let accepted_rows = prepared.accepted_rows;
-        self.schedule.advance(split, Advance { watermark, accepted_rows, has_input, is_last });
+        self.schedule.advance(split, Advance { watermark, has_input, is_last });
         let watermark = self.risen_watermark();
         // Both rows and a watermark end the idleness that receivers know of.
         self.said_idle &= prepared.batch.is_none() && watermark.is_none();
@@ -222,7 +226,25 @@ impl EnumeratedDriver {
 
     /// Returns whether the watermark has advanced or the subtask has become idle, without rows.
     fn has_news(&self) -> bool {
-        self.rising_split().is_some() || (!self.said_idle && self.is_idle())
+        self.rising_split().is_some()
+            || self.rising_progress().is_some()
+            || (!self.said_idle && self.is_idle())
+    }
+
+    /// Returns the watermark that does not come from the rows, if it is above the emitted one.
+    fn rising_progress(&self) -> Option<Watermark> {
+        let progress = if self.feeds_lookups {
+            let has_all = !self.discovery.is_first_pending() && self.schedule.has_read_backlog();
+            has_all.then_some(Watermark::MAX)
+        } else {
+            self.reader.reader.progress().map(Watermark)
+        };
+        progress.filter(|progress| *progress > self.emitted_watermark)
+    }
+
+    /// See [`SourceReader::can_checkpoint`](crate::connector::SourceReader::can_checkpoint).
+    pub(crate) fn can_checkpoint(&self) -> bool {
+        self.reader.reader.can_checkpoint()
     }
 
     /// Returns whether no split holds the watermark back. That includes having no splits.
@@ -243,6 +265,10 @@ impl EnumeratedDriver {
 
     /// Returns the subtask's watermark, if it has advanced since the last call.
     pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
+        if let Some(progress) = self.rising_progress() {
+            self.emitted_watermark = progress;
+            return Some(progress);
+        }
         self.publish_holder();
         let split = self.rising_split().map(named)?;
         self.emitted_watermark = Watermark(split.watermark);

@@ -22,6 +22,8 @@ pub(super) struct ScheduledSplit {
     /// The number of its latest fetch, by which splits with equal watermarks take turns.
     turn: u64,
     lag: Option<u64>,
+    /// The value of `rows` at which the records that existed at the start have been read.
+    backlog_end: Option<u64>,
     is_paused: bool,
     is_deleted: bool,
     /// Since when it has been asked for rows in vain, with or without lag throughout.
@@ -38,7 +40,6 @@ impl ScheduledSplit {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Advance {
     pub(super) watermark: TimestampMs,
-    pub(super) accepted_rows: u64,
     /// Whether it had any rows, accepted or rejected.
     pub(super) has_input: bool,
     pub(super) is_last: bool,
@@ -71,6 +72,7 @@ impl Schedule {
             rows: 0,
             turn: 0,
             lag: None,
+            backlog_end: None,
             is_paused: false,
             is_deleted: false,
             silent_since: self.now,
@@ -88,6 +90,9 @@ impl Schedule {
             let split = &mut self.splits[index];
             let was_caught_up = split.is_caught_up();
             (split.lag, split.is_deleted) = (reader.lag(index), reader.is_deleted(index));
+            // Records may have no row, so the end can only be estimated until the lag is zero.
+            let end = split.lag.map(|lag| split.rows + lag);
+            split.backlog_end = split.backlog_end.into_iter().chain(end).min();
             if split.is_paused || split.is_caught_up() != was_caught_up {
                 split.silent_since = now;
             } else if gap > GAP_MAX {
@@ -96,12 +101,16 @@ impl Schedule {
         }
     }
 
+    /// Counts the accepted rows of a fetch, before the lag that it has left is observed.
+    pub(super) fn count(&mut self, index: usize, rows: u64) {
+        self.splits[index].rows += rows;
+    }
+
     /// Records a fetch.
     pub(super) fn advance(&mut self, index: usize, advance: Advance) {
         self.fetches += 1;
         let split = &mut self.splits[index];
         split.turn = self.fetches;
-        split.rows += advance.accepted_rows;
         split.state.watermark = split.state.watermark.max(advance.watermark);
         if advance.has_input || !split.is_caught_up() {
             split.silent_since = self.now;
@@ -140,6 +149,11 @@ impl Schedule {
 
     pub(super) fn is_finished(&self) -> bool {
         self.order.is_empty()
+    }
+
+    /// Returns whether every split has been read as far as it went when its reader started.
+    pub(super) fn has_read_backlog(&self) -> bool {
+        self.open().all(|split| split.backlog_end.is_some_and(|end| split.rows >= end))
     }
 
     /// Returns the number of unread records, if it is known for every unfinished split.

@@ -166,6 +166,8 @@ struct State {
     /// The table that the path selects from, with its log.
     selection: Option<(Selection, CommitLog)>,
     has_looked: bool,
+    /// Whether the last poll has left out a file that may still be written.
+    has_incomplete: bool,
     /// How far the last poll has read the commit log, until its splits are added.
     reached: Option<Cursor>,
 }
@@ -190,6 +192,7 @@ impl DirectoryMonitor {
             log: CommitLog::default(),
             selection: None,
             has_looked: false,
+            has_incomplete: false,
             reached: None,
         };
         Ok(Self { root, poller, last_removal: None, state: Mutex::new(state) })
@@ -225,6 +228,7 @@ impl DirectoryMonitor {
         let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
         let vanished = state.known.vanished(&seen);
         let mut found = Vec::new();
+        state.has_incomplete = false;
         let has_begun = state.has_looked || !state.known.is_empty();
         for file in files {
             let (name, version) = (name_of(&file), version_hash(&file));
@@ -249,6 +253,7 @@ impl DirectoryMonitor {
             // A compacted file is complete when it appears.
             let is_complete = is_rewritten(file.location.as_ref())
                 || self.is_complete(&file, before == Some(&version), now);
+            state.has_incomplete |= is_own && !is_complete;
             if is_own && is_complete && file.size > 0 {
                 found.push((file.last_modified.timestamp_micros(), file));
             }
@@ -399,6 +404,10 @@ impl Watch for DirectoryMonitor {
 
     fn follows(&self) -> bool {
         false
+    }
+
+    fn has_incomplete_files(&self) -> bool {
+        self.lock().has_incomplete
     }
 
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}

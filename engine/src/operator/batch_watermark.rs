@@ -3,17 +3,17 @@
 use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::max;
 use arrow::datatypes::{DataType, TimeUnit};
+use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::batch::columns::milliseconds;
 use crate::function::floor_cast;
-use crate::graph::WatermarkSpec;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Returns the maximum of the watermark expression over `rows`, minus one millisecond.
-pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Result<TimestampMs> {
+/// Returns the maximum of a watermark expression over `rows`, minus one millisecond.
+pub(crate) fn batch_watermark(expr: &PhysicalExprRef, rows: &RecordBatch) -> Result<TimestampMs> {
     let failed = |error| Error::compute("compute a watermark", error);
-    let values = spec.expr.evaluate(rows).map_err(failed)?;
+    let values = expr.evaluate(rows).map_err(failed)?;
     let values = values.into_array(rows.num_rows()).map_err(failed)?;
     let greatest = if matches!(values.data_type(), DataType::Timestamp(..)) {
         max(&milliseconds(&values)?)

@@ -1,0 +1,73 @@
+//! Records what the sources of a job hold in other systems, and releases it with the job.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::batch_query::source_of;
+use rainstorm_engine::connector::LeaseStore;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_jobs::{OperatorKey, Prepared};
+
+use super::JobRunner;
+use crate::registry::job::Job;
+
+/// How often the leader tries again to release leases.
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+
+impl JobRunner {
+    /// Records the leases with which a job starts, and releases those of its last run.
+    pub(super) async fn hold_leases(
+        &self,
+        job: &Job,
+        graph: &JobGraph,
+        start: &Prepared,
+    ) -> Result<()> {
+        let (memory, mut leases) =
+            (Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes)), Vec::new());
+        for stage in &graph.stages {
+            let Some(spec) = stage.source.as_ref().filter(|it| it.query.is_none()) else {
+                continue;
+            };
+            let restored =
+                start.restored.as_ref().and_then(|it| it.sources.get(&OperatorKey(spec.id)));
+            let states =
+                restored.map(|source| &source.splits).or_else(|| start.splits.get(&stage.id));
+            // The tasks report a source that cannot be created.
+            let source = source_of(spec, &self.connectors, &memory).ok();
+            let lease = source.and_then(|it| it.enumerator()).zip(states).and_then(
+                |(enumerator, states)| {
+                    enumerator.lease(&states.iter().map(|it| it.split.clone()).collect::<Vec<_>>())
+                },
+            );
+            leases.extend(lease.map(|lease| (spec.connector.clone(), lease)));
+        }
+        match LeaseStore::open(&self.connectors) {
+            Err(_) if leases.is_empty() => Ok(()),
+            store => store?.hold(&job.script, &job.id, &leases).await,
+        }
+    }
+
+    /// Releases the leases of a script that is removed.
+    ///
+    /// # Errors
+    /// `Storage`. If only the other system fails, the release is repeated later.
+    pub async fn release_leases(&self, script: &str) -> Result<()> {
+        LeaseStore::open(&self.connectors)?.remove(script).await
+    }
+
+    /// Repeats the releases that have failed, for as long as this master leads.
+    pub(crate) async fn sweep_leases(self) {
+        let Ok(leases) = LeaseStore::open(&self.connectors) else { return };
+        loop {
+            tokio::select! {
+                () = self.jobs.resigned() => return,
+                () = self.node.clock.sleep(SWEEP_INTERVAL) => {}
+            }
+            if let Err(error) = leases.sweep().await {
+                tracing::warn!(%error, "cannot release the leases of removed jobs");
+            }
+        }
+    }
+}

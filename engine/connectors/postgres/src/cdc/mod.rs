@@ -1,0 +1,113 @@
+//! The connector `postgres-cdc`.
+//!
+//! One source reads all of a job's tables from a database, as one split with a `position`. On the
+//! master, the `enumerator` checks the server and chooses the `slot`. On a worker, the `reader` runs a
+//! `session`, which copies the `snapshot` and then follows the `log`. Both turn rows into `changes`.
+
+mod changes;
+mod enumerator;
+mod log;
+mod options;
+mod pgoutput;
+mod position;
+mod published;
+mod reader;
+mod session;
+mod slot;
+mod snapshot;
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, TimeUnit};
+use futures::future::BoxFuture;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::{
+    Capabilities, Connector, ConnectorContext, DEAD_LETTER_TABLE, ON_ERROR, SourceMode, SourceRef,
+    TableOptions, enumerated,
+};
+use rainstorm_engine::graph::SourceSpec;
+use rainstorm_engine::option::{MetadataColumn, OptionResult, OptionSpec, Options};
+use rainstorm_engine::time::instant_type;
+
+use self::options::{Database, DeclaredTable};
+use crate::Values;
+use crate::types::check_columns;
+
+const COMMIT_TIME: &str = "op_ts";
+
+/// Reads the rows of a PostgreSQL table, and then its changes.
+#[derive(Debug)]
+pub struct PostgresCdc;
+
+impl Connector for PostgresCdc {
+    fn name(&self) -> &'static str {
+        "postgres-cdc"
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        options::ALL
+    }
+
+    fn metadata(&self, _options: &Values) -> Vec<MetadataColumn> {
+        let name =
+            |key, description| MetadataColumn::new(key, DataType::Utf8View, description).constant();
+        let time =
+            "When the change was committed. Rows of the snapshot have 1970-01-01 00:00:00 UTC.";
+        vec![
+            MetadataColumn::new(COMMIT_TIME, instant_type(TimeUnit::Millisecond), time),
+            name("database_name", "The name of the database."),
+            name("schema_name", "The name of the schema."),
+            name("table_name", "The name of the table."),
+        ]
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        let options = Options::new(&table.options);
+        options::ALL.iter().try_for_each(|option| options.check(option))?;
+        options::server(&table.options, &ConnectorContext::for_planning())?;
+        DeclaredTable::parse(&table.options, &table.table_schema, false)?;
+        check_columns(&table.table_schema)?;
+        let problem = "is not supported: a change that is left out would corrupt the table";
+        if options.choice(&ON_ERROR)? != Some("fail") {
+            return Err(options.error(&ON_ERROR, problem));
+        }
+        if options.is_set(&DEAD_LETTER_TABLE) {
+            return Err(options.error(&DEAD_LETTER_TABLE, problem));
+        }
+        Ok(Capabilities { source: Some(SourceMode::Changelog), sink: None, bounded: false })
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        let database = Database::parse(spec, context)?;
+        Ok(enumerated(Arc::new(enumerator::LogEnumerator(Arc::new(database)))))
+    }
+
+    fn shared_log(&self, options: &Values) -> Option<String> {
+        options::server(options, &ConnectorContext::for_planning()).ok().map(|it| it.to_string())
+    }
+
+    fn progress_metadata(&self) -> Option<&'static str> {
+        Some(COMMIT_TIME)
+    }
+
+    fn release(
+        &self,
+        options: Values,
+        context: ConnectorContext,
+    ) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            let name = options.get(options::SLOT.key).cloned().unwrap_or_default();
+            slot::drop_slot(&options::server(&options, &context)?, &name).await
+        })
+    }
+
+    fn identifies_data(&self, key: &str) -> bool {
+        [options::DATABASE.key, options::SCHEMA.key, options::TABLE.key].contains(&key)
+    }
+
+    fn warnings(&self, options: &Values) -> Vec<String> {
+        let is_ignored = |key: &&String| options::IGNORED.iter().any(|it| it.matches(key));
+        let ignored = options.keys().filter(is_ignored);
+        ignored.map(|key| format!("option '{key}' has no effect")).collect()
+    }
+}

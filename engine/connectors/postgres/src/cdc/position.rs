@@ -1,0 +1,110 @@
+//! The position of the source's one split, which checkpoints store.
+
+use std::collections::BTreeMap;
+
+use rainstorm_engine::{Error, Result};
+use serde_json::{Value, json};
+
+use crate::connection::replication::Lsn;
+
+const VERSION: u64 = 1;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Position {
+    pub(super) slot: String,
+    /// Whether the slot did not exist when the job started.
+    pub(super) is_own: bool,
+    /// The identifier of the server's data directory.
+    pub(super) system: String,
+    /// The tables as they were when the job started, by their declared names.
+    pub(super) tables: BTreeMap<String, Shape>,
+    /// All transactions that were committed before it have been read. It is missing until the
+    /// snapshot is complete.
+    pub(super) lsn: Option<Lsn>,
+}
+
+/// What must not change in a table.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Shape {
+    pub(super) oid: u32,
+    /// The columns by which rows are kept. There are none with REPLICA IDENTITY FULL.
+    pub(super) key: Vec<String>,
+    /// The oid and the modifier of each column's type.
+    pub(super) types: BTreeMap<String, (u32, i32)>,
+}
+
+impl Position {
+    pub(super) fn encode(&self) -> String {
+        let shape = |it: &Shape| json!({ "oid": it.oid, "key": it.key, "types": it.types });
+        let tables: BTreeMap<_, _> =
+            self.tables.iter().map(|(name, it)| (name, shape(it))).collect();
+        let position = json!({
+            "version": VERSION,
+            "slot": self.slot,
+            "own": self.is_own,
+            "system": self.system,
+            "tables": tables,
+            "lsn": self.lsn.map(|lsn| lsn.to_string()),
+        });
+        position.to_string()
+    }
+
+    pub(super) fn decode(text: &str) -> Result<Self> {
+        let value: Value = serde_json::from_str(text).unwrap_or_default();
+        let reason = match value["version"].as_u64() {
+            Some(VERSION) if let Some(position) = Self::of(&value) => return Ok(position),
+            Some(version) if version > VERSION => {
+                format!(
+                    "it has version {version}, but this release reads only up to {VERSION}; upgrade Rainstorm"
+                )
+            }
+            _ => "it is malformed".to_owned(),
+        };
+        Err(Error::Restore { what: "the position in PostgreSQL's log".to_owned(), reason })
+    }
+
+    fn of(value: &Value) -> Option<Self> {
+        let table = |(name, shape): (&String, &Value)| {
+            let shape = Shape {
+                oid: shape["oid"].as_u64()?.try_into().ok()?,
+                key: serde_json::from_value(shape["key"].clone()).ok()?,
+                types: serde_json::from_value(shape["types"].clone()).ok()?,
+            };
+            Some((name.clone(), shape))
+        };
+        Some(Self {
+            slot: value["slot"].as_str()?.to_owned(),
+            is_own: value["own"].as_bool()?,
+            system: value["system"].as_str()?.to_owned(),
+            tables: value["tables"].as_object()?.iter().map(table).collect::<Option<_>>()?,
+            lsn: match value.get("lsn")? {
+                Value::Null => None,
+                lsn => Some(Lsn::parse(lsn.as_str()?)?),
+            },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STORED: &str = r#"{"version":1,"slot":"s","own":true,"system":"7","lsn":"1/A0",
+        "tables":{"\"public\".\"t\"":{"oid":16384,"key":["id"],"types":{"id":[23,-1]}}}}"#;
+
+    #[test]
+    fn version_1_is_read() {
+        let position = Position::decode(STORED).unwrap();
+        assert_eq!(position.lsn, Some(Lsn((1 << 32) + 0xA0)));
+        assert_eq!(position.tables[r#""public"."t""#].types["id"], (23, -1));
+        assert_eq!(Position::decode(&position.encode()).unwrap(), position);
+    }
+
+    #[test]
+    fn a_damaged_or_newer_position_is_not_taken_for_a_start() {
+        for (from, to, reason) in [("1/A0", "x", "malformed"), (":1,", ":2,", "upgrade")] {
+            let error = Position::decode(&STORED.replace(from, to)).unwrap_err();
+            assert!(error.to_string().contains(reason), "{error}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads the rows of a table that pass the filters of a source.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
+use arrow::compute::filter_record_batch;
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
+use datafusion::physical_expr::{PhysicalExprRef, conjunction_opt};
+use futures::TryStreamExt;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::graph::SourceSpec;
+use rainstorm_engine::option::OptionResult;
+use rainstorm_engine::{Error, Result};
+use tokio_postgres::CopyOutStream;
+use tokio_postgres::types::Type;
+
+use super::options::JdbcTable;
+use super::predicate::{Parameters, Translator};
+use crate::catalog::{RemoteColumn, RemoteTable};
+use crate::connection::Connection;
+use crate::copy::Splitter;
+use crate::error::{of_client, permanent};
+use crate::types::RowDecoder;
+
+/// What a source reads.
+#[derive(Debug)]
+pub(super) struct Selection {
+    pub(super) table: JdbcTable,
+    /// The columns of the source.
+    pub(super) schema: SchemaRef,
+    /// Those, and then the columns that only the filter needs.
+    fetched: SchemaRef,
+    /// Over the fetched columns.
+    filter: Option<PhysicalExprRef>,
+}
+
+/// A selection on an open connection.
+pub(super) struct OpenSelection {
+    pub(super) connection: Connection,
+    pub(super) remote: RemoteTable,
+    /// The fetched columns.
+    pub(super) columns: Vec<RemoteColumn>,
+    pub(super) selection: Arc<Selection>,
+}
+
+/// The result of one statement.
+pub(super) struct Rows<'a> {
+    selection: &'a Selection,
+    lines: Option<Pin<Box<CopyOutStream>>>,
+    splitter: Splitter,
+    decoder: RowDecoder,
+}
+
+impl Selection {
+    pub(super) fn new(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Arc<Self>> {
+        let filter = conjunction_opt(spec.filters.iter().cloned());
+        let needed = filter.as_ref().map(collect_columns).unwrap_or_default();
+        let others = spec.table_schema.fields().iter().filter(|field| {
+            needed.iter().any(|it| it.name() == field.name())
+                && spec.schema.fields().find(field.name()).is_none()
+        });
+        let fetched = Arc::new(Schema::new(
+            spec.schema.fields().iter().chain(others).cloned().collect::<Vec<_>>(),
+        ));
+        let filter = filter
+            .map(|filter| reassign_expr_columns(filter, &fetched))
+            .transpose()
+            .map_err(permanent)?;
+        let table = JdbcTable::parse(&spec.table, &spec.options, context)?;
+        Ok(Arc::new(Self { table, schema: Arc::clone(&spec.schema), fetched, filter }))
+    }
+
+    pub(super) async fn open(self: &Arc<Self>, connection: Connection) -> Result<OpenSelection> {
+        let remote = RemoteTable::find(&connection, &self.table.name).await?;
+        let columns = remote.read_as(&self.fetched)?;
+        Ok(OpenSelection { connection, remote, columns, selection: Arc::clone(self) })
+    }
+
+    /// Connects as a task does, which waits for the server.
+    pub(super) async fn connect(self: &Arc<Self>) -> Result<OpenSelection> {
+        self.open(self.table.server.connect_within(self.table.patience).await?).await
+    }
+}
+
+impl OpenSelection {
+    /// Starts to read the rows that also satisfy `conditions`.
+    pub(super) async fn query(
+        &self,
+        mut conditions: Vec<String>,
+        mut parameters: Parameters,
+    ) -> Result<Rows<'_>> {
+        let selection = &*self.selection;
+        let mut translator = Translator { table: &self.remote, parameters: &mut parameters };
+        conditions
+            .extend(selection.filter.as_ref().and_then(|filter| translator.predicate(filter)));
+        if conditions.is_empty() {
+            conditions.push("true".to_owned());
+        } else {
+            let values = [(&parameters.0 as _, Type::TEXT_ARRAY)];
+            self.connection.query_typed(Parameters::SET, &values).await.map_err(of_client)?;
+        }
+        let columns: Vec<_> = self.columns.iter().map(RemoteColumn::quoted).collect();
+        let (columns, table) = (columns.join(", "), &self.remote.name);
+        let statement = format!(
+            "COPY (SELECT {columns} FROM {table} WHERE {}) TO STDOUT",
+            conditions.join(" AND ")
+        );
+        let lines = Some(Box::pin(self.connection.copy_out(&statement).await.map_err(of_client)?));
+        Ok(Rows {
+            selection,
+            lines,
+            splitter: Splitter::default(),
+            decoder: RowDecoder::new(&selection.fetched, table),
+        })
+    }
+}
+
+impl Rows<'_> {
+    /// Returns the next rows, of which there may be none.
+    pub(super) async fn next(&mut self) -> Result<RecordBatch> {
+        while let Some(lines) = self.lines.as_mut().filter(|_| !self.decoder.is_full()) {
+            match lines.try_next().await.map_err(of_client)? {
+                Some(line) => {
+                    let line = self.splitter.split(&line);
+                    self.decoder.push(true, |column| line.get(column))?;
+                }
+                None => self.lines = None,
+            }
+        }
+        let Selection { schema, fetched, filter, .. } = self.selection;
+        let options = RecordBatchOptions::new().with_row_count(Some(self.decoder.rows()));
+        let rows = RecordBatch::try_new_with_options(
+            Arc::clone(fetched),
+            self.decoder.finish()?,
+            &options,
+        )
+        .map_err(permanent)?;
+        let own =
+            rows.project(&(0..schema.fields().len()).collect::<Vec<_>>()).map_err(permanent)?;
+        let Some(filter) = filter else { return Ok(own) };
+        let passes = filter
+            .evaluate(&rows)
+            .and_then(|it| it.into_array(rows.num_rows()))
+            .map_err(Error::of_query)?;
+        filter_record_batch(&own, passes.as_boolean()).map_err(permanent)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.lines.is_none()
+    }
+}

@@ -1,0 +1,156 @@
+//! At-least-once delivery: a task writes the records while the writer encodes the next ones.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::option::{OptionResult, Options};
+use rainstorm_engine::time::Instant;
+use rainstorm_engine::{Error, Result};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::SinkTable;
+use super::transaction::Transactions;
+use crate::error::{Context, is_transient};
+use crate::jdbc::options::{FLUSH_INTERVAL, FLUSH_ROWS, SINK_RETRIES};
+
+/// A transaction is written once its records have this size.
+const TRANSACTION_BYTES: usize = 8 << 20;
+/// How many records may wait while a transaction is written.
+const RECORDS_AHEAD: usize = 16;
+
+/// When a transaction is written, and how often it is tried again.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Buffering {
+    rows_max: usize,
+    interval: Option<Duration>,
+    retries: u32,
+}
+
+impl Buffering {
+    pub(super) fn parse(options: &Options) -> OptionResult<Self> {
+        Ok(Self {
+            rows_max: options.integer(&FLUSH_ROWS)?.filter(|rows| *rows > 0).unwrap_or(usize::MAX),
+            interval: options.duration(&FLUSH_INTERVAL)?.filter(|it| !it.is_zero()),
+            retries: options.integer(&SINK_RETRIES)?.unwrap_or_default(),
+        })
+    }
+}
+
+enum Request {
+    /// A record with its number of rows.
+    Write(Vec<u8>, usize),
+    Flush(oneshot::Sender<()>),
+}
+
+pub(super) struct Direct {
+    requests: mpsc::Sender<Request>,
+    task: AbortOnDropHandle<Result<()>>,
+    failure: Option<Error>,
+    unflushed_bytes: usize,
+    record_bytes: usize,
+}
+
+impl Direct {
+    pub(super) fn start(table: Arc<SinkTable>, buffering: Buffering) -> Self {
+        let (requests, received) = mpsc::channel(RECORDS_AHEAD);
+        let task =
+            tokio::spawn(
+                async move { serve(&table, buffering, received).await.during(table.action()) },
+            );
+        Self {
+            requests,
+            task: AbortOnDropHandle::new(task),
+            failure: None,
+            unflushed_bytes: 0,
+            record_bytes: 0,
+        }
+    }
+
+    pub(super) async fn write(&mut self, record: Vec<u8>, rows: usize) -> Result<()> {
+        self.record_bytes = record.len();
+        self.unflushed_bytes += record.len();
+        match self.requests.send(Request::Write(record, rows)).await {
+            Ok(()) => Ok(()),
+            Err(_) => Err(self.failure().await),
+        }
+    }
+
+    /// Waits until all records are committed.
+    pub(super) async fn flush(&mut self) -> Result<()> {
+        let (done, is_done) = oneshot::channel();
+        if self.requests.send(Request::Flush(done)).await.is_err() || is_done.await.is_err() {
+            return Err(self.failure().await);
+        }
+        self.unflushed_bytes = 0;
+        Ok(())
+    }
+
+    /// Returns the error with which the task has ended.
+    async fn failure(&mut self) -> Error {
+        if let Some(failure) = &self.failure {
+            return failure.clone();
+        }
+        let failure = match (&mut self.task).await {
+            Ok(Err(error)) => error,
+            _ => Error::Internal("the task that writes to PostgreSQL has ended".to_owned()),
+        };
+        self.failure.insert(failure).clone()
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.unflushed_bytes.min(TRANSACTION_BYTES + RECORDS_AHEAD * self.record_bytes)
+    }
+}
+
+async fn serve(
+    table: &SinkTable,
+    buffering: Buffering,
+    mut requests: mpsc::Receiver<Request>,
+) -> Result<()> {
+    let clock = &table.jdbc.server.context.clock;
+    let (mut open, mut records, mut rows, mut deadline) = (None, Vec::new(), 0, None::<Instant>);
+    loop {
+        let request = tokio::select! {
+            biased;
+            () = async { clock.sleep_until(deadline.unwrap_or(Instant::MIN)).await }, if deadline.is_some() => None,
+            request = requests.recv() => Some(request.ok_or(Error::Cancelled)?),
+        };
+        if let Some(Request::Write(record, count)) = &request {
+            records.extend_from_slice(record);
+            rows += count;
+            deadline = deadline.or_else(|| Some(clock.instant() + buffering.interval?));
+            if rows < buffering.rows_max && records.len() < TRANSACTION_BYTES {
+                continue;
+            }
+        }
+        let mut retries = 0..buffering.retries;
+        while !records.is_empty() {
+            match commit(table, &mut open, &records).await {
+                Ok(()) => records.clear(),
+                Err(error) if is_transient(&error) && retries.next().is_some() => {
+                    tracing::warn!(%error, table = table.jdbc.declared, "a transaction has failed; retrying");
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        (rows, deadline) = (0, None);
+        if let Some(Request::Flush(done)) = request {
+            let _ = done.send(());
+        }
+    }
+}
+
+/// Writes records in one transaction. The connection in `open` is kept only if that succeeds.
+async fn commit(table: &SinkTable, open: &mut Option<Transactions>, records: &[u8]) -> Result<()> {
+    let jdbc = &table.jdbc;
+    let mut transactions = match open.take() {
+        Some(open) => open,
+        None => Transactions::open(jdbc.server.connect_within(jdbc.patience).await?, jdbc).await?,
+    };
+    transactions.send(records).await?;
+    transactions.apply().await?;
+    transactions.commit().await?;
+    *open = Some(transactions);
+    Ok(())
+}

@@ -1,0 +1,167 @@
+//! The sink of `jdbc`.
+//!
+//! A writer turns each batch into a `record`. With at-least-once, it passes the records to a task
+//! that writes them `direct`ly. With exactly-once, it stages them in the engine's outbox, and the
+//! `target` writes them once their checkpoint is committed. Both use a `transaction`.
+
+mod direct;
+mod record;
+mod target;
+mod transaction;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rainstorm_engine::batch::Batch;
+use rainstorm_engine::connector::outbox::{Outbox, Stager, Staging};
+use rainstorm_engine::connector::{
+    CommitId, Committable, ConnectorContext, SINK_DEAD_LETTER_TABLE, Sink, SinkRef, SinkWriter,
+};
+use rainstorm_engine::graph::{SinkSpec, SinkTarget};
+use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, Options};
+use rainstorm_engine::time::Watermark;
+use rainstorm_engine::{Epoch, OperatorId, Result};
+
+use self::direct::{Buffering, Direct};
+use self::record::Layout;
+use self::target::PostgresTarget;
+use self::transaction::Transactions;
+use super::options::{GUARANTEE, JdbcTable};
+use crate::error::Context;
+
+/// A table, and the columns that a job writes to it.
+#[derive(Debug)]
+struct SinkTable {
+    jdbc: JdbcTable,
+    layout: Layout,
+}
+
+impl SinkTable {
+    fn action(&self) -> String {
+        format!("write to table '{}'", self.jdbc.declared)
+    }
+
+    /// Checks that the table has the columns, and a unique index if it has a key.
+    async fn check(&self) -> Result<()> {
+        let mut transactions =
+            Transactions::open(self.jdbc.server.connect().await?, &self.jdbc).await?;
+        transactions.check(&self.layout).await
+    }
+}
+
+pub(super) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+    let SinkTarget::Connector { options, primary_key, overwrite: false, .. } = &spec.target else {
+        let message = format!("table '{}' does not support INSERT OVERWRITE", spec.table);
+        return Err(OptionError::new(OptionSubject::Connector, message));
+    };
+    let columns = spec.schema.fields().iter().map(|field| field.name().clone()).collect();
+    let layout = Layout { columns, key: primary_key.clone() };
+    let table =
+        Arc::new(SinkTable { jdbc: JdbcTable::parse(&spec.table, options, context)?, layout });
+    let options = Options::new(options);
+    if options.is_set(&SINK_DEAD_LETTER_TABLE) {
+        return Err(options.error(
+            &SINK_DEAD_LETTER_TABLE,
+            "is not supported: PostgreSQL rejects whole transactions",
+        ));
+    }
+    let outbox = (options.choice(&GUARANTEE)? == Some("exactly-once")).then(|| {
+        Outbox::new(spec, &options, Arc::new(PostgresTarget::new(&table, &options)?), context)
+    });
+    Ok(Arc::new(PostgresSink {
+        id: spec.id,
+        outbox: outbox.transpose()?,
+        buffering: Buffering::parse(&options)?,
+        table,
+    }))
+}
+
+#[derive(Debug)]
+struct PostgresSink {
+    id: OperatorId,
+    table: Arc<SinkTable>,
+    outbox: Option<Outbox>,
+    buffering: Buffering,
+}
+
+#[async_trait]
+impl Sink for PostgresSink {
+    fn outbox(&self) -> Option<&Outbox> {
+        self.outbox.as_ref()
+    }
+
+    async fn check_target(&self) -> Result<()> {
+        self.table.check().await.during(self.table.action())
+    }
+
+    async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {
+        let delivery = match &self.outbox {
+            Some(outbox) => Delivery::Staged(Box::new(Stager::new(outbox, subtask, attempt)?)),
+            None => Delivery::Direct(Direct::start(Arc::clone(&self.table), self.buffering)),
+        };
+        Ok(Box::new(Writer { table: Arc::clone(&self.table), delivery }))
+    }
+
+    /// The rows have been written, or the outbox publishes them.
+    async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
+        if self.outbox.is_some() {
+            return Ok(());
+        }
+        let JdbcTable { server, declared, .. } = &self.table.jdbc;
+        Staging::require_published(
+            &server.context.storage,
+            (self.id, declared),
+            id.epoch,
+            committables,
+        )
+        .await
+    }
+
+    /// Rows cannot be taken back. The outbox refuses a rollback, and at-least-once allows duplicates.
+    async fn roll_back(&self, _id: &CommitId) -> Result<()> {
+        Ok(())
+    }
+}
+
+enum Delivery {
+    Direct(Direct),
+    Staged(Box<Stager>),
+}
+
+struct Writer {
+    table: Arc<SinkTable>,
+    delivery: Delivery,
+}
+
+#[async_trait]
+impl SinkWriter for Writer {
+    async fn write(&mut self, batch: Batch) -> Result<()> {
+        let record = record::encode(&self.table.layout, &batch).during(self.table.action())?;
+        match &mut self.delivery {
+            Delivery::Direct(direct) => direct.write(record, batch.num_rows()).await,
+            Delivery::Staged(stager) => stager.write(&record).await,
+        }
+    }
+
+    async fn prepare(
+        &mut self,
+        epoch: Epoch,
+        _watermark: Option<Watermark>,
+    ) -> Result<Vec<Committable>> {
+        match &mut self.delivery {
+            Delivery::Direct(direct) => direct.flush().await.map(|()| Vec::new()),
+            Delivery::Staged(stager) => stager.prepare(epoch).await,
+        }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        match &self.delivery {
+            Delivery::Direct(direct) => direct.memory_bytes(),
+            Delivery::Staged(stager) => stager.memory_bytes(),
+        }
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        Ok(())
+    }
+}

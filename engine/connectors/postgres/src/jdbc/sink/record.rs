@@ -1,0 +1,81 @@
+//! The rows of one batch, as the outbox stores them.
+//!
+//! A record is a line of JSON, `{"version":1,"columns":[…],"key":[…],"bytes":N}`, and then N bytes in
+//! the text format of COPY. With a key, each row ends with `t` to keep it or `f` to delete it.
+
+use rainstorm_engine::Result;
+use rainstorm_engine::batch::Batch;
+use serde_json::{Value, json};
+
+use crate::copy::write_value;
+use crate::error::permanent;
+use crate::types::TextEncoder;
+
+const VERSION: u64 = 1;
+
+/// The columns of a record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Layout {
+    pub(super) columns: Vec<String>,
+    /// The indices of the primary key. Without one, rows are appended.
+    pub(super) key: Vec<usize>,
+}
+
+pub(super) fn encode(layout: &Layout, batch: &Batch) -> Result<Vec<u8>> {
+    let columns = batch.rows().columns().iter().map(|column| TextEncoder::new(column));
+    let (mut columns, mut lines) = (columns.collect::<Result<Vec<_>>>()?, Vec::new());
+    for row in 0..batch.num_rows() {
+        for column in &mut columns {
+            match column.get(row)? {
+                Some(text) => write_value(text.as_bytes(), &mut lines),
+                None => lines.extend_from_slice(b"\\N"),
+            }
+            lines.push(b'\t');
+        }
+        if layout.key.is_empty() {
+            lines.pop();
+        } else {
+            lines.push(if batch.weights().is_some_and(|it| it.value(row) < 0) {
+                b'f'
+            } else {
+                b't'
+            });
+        }
+        lines.push(b'\n');
+    }
+    let header = json!({ "version": VERSION, "columns": layout.columns, "key": layout.key, "bytes": lines.len() });
+    Ok([header.to_string().as_bytes(), b"\n", &lines].concat())
+}
+
+/// Takes the first record off `records`, and returns its layout and its lines.
+pub(super) fn decode<'a>(records: &mut &'a [u8]) -> Result<(Layout, &'a [u8])> {
+    let mut read = || {
+        let header: Value =
+            serde_json::from_slice(records.split_off(..=memchr::memchr(b'\n', records)?)?).ok()?;
+        let layout = Layout {
+            columns: serde_json::from_value(header["columns"].clone()).ok()?,
+            key: serde_json::from_value(header["key"].clone()).ok()?,
+        };
+        let is_valid =
+            header["version"] == VERSION && layout.key.iter().all(|it| *it < layout.columns.len());
+        let lines = records.split_off(..usize::try_from(header["bytes"].as_u64()?).ok()?)?;
+        is_valid.then_some((layout, lines))
+    };
+    read().ok_or_else(|| permanent("its staged rows are malformed, or from a newer release"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_is_read_and_a_truncated_record_is_refused() {
+        let stored =
+            b"{\"version\":1,\"columns\":[\"k\",\"v\"],\"key\":[0],\"bytes\":7}\n1\t\\N\tf\n";
+        let mut records = &stored[..];
+        let layout = Layout { columns: vec!["k".to_owned(), "v".to_owned()], key: vec![0] };
+        assert_eq!(decode(&mut records).unwrap(), (layout, &b"1\t\\N\tf\n"[..]));
+        assert!(records.is_empty());
+        assert!(decode(&mut &stored[..stored.len() - 1]).is_err());
+    }
+}

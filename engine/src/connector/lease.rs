@@ -1,0 +1,146 @@
+//! What a source has created in another system, and what must be released with its job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use serde_json::{Value, json};
+
+use super::{ConnectorContext, named};
+use crate::{Error, JobId, Result};
+
+const DIRECTORY: &str = "sdfs:///catalog/_leases";
+/// The version of a lease's file.
+const VERSION: u64 = 1;
+
+/// An object in another system that a job needs in order to resume, such as a replication slot.
+///
+/// The master records which job holds it. When that job is removed, or starts afresh without it,
+/// the master calls [`Connector::release`](super::Connector::release).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lease {
+    /// Names the object for people, and tells it from all others of its connector.
+    pub name: String,
+    /// The options with which the connector releases it.
+    pub options: BTreeMap<String, String>,
+    /// Whether the job creates it. If not, it is released only if another job has created it.
+    pub is_new: bool,
+}
+
+/// The leases of a cluster: one JSON file for each, in SDFS.
+///
+/// The last job that has started with a lease holds it, so a savepoint takes it to another job. A
+/// lease without a holder stays until its release has succeeded.
+#[derive(Debug)]
+pub struct LeaseStore {
+    store: Arc<dyn ObjectStore>,
+    directory: Path,
+    context: ConnectorContext,
+}
+
+impl LeaseStore {
+    /// Opens the leases of a cluster.
+    ///
+    /// # Errors
+    /// `Invalid` if the storage has no SDFS.
+    pub fn open(context: &ConnectorContext) -> Result<Self> {
+        let (store, directory) = context.storage.resolve(DIRECTORY)?;
+        Ok(Self { store, directory, context: context.clone() })
+    }
+
+    /// Records that a job of a script starts with these leases, each with the name of its connector.
+    /// Those that it had before are given up.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn hold(&self, script: &str, job: &JobId, leases: &[(String, Lease)]) -> Result<()> {
+        let mut earlier = self.read().await?;
+        for (connector, Lease { name, options, is_new }) in leases {
+            let path = self.path(name);
+            if earlier.remove(&path).is_some() || *is_new {
+                let file = json!({
+                    "version": VERSION,
+                    "connector": connector,
+                    "name": name,
+                    "options": options,
+                    "script": script,
+                    "job": job.as_str(),
+                });
+                self.write(&path, &file).await?;
+            }
+        }
+        earlier.retain(|_, file| file["script"] == script && file["job"] == job.as_str());
+        self.give_up(earlier).await
+    }
+
+    /// Gives up the leases of all jobs of a script.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn remove(&self, script: &str) -> Result<()> {
+        let mut held = self.read().await?;
+        held.retain(|_, file| file["script"] == script);
+        self.give_up(held).await
+    }
+
+    /// Tries again to release the leases that were given up.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn sweep(&self) -> Result<()> {
+        for (path, file) in self.read().await?.iter().filter(|(_, it)| it["script"].is_null()) {
+            self.release(path, file).await?;
+        }
+        Ok(())
+    }
+
+    async fn give_up(&self, leases: BTreeMap<Path, Value>) -> Result<()> {
+        for (path, mut file) in leases {
+            file["script"] = Value::Null;
+            self.write(&path, &file).await?;
+            self.release(&path, &file).await?;
+        }
+        Ok(())
+    }
+
+    async fn release(&self, path: &Path, file: &Value) -> Result<()> {
+        let Some(connector) = file["connector"].as_str().and_then(named) else { return Ok(()) };
+        let options = serde_json::from_value(file["options"].clone()).unwrap_or_default();
+        if let Err(error) = connector.release(options, self.context.clone()).await {
+            tracing::warn!(lease = file["name"].as_str(), %error, "cannot release a lease; retrying");
+            return Ok(());
+        }
+        match self.store.delete(path).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(Error::storage("remove a lease", error)),
+        }
+    }
+
+    fn path(&self, name: &str) -> Path {
+        self.directory.clone().join(name.replace(|it: char| !it.is_ascii_alphanumeric(), "_"))
+    }
+
+    async fn write(&self, path: &Path, file: &Value) -> Result<()> {
+        let written = self.store.put(path, file.to_string().into()).await;
+        written.map(drop).map_err(|error| Error::storage("record a lease", error))
+    }
+
+    /// Reads the files. Those of another version are left alone.
+    async fn read(&self) -> Result<BTreeMap<Path, Value>> {
+        let failed = |error| Error::storage("read the leases", error);
+        let listed: Vec<_> =
+            self.store.list(Some(&self.directory)).try_collect().await.map_err(failed)?;
+        let mut files = BTreeMap::new();
+        for path in listed.into_iter().map(|file| file.location) {
+            let bytes = match async { self.store.get(&path).await?.bytes().await }.await {
+                Err(object_store::Error::NotFound { .. }) => continue,
+                read => read.map_err(failed)?,
+            };
+            let file: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+            files.extend((file["version"] == VERSION).then_some((path, file)));
+        }
+        Ok(files)
+    }
+}

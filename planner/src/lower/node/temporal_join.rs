@@ -1,0 +1,193 @@
+//! Lowers the joins that give each row one version of its key.
+
+use std::sync::Arc;
+
+use datafusion::common::JoinType;
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::physical_expr::expressions::{Column, is_not_null};
+use rainstorm_engine::graph::{
+    ChangelogMode, ChangelogNormalizeSpec, OperatorSpec, ReplaceWatermarkSpec, SortKey,
+    TemporalJoinSpec,
+};
+use rainstorm_engine::time::Zone;
+
+use super::join::Sides;
+use crate::lower::Lowering;
+use crate::lower::relation::Relation;
+use crate::stream::{Derived, TemporalJoin, VersionChoice};
+use crate::types::type_sql;
+
+impl Lowering<'_> {
+    pub(in crate::lower) fn temporal_join(
+        &mut self,
+        join: &TemporalJoin,
+        known: [&Derived<'_>; 2],
+    ) -> Result<Relation> {
+        let timed = join.timed_sides(known.map(|side| &side.properties));
+        self.check_temporal_join(join, known, timed)?;
+        let VersionChoice { on, left_time, right_time, order_by, exists, filter, .. } =
+            &join.choice;
+        let (left_keys, right_keys): (Vec<Expr>, Vec<Expr>) = on.iter().cloned().unzip();
+        let ordering = order_by.iter().map(|sort| &sort.expr);
+        let of_left: Vec<_> = left_keys.iter().chain(left_time).cloned().collect();
+        let of_right: Vec<_> =
+            right_keys.iter().chain(right_time).chain(exists).chain(ordering).cloned().collect();
+
+        let left = self.ordered(known[0], &of_left, &[])?;
+        self.lookups += usize::from(join.is_lookup());
+        let right = self.ordered(known[1], &of_right, &[]);
+        self.lookups -= usize::from(join.is_lookup());
+        let right = right?;
+        let (mut left_columns, mut right_columns) = (left.keys.into_iter(), right.keys.into_iter());
+        let on = left_columns.by_ref().zip(right_columns.by_ref()).take(on.len()).collect();
+        let [left, right] =
+            [(left.input, timed[0]), (right.input, timed[1])].map(|(side, is_timed)| {
+                if is_timed || join.is_lookup() { side } else { self.without_watermark(side) }
+            });
+        let sides =
+            Sides { left: self.with_a_column(left)?, right: self.with_a_column(right)?, on };
+
+        let changelog = known[0].properties.changes;
+        let join_type = if changelog == ChangelogMode::Retract {
+            JoinType::Left
+        } else {
+            join.choice.join_type
+        };
+        let schemas = [join.left.schema(), join.right.schema()];
+        let spec = TemporalJoinSpec {
+            join_type,
+            on: sides.on.clone(),
+            left_time: left_columns.next(),
+            right_time: right_time.as_ref().and_then(|_| right_columns.next()),
+            nearest: join.choice.nearest,
+            exists: exists.as_ref().and_then(|_| right_columns.next()),
+            order_by: (order_by.iter().zip(right_columns))
+                .map(|(sort, column)| SortKey {
+                    column,
+                    descending: !sort.asc,
+                    nulls_first: sort.nulls_first,
+                })
+                .collect(),
+            filter: self.condition(schemas, &sides, filter.iter().cloned().collect())?,
+        };
+        if let Some(time) = spec.right_time {
+            let time = sides.right.schema(&self.flow)?.field(time).data_type();
+            if !TemporalJoinSpec::can_compare(time) {
+                return self
+                    .unsupported(format!("a streaming join as of a {}", type_sql(time)), "");
+            }
+        }
+        let joined = self.add_join(
+            OperatorSpec::TemporalJoin(spec),
+            join_type,
+            &sides,
+            changelog,
+            Zone::UTC,
+        )?;
+        match changelog {
+            ChangelogMode::Retract => self.remembering(joined, &sides, join.choice.join_type),
+            ChangelogMode::AppendOnly if timed[0] || join.is_lookup() => Ok(joined),
+            ChangelogMode::AppendOnly => Ok(self.without_watermark(joined)),
+        }
+    }
+
+    fn check_temporal_join(
+        &self,
+        join: &TemporalJoin,
+        known: [&Derived<'_>; 2],
+        timed: [bool; 2],
+    ) -> Result<()> {
+        let [left, right] = known.map(|side| &side.properties);
+        if join.is_lookup() {
+            if !is_plain_table(known[1]) {
+                return self.unsupported(
+                    "a lookup in a query over more than one changing table",
+                    "use a regular join",
+                );
+            }
+            if left.changes == ChangelogMode::Retract && join.choice.on.is_empty() {
+                return self.unsupported(
+                    "a lookup without a key for an updating input",
+                    "use a regular join",
+                );
+            }
+            return Ok(());
+        }
+        if left.changes == ChangelogMode::Retract
+            || (join.choice.is_as_of && right.changes == ChangelogMode::Retract)
+        {
+            return self.unsupported(
+                "a join as of an event time over an updating input",
+                "use a regular join, or FOR SYSTEM_TIME AS OF PROCTIME()",
+            );
+        }
+        match [("left", left, timed[0]), ("right", right, timed[1])]
+            .iter()
+            .find(|it| !it.1.bounded && !it.2)
+        {
+            None => Ok(()),
+            Some(_) if !join.choice.nearest.looks_back() => self.unsupported(
+                "ASOF JOIN with a later row of an unbounded input",
+                "no watermark shows that such a row will not come: compare with >= or >",
+            ),
+            Some((side, ..)) => self.unsupported(
+                format!(
+                    "a join as of a time that is not the event time of its unbounded {side} side"
+                ),
+                "declare WATERMARK FOR that column",
+            ),
+        }
+    }
+
+    /// Holds the watermark of rows back until their end.
+    pub(super) fn without_watermark(&mut self, mut rows: Relation) -> Relation {
+        for node in &mut rows.nodes {
+            let spec = OperatorSpec::ReplaceWatermark(ReplaceWatermarkSpec::Held);
+            *node = self.flow.chain(*node, spec, Arc::clone(self.flow.schema(*node)), Some);
+        }
+        rows
+    }
+
+    /// Gives each retraction the columns that its row has found, which may have changed since.
+    /// `joined` is a left join in which no row has two matches, and the result is a `join_type` join.
+    pub(super) fn remembering(
+        &mut self,
+        joined: Relation,
+        sides: &Sides,
+        join_type: JoinType,
+    ) -> Result<Relation> {
+        let width = sides.left.schema(&self.flow)?.fields().len();
+        let partition_by: Vec<_> = sides.on.iter().map(|(left, _)| *left).collect();
+        let spec = OperatorSpec::ChangelogNormalize(ChangelogNormalizeSpec {
+            keys: (0..width).collect(),
+            partition_by: partition_by.clone(),
+            preferred: Vec::new(),
+            replaces: false,
+            ttl: self.longer_ttl,
+        });
+        let mut rows =
+            self.append_by_keys(joined, &partition_by, spec, &[], ChangelogMode::Retract)?;
+        if let (JoinType::Inner, [(_, key), ..]) = (join_type, sides.on.as_slice()) {
+            let schema = Arc::clone(rows.schema(&self.flow)?);
+            let found =
+                is_not_null(Arc::new(Column::new(schema.field(width + key).name(), width + key)))?;
+            rows.nodes =
+                vec![self.flow.chain(rows.nodes[0], OperatorSpec::Filter(found), schema, Some)];
+        }
+        Ok(rows)
+    }
+}
+
+/// Returns whether only stateless nodes lie between a plan and its one table, so that the source
+/// can say when the existing rows have been read.
+fn is_plain_table(node: &Derived<'_>) -> bool {
+    match (node.plan, node.inputs.as_slice()) {
+        (LogicalPlan::TableScan(_) | LogicalPlan::EmptyRelation(_), _) => true,
+        (
+            LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_),
+            [input],
+        ) => is_plain_table(input),
+        _ => false,
+    }
+}

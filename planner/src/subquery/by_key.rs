@@ -1,0 +1,98 @@
+//! Turns the correlated subqueries that DataFusion cannot decorrelate into joins: a LATERAL one with
+//! a LIMIT, and a scalar one that is no aggregate.
+
+use std::sync::Arc;
+
+use datafusion::common::JoinType;
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
+use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_engine::function::Registry;
+
+use super::correlation::{Decorrelated, correlated_nodes, count_of, decorrelate};
+use super::scalar::ROWS;
+use crate::inspect::internal_name;
+use crate::stream::conjuncts;
+use crate::walk::with_parts_joined;
+
+/// Applies both rewrites to one node.
+///
+/// # Errors
+/// If such a subquery has a part that cannot be decorrelated.
+pub(crate) fn join_by_key(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
+    if let LogicalPlan::Join(join) = &plan {
+        return Ok(lateral(join, functions)?.map_or(Transformed::no(plan), Transformed::yes));
+    }
+    with_parts_joined(plan, &|part, input| match part {
+        Expr::ScalarSubquery(query)
+            if !query.outer_ref_columns.is_empty()
+                && query.subquery.schema().fields().len() == 1 =>
+        {
+            scalar(&query.subquery, input, functions)
+        }
+        _ => Ok(None),
+    })
+}
+
+fn is_limit(node: &&LogicalPlan) -> bool {
+    matches!(node, LogicalPlan::Limit(_))
+}
+
+fn lateral(join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
+    let (alias, right) = match &*join.right {
+        LogicalPlan::SubqueryAlias(it) => (Some(&it.alias), &*it.input),
+        right => (None, right),
+    };
+    let LogicalPlan::Subquery(query) = right else { return Ok(None) };
+    let is_plain = matches!(join.join_type, JoinType::Inner | JoinType::Left);
+    if !is_plain || !correlated_nodes(&query.subquery)?.0.iter().any(is_limit) {
+        return Ok(None);
+    }
+    let Decorrelated { rows, on, .. } = decorrelate(&query.subquery, &join.left, functions)?;
+    let rows = alias.into_iter().try_fold(rows, |rows, alias| rows.alias(alias.clone()))?;
+    let left = LogicalPlanBuilder::from(Arc::clone(&join.left));
+    let joined = left.join_on(rows.build()?, join.join_type, [on, conjuncts(join)].concat())?;
+    joined.project(join.schema.iter().map(Expr::from))?.build().map(Some)
+}
+
+/// Returns the value of a scalar subquery, and the input with the column that it reads.
+fn scalar(
+    query: &LogicalPlan,
+    input: &Arc<LogicalPlan>,
+    functions: &Registry,
+) -> Result<Option<(Expr, LogicalPlan)>> {
+    let (nodes, base) = correlated_nodes(query)?;
+    let aggregates = |keys: fn(usize) -> bool| {
+        nodes
+            .iter()
+            .any(|node| matches!(node, LogicalPlan::Aggregate(it) if keys(it.group_expr.len())))
+    };
+    let is_one_row = aggregates(|keys| keys == 0) || base.max_rows().is_some_and(|rows| rows <= 1);
+    if is_one_row || (aggregates(|_| true) && !nodes.iter().any(is_limit)) {
+        return Ok(None);
+    }
+    let Decorrelated { mut rows, keys, on } = decorrelate(query, input, functions)?;
+    let name =
+        internal_name(format!("{ROWS} {}", input.schema().fields().len()), &[input.schema()]);
+    let (value, keys) = (Expr::from(rows.schema().qualified_field(0)), keys.iter().map(ident));
+    let limit = nodes.iter().find_map(|node| match node {
+        LogicalPlan::Limit(limit) => Some(limit.fetch.as_deref()),
+        _ => None,
+    });
+    let mut result = ident(&name);
+    if count_of(limit.flatten())?.is_some_and(|count| count <= 1) {
+        rows = rows.project(keys.chain([value.alias(&name)]))?;
+    } else {
+        // The rows are counted after the join, so that a key which no row asks for is no error.
+        rows =
+            rows.aggregate(keys, [functions.udaf("array_agg")?.call(vec![value]).alias(&name)])?;
+        result = functions.udf("element")?.call(vec![result]);
+    }
+    let joined =
+        LogicalPlanBuilder::from(Arc::clone(input)).join_on(rows.build()?, JoinType::Left, on)?;
+    Ok(Some((result, joined.build()?)))
+}

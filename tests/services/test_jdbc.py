@@ -1,0 +1,124 @@
+"""The connector `jdbc`."""
+
+import pytest
+from broker import wait_until
+
+# The name, the server's type, the declared type and a value of each column.
+TYPES = [
+    ("a", "bool", "BOOLEAN", "true"),
+    ("b", "int2", "SMALLINT", "-32768"),
+    ("c", "int8", "BIGINT", "9223372036854775807"),
+    ("d", "float4", "FLOAT", "'NaN'"),
+    ("e", "float8", "DOUBLE", "'-Infinity'"),
+    ("f", "numeric(38, 10)", "DECIMAL(38, 10)", "-1234567890123456789012345678.0123456789"),
+    ("g", "text", "STRING", "E'tab\\t \\\\N \\n é ''q'''"),
+    ("h", "bytea", "BYTES", "'\\x00ff5c'"),
+    ("i", "date", "DATE", "'1969-12-31'"),
+    ("j", "time(3)", "TIME(3)", "'23:59:59.999'"),
+    ("k", "timestamp", "TIMESTAMP(6)", "'1900-01-02 03:04:05.000006'"),
+    ("l", "timestamptz", "TIMESTAMP_LTZ(6)", "'2026-06-01 12:00:00+02'"),
+    ("m", "uuid", "STRING", "'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'"),
+    ("n", "jsonb", "STRING", "'{\"a\": [1, null]}'"),
+    ("o", "text[]", "ARRAY<STRING>", "ARRAY['a,b', NULL, 'NULL', '', '\"\\{']"),
+    ("p", "int4[]", "ARRAY<INT>", "'{}'"),
+]
+EXACTLY_ONCE = "'sink.delivery-guarantee' = 'exactly-once'"
+
+
+@pytest.mark.parametrize("more", ["", EXACTLY_ONCE])
+def test_every_type_survives_a_copy(rainstorm, postgres, more):
+    theirs, ours = (", ".join(f"{it[0]} {it[index]}" for it in TYPES) for index in (1, 2))
+    postgres.sql(
+        f'CREATE TABLE "Odd ""Name""" ({theirs}); CREATE TABLE target ({theirs});'
+        f'INSERT INTO "Odd ""Name""" VALUES ({", ".join(it[3] for it in TYPES)});'
+        'INSERT INTO "Odd ""Name""" DEFAULT VALUES'
+    )
+    source = postgres.jdbc('public."Odd ""Name"""')
+    rainstorm.sql(
+        f"CREATE TABLE source ({ours}) {source};"
+        f"CREATE TABLE target ({ours}) {postgres.jdbc('target', more)};"
+        "INSERT INTO target SELECT * FROM source"
+    )
+    query = "SELECT t::text FROM {} t ORDER BY 1"
+    assert postgres.sql(query.format("target")) == postgres.sql(query.format('"Odd ""Name"""'))
+
+
+def test_a_scan_is_divided_and_the_server_applies_its_filters(rainstorm, postgres):
+    postgres.sql(
+        "CREATE TABLE big (id int PRIMARY KEY, name text, at timestamp, unread int);"
+        "INSERT INTO big SELECT n, 'n' || n, timestamp '2026-01-01' + n * interval '100 us', 0 "
+        "FROM generate_series(1, 450000) n; ANALYZE big;"
+        "ALTER DATABASE postgres SET log_statement = 'all'"
+    )
+    columns = "id INT, name STRING, at TIMESTAMP(3), unread INT"
+    rainstorm.sql(f"CREATE TABLE big ({columns}) {postgres.jdbc('big')}")
+    conditions = {
+        "TRUE": 450000,
+        "id BETWEEN 10 AND 19 OR id = 400000": 11,
+        "name IN ('n7', 'x'' OR true --')": 1,
+        # The declared type has fewer digits.
+        "at = TIMESTAMP '2026-01-01 00:00:00.005'": 10,
+        "id < 100 AND name LIKE '%7'": 10,
+    }
+    for condition, count in conditions.items():
+        query = f"SET 'parallelism.default' = '2'; SELECT COUNT(*) AS n FROM big WHERE {condition}"
+        assert rainstorm.sql(query) == [{"n": count}], condition
+    copies = [it for it in (postgres.data / "log").read_text().splitlines() if "COPY (" in it]
+    assert len(copies) == 2 * len(conditions)
+    assert any('"name" = current_setting' in it for it in copies)
+    assert not any("unread" in it or "n7" in it for it in copies)
+
+
+@pytest.mark.parametrize(
+    ("cache", "later"),
+    [
+        ("", "new"),
+        ("'lookup.cache' = 'PARTIAL', 'lookup.partial-cache.max-rows' = '10'", "old"),
+    ],
+)
+def test_a_lookup_survives_a_restart_and_may_be_cached(rainstorm, postgres, cache, later):
+    postgres.sql(
+        "CREATE TABLE names (id int, name text); INSERT INTO names VALUES (1, 'old');"
+        "CREATE TABLE found (n int, name text)"
+    )
+    events = rainstorm.directory / "events.json"
+    events.write_text('{"n": 1, "id": 1}\n{"n": 2}\n{"n": 3, "id": 99999999999}\n')
+    rainstorm.start_cluster()
+    rainstorm.submit(
+        "lookup",
+        f"""SET 'parallelism.default' = '1';
+        CREATE TABLE events (n INT, id BIGINT) WITH ('connector' = 'filesystem', 'format' = 'json',
+          'path' = '{events}', 'source.follow' = 'true', 'source.monitor-interval' = '50 ms');
+        CREATE TABLE names (id INT, name STRING) {postgres.jdbc("names", cache)};
+        CREATE TABLE found (n INT, name STRING) {postgres.jdbc("found")};
+        INSERT INTO found SELECT n, name FROM events
+        LEFT JOIN names FOR SYSTEM_TIME AS OF PROCTIME() ON events.id = names.id""",
+    )
+    query = "SELECT * FROM found ORDER BY n"
+    wait_until("three rows", lambda: len(postgres.sql(query)) == 3)
+    postgres.sql("UPDATE names SET name = 'new'")
+    postgres.stop("fast")
+    with events.open("a") as file:
+        file.write('{"n": 4, "id": 1}\n')
+    postgres.start()
+    wait_until("four rows", lambda: len(postgres.sql(query)) == 4)
+    assert postgres.sql(query) == [(1, "old"), (2, None), (3, None), (4, later)]
+    assert rainstorm.job("lookup")["restarts"] == 0
+
+
+@pytest.mark.parametrize(
+    ("key", "values", "words"),
+    [
+        ("", "(1, -1, 'a')", ["t_n_check", "constraint"]),
+        (", PRIMARY KEY (id) NOT ENFORCED", "(1, 1, 'long')", ["too long", "column s"]),
+        (", PRIMARY KEY (n) NOT ENFORCED", "(1, 1, 'a')", ["unique index"]),
+    ],
+)
+def test_rejected_rows_fail_the_job_with_the_cause(rainstorm, postgres, key, values, words):
+    postgres.sql("CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n > 0), s varchar(2))")
+    error = rainstorm.error(
+        f"CREATE TABLE target (id INT, n INT, s STRING{key}) {postgres.jdbc('t')};"
+        f"INSERT INTO target VALUES (2, 2, 'b'), {values}"
+    )
+    assert all(word in error for word in ["table 'target'", *words]), error
+    assert not postgres.sql("SELECT * FROM t")
