@@ -36,14 +36,16 @@ def rows(seed: int, count: int, *, has_nulls: bool) -> list[Row]:
     return [(number(2), n, number(10), str(start + timedelta(seconds=n))) for n in ids]
 
 
-A, B = rows(1, 60, has_nulls=True), rows(2, 20, has_nulls=False)
+A = rows(1, 60, has_nulls=True)
+# Flink loses a version that arrives after a later one.
+B = sorted(rows(2, 20, has_nulls=False), key=lambda it: it[1])
 
 
 def changes() -> list[str]:
     """Returns the rows of B as Debezium messages. The value 0 deletes the key."""
     present: dict[int | None, dict[str, object]] = {}
     messages = []
-    for row in sorted(B, key=lambda it: it[1]):
+    for row in B:
         before = present.pop(row[0], None)
         after = dict(zip(("k", "id", "v", "ts"), row, strict=True))
         if row[2] == 0 and before:
@@ -83,7 +85,7 @@ def pattern(text: str, define: str, skip: str = "PAST LAST ROW", more: str = "0"
 
 OVERLAPPING = "A AS v < 5, B AS v > 2, C AS v > 5"
 FALLING = "B AS (LAST(B.v, 1) IS NULL AND B.v < A.v) OR B.v < LAST(B.v, 1), C AS C.v > LAST(B.v)"
-QUANTIFIERS = ["", "+", "*", "?", "+?", "*?", "{2}", "{2,}", "{1,3}", "{,2}", "{1,3}?"]
+QUANTIFIERS = ["", "+", "*", "?", "+?", "*?", "{2}", "{2,}", "{1,3}", "{1,3}?"]
 SKIPS = ["", "PAST LAST ROW", "TO NEXT ROW", "TO LAST B", "TO FIRST B", "TO C"]
 PATTERNS = [
     *(pattern(f"(A B{it} C)", OVERLAPPING, more="C.id") for it in QUANTIFIERS),

@@ -11,7 +11,7 @@ from pathlib import Path
 from benchmark import QUERIES as KAFKA_QUERIES
 from broker import CACHE
 
-from .queries import NAMES
+from .queries import NAMES, PATTERN_NAMES
 
 COMMAND = "tests/services/run nexmark"
 PARALLELISM = 2
@@ -59,6 +59,8 @@ class Options(argparse.Namespace):
         return dict(self.size).get(name, max(1, round(SIZES[name] * self.events)))
 
     def engines_for(self, query: str) -> list[str]:
+        if query in PATTERN_NAMES:
+            return [it for it in self.engines if it != "duckdb"]
         return [it for it in self.engines if it != "flink" or query in self.flink_queries]
 
     @contextmanager
@@ -67,9 +69,11 @@ class Options(argparse.Namespace):
             yield Path(directory)
 
 
-def list_of(known: Sequence[str]) -> Callable[[str], list[str]]:
+def list_of(usual: Sequence[str], others: Sequence[str] = ()) -> Callable[[str], list[str]]:
+    known = [*usual, *others]
+
     def parse(text: str) -> list[str]:
-        names = list(known) if text == "all" else text.split(",")
+        names = list(usual) if text == "all" else text.split(",")
         if unknown := [name for name in names if name not in known]:
             raise argparse.ArgumentTypeError(f"{unknown[0]} is not one of {', '.join(known)}")
         return [name for name in known if name in names]
@@ -105,7 +109,8 @@ def program(text: str) -> Path:
 def add_parts(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group("parts; a LIST has commas, or is `all`").add_argument
     add("--engines", type=list_of(ENGINES), metavar="LIST", help=", ".join(ENGINES))
-    add("--queries", type=list_of(NAMES), metavar="LIST", help="compare the engines on these")
+    queries = "compare the engines on these; `all` leaves out cep0 to cep3, which DuckDB cannot run"
+    add("--queries", type=list_of(NAMES, PATTERN_NAMES), metavar="LIST", help=queries)
     add("--measures", type=list_of(MEASURES), metavar="LIST", help=", ".join(MEASURES))
     kafka = f"the Kafka benchmark: {', '.join(KAFKA_PARTS)}"
     add("--kafka", type=list_of(KAFKA_PARTS), metavar="LIST", help=kafka)

@@ -8,7 +8,7 @@ from pathlib import Path
 from . import agreement
 from .chart import chart
 from .options import ENGINES, MEASURES, PARALLELISM
-from .queries import NAMES, ROOT
+from .queries import NAMES, PATTERN_NAMES, ROOT
 from .results import Call, Checksum, Figure, Results, Timing
 
 TITLES = {"rainstorm": "Rainstorm", "duckdb": "DuckDB", "flink": "Flink"}
@@ -27,7 +27,8 @@ def paragraph(text: str) -> str:
 
 
 def measured(results: Results) -> list[str]:
-    return [name for name in NAMES if name in results.timings or name in results.checksums]
+    names = NAMES + PATTERN_NAMES
+    return [name for name in names if name in results.timings or name in results.checksums]
 
 
 def finished(results: Results, name: str) -> dict[str, Timing]:

@@ -20,6 +20,7 @@ class Rainstorm:
         self.environment = {
             name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
         }
+        self.master_flags: list[str] = []
         self.addresses: dict[str, str] = {}
         self.nodes: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -75,7 +76,7 @@ class Rainstorm:
 
     def start_node(self, name: str) -> None:
         """Starts a node, with the data and the port that it had before. It logs to NAME.log."""
-        role = ["master"] if name.startswith("m") else ["worker", "--slots", "2"]
+        role = ["master", *self.master_flags] if name.startswith("m") else ["worker", "--slots", "2"]
         place = ["--name", name, "--data", name, "--listen", self.addresses[name]]
         join = ["--join", self.environment["RAINSTORM_MASTER"], "--end-with-stdin"]
         with (self.directory / f"{name}.log").open("ab") as log:

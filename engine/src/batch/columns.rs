@@ -1,13 +1,36 @@
 //! Conversions of single columns.
 
-use arrow::array::{ArrayRef, AsArray, PrimitiveArray, TimestampMillisecondArray};
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, AsArray, Float32Array, Float64Array, PrimitiveArray, TimestampMillisecondArray,
+};
 use arrow::compute::cast;
 use arrow::datatypes::{
-    DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
-    TimestampNanosecondType, TimestampSecondType,
+    DataType, Field, Float32Type, Float64Type, TimeUnit, TimestampMicrosecondType,
+    TimestampMillisecondType, TimestampNanosecondType, TimestampSecondType,
 };
 
 use crate::{Error, Result};
+
+/// Normalises zeros and NaNs, so that equal floats have equal bytes as well as equal hashes.
+pub(crate) fn normalise(column: &ArrayRef) -> ArrayRef {
+    match column.data_type() {
+        DataType::Float64 => {
+            let column: Float64Array = column
+                .as_primitive::<Float64Type>()
+                .unary(|value| if value.is_nan() { f64::NAN } else { value + 0.0 });
+            Arc::new(column)
+        }
+        DataType::Float32 => {
+            let column: Float32Array = column
+                .as_primitive::<Float32Type>()
+                .unary(|value| if value.is_nan() { f32::NAN } else { value + 0.0 });
+            Arc::new(column)
+        }
+        _ => Arc::clone(column),
+    }
+}
 
 /// Returns a timestamp column in milliseconds, rounded down. Milliseconds are not copied.
 ///

@@ -57,6 +57,7 @@ mod registry;
 mod row_numbers;
 mod shared;
 pub mod system;
+mod upserts;
 pub mod values;
 
 use std::collections::BTreeMap;
@@ -87,13 +88,14 @@ pub use registry::{
     data_identity, describe, enforces, is_read_once, lookup_source, named, names, overlap,
     reads_same_rows, register, sink, source, supplies_positions, validate,
 };
-pub use shared::{CONTROL_COLUMNS, LOOKUPS_READY, RowAction, SharedTable};
+pub use shared::{LOOKUPS_READY, RowAction, SharedTable};
 
 use self::maintenance::{Maintenance, Outcome, Upkeep};
 use crate::batch::Batch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::comes_once;
 use crate::format::notes::InputNotes;
+pub use crate::graph::CONTROL_COLUMNS;
 pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};

@@ -6,23 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 use serde_json::{Value, json};
 
-use crate::graph::SourceSpec;
+use crate::graph::{CONTROL_COLUMNS, SourceSpec};
 use crate::option::{OptionError, OptionResult, OptionSubject};
 use crate::time::TimestampMs;
 
 /// The option in which the planner lists the tables of a shared source.
 const SHARED_TABLES: &str = "shared tables";
-
-/// The columns that follow those of each table: a [`RowAction`]; the key, unless the action is
-/// complete; and, if a `Put` lacks values, a byte for each column that is not 0 for those.
-pub const CONTROL_COLUMNS: [(&str, DataType); 3] = [
-    ("action of the row", DataType::Int8),
-    ("key of the row", DataType::Binary),
-    ("unchanged columns", DataType::Binary),
-];
 
 /// The first watermark of a shared source. It says that the tables of lookups have their existing
 /// rows, and it precedes the existing rows of all others. Later watermarks are commit times.

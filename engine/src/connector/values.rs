@@ -13,6 +13,8 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 
+use super::upserts::{Upserts, lines_of};
+use super::{AS_UPSERTS, SourceMode};
 use super::{
     Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
     TableOptions,
@@ -74,11 +76,17 @@ impl Connector for Values {
     }
 
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
-        Capabilities::of_source(self, table)
+        let plain = Capabilities::of_source(self, table)?;
+        let upserts = table.options.contains_key(AS_UPSERTS).then_some(SourceMode::Upsert);
+        Ok(Capabilities { source: upserts.or(plain.source), ..plain })
     }
 
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
-        Ok(Arc::new(ValuesSource::from_spec(spec, context)?))
+        let Some(lines) = lines_of(spec) else {
+            return Ok(Arc::new(ValuesSource::from_spec(spec, context)?));
+        };
+        let lines = Arc::new(ValuesSource::from_spec(&lines, context)?);
+        Ok(Arc::new(Upserts { lines, schema: Arc::clone(&spec.schema) }))
     }
 
     fn supplies_positions(&self) -> bool {

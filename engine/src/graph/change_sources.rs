@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use arrow::datatypes::DataType;
+
 use super::{ChangelogMode, JobGraph, OperatorSpec, SourceSpec, Stage};
 use crate::OperatorId;
 
@@ -14,6 +16,15 @@ pub const CHANGES_BY_KEY: &str = "by key";
 /// The option with which the planner marks a source whose existing rows a lookup join waits for. The
 /// source has no watermark until it has read those rows, and then has the final one.
 pub const FEEDS_LOOKUPS: &str = "feeds lookups";
+
+/// The columns that follow those of each table in a shared source: a `RowAction`; the key, unless
+/// the action is complete; and, if a `Put` lacks values, a byte for each column that is not 0 for
+/// those.
+pub const CONTROL_COLUMNS: [(&str, DataType); 3] = [
+    ("action of the row", DataType::Int8),
+    ("key of the row", DataType::Binary),
+    ("unchanged columns", DataType::Binary),
+];
 
 impl SourceSpec {
     /// Returns whether the source has [`FEEDS_LOOKUPS`].

@@ -20,6 +20,7 @@ pub struct Node<'a> {
 
 /// The kind of a [`Node`].
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "most nodes are operators")]
 pub enum NodeKind<'a> {
     /// Reads a table.
     Source(&'a SourceSpec),

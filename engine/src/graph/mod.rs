@@ -29,7 +29,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::aggregate_call::AggregateCall;
-pub use self::change_sources::{CHANGES_BY_KEY, EMITS_CHANGES, FEEDS_LOOKUPS};
+pub use self::change_sources::{CHANGES_BY_KEY, CONTROL_COLUMNS, EMITS_CHANGES, FEEDS_LOOKUPS};
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};
 pub use self::facts::{ColumnOrigins, Facts, RequiredDistribution};

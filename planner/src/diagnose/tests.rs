@@ -288,7 +288,7 @@ const REFUSED: &[&str] = &[
     "SELECT id FROM p WHERE ts IN (SELECT id FROM p)",
     "SELECT 1 FROM p LEFT JOIN p AS s ON RANDOM() < (SELECT max(q.v) FROM p AS q WHERE q.id = p.id + s.id)",
     "SELECT max(id) FROM p GROUP BY (SELECT max(q.v) FROM p AS q WHERE q.id = p.id)",
-    "SELECT (SELECT q.v FROM p AS q WHERE q.id = p.id) FROM p",
+    "SELECT (SELECT DISTINCT MAX(q.v) FROM p AS q WHERE q.id = p.id GROUP BY q.id) FROM p",
     "SELECT *, * FROM p",
     "SELECT id FROM p CROSS JOIN UNNEST(k) AS t(u)",
     "SELECT * FROM (VALUES ('2024-01-01'), (DATE '2024-01-02')) AS v(d)",

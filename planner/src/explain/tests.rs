@@ -444,7 +444,7 @@ fn what_is_not_supported_is_named() {
     let queries = [
         "SELECT k % 2 FROM endless GROUP BY k % 2, SESSION(ts, INTERVAL '10' SECOND);",
         "SELECT * FROM TABLE(TUMBLE(TABLE endless PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' SECOND));",
-        "SELECT * FROM bid MATCH_RECOGNIZE (ORDER BY price PATTERN (A) DEFINE A AS A.price > 1);",
+        "SELECT * FROM endless MATCH_RECOGNIZE (ORDER BY v PATTERN (A) DEFINE A AS A.v > 1);",
         "SELECT k FROM endless ORDER BY v;",
         "SELECT (SELECT MAX(price) FROM bid WHERE auction < k) FROM endless;",
         "SELECT n, LAST_VALUE(k) FROM (SELECT k, COUNT(*) AS n FROM endless GROUP BY k) AS t

@@ -36,6 +36,7 @@ pub(super) struct Port {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "most nodes are operators")]
 pub(super) enum FlowKind {
     Source(Box<SourceSpec>),
     Operator(OperatorSpec),

@@ -42,6 +42,7 @@ use crate::stream::{
 };
 
 /// Lowers one or more plans into a single job graph.
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct Lowering<'a> {
     flow: Flow,
     sites: ScanSites,

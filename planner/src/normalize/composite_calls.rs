@@ -15,15 +15,16 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::NullTreatment;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{
-    Aggregate, Expr, ExprSchemable, LogicalPlan, Operator, Projection, Window,
-    WindowFunctionDefinition, cast, ident, lit, when,
+    Aggregate, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
+    UserDefinedLogicalNodeCore, Window, WindowFunctionDefinition, cast, ident, lit, when,
 };
 use rainstorm_engine::function::{Composite, DecimalRules, Registry};
 use rainstorm_engine::semantics::Dialect;
 
 use crate::check::constants::constant_value;
 use crate::inspect::internal_name;
-use crate::stream::unaliased;
+use crate::stream::{MatchValue, Recognize, column_of, node_of, plan_of, unaliased};
+use crate::visit::Rewrite;
 
 /// The precision of a decimal whose SUM has the maximum precision.
 pub(crate) const SUMMED_PRECISION: u8 = 28;
@@ -42,6 +43,12 @@ pub(crate) fn expand_composite_calls(
     let (calls, input, keys) = match &plan {
         LogicalPlan::Aggregate(it) => (&it.aggr_expr, &it.input, it.group_expr.as_slice()),
         LogicalPlan::Window(it) => (&it.window_expr, &it.input, [].as_slice()),
+        LogicalPlan::Projection(select)
+            if let Some(node) = node_of::<Recognize>(&select.input)
+                && node.expressions().iter().any(|call| composite(call).is_some()) =>
+        {
+            return expand_in_pattern(select, node, functions).map(Transformed::yes);
+        }
         _ => return Ok(Transformed::no(plan)),
     };
     if !calls.iter().any(|call| composite(call).is_some() || has_varying_default(call)) {
@@ -68,6 +75,52 @@ pub(crate) fn expand_composite_calls(
         _ => LogicalPlan::Aggregate(Aggregate::try_new(input, keys.to_vec(), calls)?),
     };
     Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(node))?)))
+}
+
+/// Rewrites MATCH_RECOGNIZE together with the projection that has its conditions.
+fn expand_in_pattern(
+    select: &Projection,
+    node: &Recognize,
+    functions: &Registry,
+) -> Result<LogicalPlan> {
+    let mut parts = Parts {
+        functions,
+        input: node.input.schema(),
+        output: &node.columns,
+        keys: &[],
+        calls: Vec::new(),
+    };
+    let (mut values, mut results, mut rule) = (Vec::new(), Vec::new(), (*node.rule).clone());
+    for (value, field) in node.values.iter().zip(node.columns.fields()) {
+        let known = parts.calls.len();
+        let result =
+            value.expr.as_ref().map(|call| parts.result(call, field)).transpose()?.flatten();
+        values.extend(result.is_none().then(|| value.clone()));
+        values.extend(parts.calls[known..].iter().map(|part| MatchValue {
+            name: part.qualified_name().1,
+            navigation: value.navigation,
+            expr: Some(unaliased(part).clone()),
+        }));
+        results.push(result.unwrap_or_else(|| ident(&value.name)));
+        if results.len() == node.rule.measured {
+            rule.measured = values.len();
+        }
+    }
+    let replaced = |expr: &Expr| -> Result<Expr> {
+        let result = |part: Expr| match column_of(&part, &node.columns) {
+            Some(index) if matches!(part, Expr::Column(_)) => {
+                Ok(Transformed::yes(results[index].clone()))
+            }
+            _ => Ok(Transformed::no(part)),
+        };
+        Ok(unaliased(expr).clone().rewrite_up(result)?.data.alias(expr.qualified_name().1))
+    };
+    let mut outputs = select.expr.iter().map(replaced).collect::<Result<Vec<_>>>()?;
+    let measured: Vec<_> = values[..rule.measured].iter().map(|value| ident(&value.name)).collect();
+    let defined = [measured, outputs.split_off(node.rule.measured)].concat();
+    let by = (node.keys.clone(), node.order_by.clone());
+    let found = plan_of(Recognize::try_new(node.input.clone(), by, values, Arc::new(rule), None)?);
+    LogicalPlanBuilder::from(found).project(defined)?.project(outputs)?.build()
 }
 
 /// Returns what a call is made of, and its arguments.

@@ -135,6 +135,15 @@ impl Resolver<'_> {
             | TableFactor::SemanticView { .. } => (None, Columns::open(), &mut None),
         };
         let relation = self.aliased(qualifier, columns, alias.as_ref());
+        self.add_to_scope(relation, scope, span)
+    }
+
+    fn add_to_scope(
+        &mut self,
+        relation: RelationScope,
+        scope: &mut Scope<'_>,
+        span: Span,
+    ) -> Vec<StarColumn> {
         if let Some(name) = &relation.qualifier
             && scope.relations.iter().any(|other| other.qualifier.as_ref() == Some(name))
         {

@@ -35,7 +35,7 @@ pub(crate) struct Recognize {
 }
 
 /// The parts of MATCH_RECOGNIZE that have no expressions.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct PatternRule {
     pub(crate) variables: Vec<String>,
     pub(crate) pattern: Vec<RowPattern>,

@@ -38,7 +38,7 @@ pub(crate) fn join_by_key(
     })
 }
 
-fn is_limit(node: &&LogicalPlan) -> bool {
+fn is_limit(node: &LogicalPlan) -> bool {
     matches!(node, LogicalPlan::Limit(_))
 }
 
@@ -49,7 +49,7 @@ fn lateral(join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
     };
     let LogicalPlan::Subquery(query) = right else { return Ok(None) };
     let is_plain = matches!(join.join_type, JoinType::Inner | JoinType::Left);
-    if !is_plain || !correlated_nodes(&query.subquery)?.0.iter().any(is_limit) {
+    if !is_plain || !correlated_nodes(&query.subquery)?.0.iter().copied().any(is_limit) {
         return Ok(None);
     }
     let Decorrelated { rows, on, .. } = decorrelate(&query.subquery, &join.left, functions)?;
@@ -72,7 +72,7 @@ fn scalar(
             .any(|node| matches!(node, LogicalPlan::Aggregate(it) if keys(it.group_expr.len())))
     };
     let is_one_row = aggregates(|keys| keys == 0) || base.max_rows().is_some_and(|rows| rows <= 1);
-    if is_one_row || (aggregates(|_| true) && !nodes.iter().any(is_limit)) {
+    if is_one_row || (aggregates(|_| true) && !nodes.iter().copied().any(is_limit)) {
         return Ok(None);
     }
     let Decorrelated { mut rows, keys, on } = decorrelate(query, input, functions)?;

@@ -70,7 +70,7 @@ impl Splitter {
 
 /// Appends a value to a line for COPY FROM.
 pub(crate) fn write_value(value: &[u8], line: &mut Vec<u8>) {
-    if !value.iter().fold(false, |found, byte| found | (*byte == b'\\') | (*byte < b' ')) {
+    if !value.iter().any(|byte| *byte == b'\\' || *byte < b' ') {
         return line.extend_from_slice(value);
     }
     for byte in value {

@@ -35,7 +35,6 @@ impl<T> Context<T> for Result<T> {
 }
 
 /// Converts an error of the client library.
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 pub(crate) fn of_client(error: tokio_postgres::Error) -> Error {
     if let Some(report) = error.as_db_error() {
         let notes = [report.detail(), report.where_()];

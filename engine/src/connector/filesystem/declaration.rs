@@ -11,10 +11,10 @@ use super::options::{ALLOW_EMPTY, SAMPLE_SIZE, STRICT};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
-use super::source::upserts::{Upserts, lines_of};
 use super::{FilesystemSink, FilesystemSource};
 use crate::connector::lookup::{LookupSource, ReloadedTable};
 use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
+use crate::connector::upserts::{Upserts, lines_of};
 use crate::connector::{
     AS_UPSERTS, Capabilities, Connector, ConnectorContext, FormatSlot, ON_ERROR, SinkMode, SinkRef,
     Source, SourceMode, SourceRef, TableOptions,

@@ -14,8 +14,8 @@ use lru::LruCache;
 
 use super::LookupSource;
 use crate::batch::columns::cast_to_field;
+use crate::batch::columns::normalise;
 use crate::batch::record_batch;
-use crate::state::memory::group_table::normalise;
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 
@@ -155,7 +155,9 @@ impl LookupSource for CachedLookup {
                 self.answers.get_mut(key.data()).filter(|it| it.is_fresh(policy, now))
             {
                 known.accessed = now;
-                known.rows.iter().for_each(|row| answer.push(row.row()));
+                for row in &known.rows {
+                    answer.push(row.row());
+                }
                 continue;
             }
             if let Some(stale) = self.answers.pop(key.data()) {
@@ -169,7 +171,9 @@ impl LookupSource for CachedLookup {
         }
         for key in missing.into_iter().map(|index| encoded.row(index as usize).data()) {
             let rows = found.remove(key).unwrap_or_default();
-            rows.iter().for_each(|row| answer.push(row.row()));
+            for row in &rows {
+                answer.push(row.row());
+            }
             if self.policy.keeps_missing || !rows.is_empty() {
                 self.store(key, Answer { rows, written: now, accessed: now });
             }

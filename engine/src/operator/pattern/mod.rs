@@ -279,7 +279,9 @@ impl Operator for MatchRecognize {
             self.round()?;
         }
         self.emit(&found, out)?;
-        std::mem::take(&mut self.over).into_iter().for_each(|search| self.end_search(search));
+        for search in std::mem::take(&mut self.over) {
+            self.end_search(search);
+        }
         if !(self.running.is_empty() && self.due.is_empty()) {
             out.pause();
         }

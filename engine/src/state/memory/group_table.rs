@@ -1,15 +1,14 @@
 //! A hash table that maps group keys to dense ids, which index the columns of accumulators.
 
-use std::sync::Arc;
-
-use arrow::array::{Array, ArrayRef, AsArray, Float32Array, Float64Array};
+use arrow::array::ArrayRef;
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
+use arrow::datatypes::FieldRef;
 use hashbrown::hash_table::Entry;
 
 use super::pages::{ArenaRef, ByteArena, Pages};
 use super::partitioned_table::PartitionedTable;
 use super::row_codec::RowCodec;
+use crate::batch::columns::normalise;
 use crate::{Error, Result};
 
 /// Freed keys are compacted away only once they take this many bytes.
@@ -191,29 +190,12 @@ impl GroupTable {
     }
 }
 
-/// Normalises zeros and NaNs, so that equal floats have equal bytes as well as equal hashes.
-pub(crate) fn normalise(column: &ArrayRef) -> ArrayRef {
-    match column.data_type() {
-        DataType::Float64 => {
-            let column: Float64Array = column
-                .as_primitive::<Float64Type>()
-                .unary(|value| if value.is_nan() { f64::NAN } else { value + 0.0 });
-            Arc::new(column)
-        }
-        DataType::Float32 => {
-            let column: Float32Array = column
-                .as_primitive::<Float32Type>()
-                .unary(|value| if value.is_nan() { f32::NAN } else { value + 0.0 });
-            Arc::new(column)
-        }
-        _ => Arc::clone(column),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, StringViewArray};
-    use arrow::datatypes::Field;
+    use std::sync::Arc;
+
+    use arrow::array::{Float64Array, Int64Array, StringViewArray};
+    use arrow::datatypes::{DataType, Field};
 
     use super::*;
     use crate::hash::hash_columns;

@@ -38,7 +38,7 @@ impl Lowering<'_> {
         } else {
             let merged = self.sites.merged[index].clone();
             let node = match shared_log(&merged.table) {
-                Some(log) => self.shared_table(index, &merged, log)?,
+                Some(log) => self.shared_table(index, &merged, &log)?,
                 None => self.source(&merged)?,
             };
             self.sources.insert(index, node);
@@ -105,7 +105,7 @@ impl Lowering<'_> {
     }
 
     /// Lowers a table that is in the source of a shared log.
-    fn shared_table(&mut self, index: usize, site: &ScanSite, log: String) -> Result<FlowId> {
+    fn shared_table(&mut self, index: usize, site: &ScanSite, log: &str) -> Result<FlowId> {
         let node = self.shared_changes(index, log)?;
         let steps = steps(&[], outputs(&site.columns), self.flow.schema(node))?;
         let node = chain(&mut self.flow, node, steps);

@@ -16,7 +16,7 @@ use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
 use rainstorm_engine::connector::{
-    CONTROL_COLUMNS, IS_TEMPORARY, SharedTable, TableLayout, accepted_options,
+    CONTROL_COLUMNS, Connector, IS_TEMPORARY, SharedTable, TableLayout, accepted_options,
 };
 use rainstorm_engine::graph::{
     ChangelogCompleteSpec, ChangelogMode, DATA_IDENTITY, OperatorSpec, ReplaceWatermarkSpec,
@@ -45,12 +45,12 @@ pub(super) fn shared_log(table: &TableDefinition) -> Option<String> {
 
 impl Lowering<'_> {
     /// Returns the changes of the site with this index, with the columns that it reads.
-    pub(super) fn shared_changes(&mut self, site: usize, log: String) -> Result<FlowId> {
-        if !self.shared.contains_key(&log) {
-            let source = self.shared_source(&log)?;
-            self.shared.insert(log.clone(), source);
+    pub(super) fn shared_changes(&mut self, site: usize, log: &str) -> Result<FlowId> {
+        if !self.shared.contains_key(log) {
+            let source = self.shared_source(log)?;
+            self.shared.insert(log.to_owned(), source);
         }
-        let SharedSource { node, tables } = self.shared[&log].clone();
+        let SharedSource { node, tables } = self.shared[log].clone();
         let place = tables.iter().position(|(known, _)| *known == site);
         let place =
             place.ok_or_else(|| internal_datafusion_err!("a table is not in its source"))?;
@@ -135,7 +135,7 @@ pub(super) fn watermark_rule(
     if site.lookups > 0 {
         return Ok(Some(ReplaceWatermarkSpec::CaughtUp));
     }
-    let key = site.table.implementation().and_then(|connector| connector.progress_metadata());
+    let key = site.table.implementation().and_then(Connector::progress_metadata);
     let field = key.and_then(|key| {
         site.table
             .physical_schema()

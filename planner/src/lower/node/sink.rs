@@ -36,7 +36,6 @@ impl Lowering<'_> {
         (results, first_rows): (Results, Option<LimitSpec>),
     ) -> Result<()> {
         let mode = self.sink_mode(table, overwrite.is_some())?;
-        self.is_temporary = true;
         let (input, derived) = self.root(plan, results, first_rows)?;
         let changelog = derived.properties.changes;
         if first_rows.is_some() && changelog == ChangelogMode::Retract {
@@ -207,6 +206,7 @@ impl Lowering<'_> {
         plan: &LogicalPlan,
         (results, first_rows): (Results, Option<LimitSpec>),
     ) -> Result<(ChangelogMode, Option<Vec<usize>>)> {
+        self.is_temporary = true;
         let (input, derived) = self.root(plan, results, first_rows)?;
         let changelog = derived.properties.changes;
         let nodes = self.laid_out(&input, plan.schema())?;

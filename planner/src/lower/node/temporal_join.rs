@@ -6,15 +6,18 @@ use datafusion::common::JoinType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_expr::expressions::{Column, is_not_null};
+use rainstorm_engine::connector::SourceMode;
 use rainstorm_engine::graph::{
     ChangelogMode, ChangelogNormalizeSpec, OperatorSpec, ReplaceWatermarkSpec, SortKey,
     TemporalJoinSpec,
 };
+use rainstorm_engine::option::metadata_key;
 use rainstorm_engine::time::Zone;
 
 use super::join::Sides;
 use crate::lower::Lowering;
 use crate::lower::relation::Relation;
+use crate::lower::scan_site::ScanSite;
 use crate::stream::{Derived, TemporalJoin, VersionChoice};
 use crate::types::type_sql;
 
@@ -45,8 +48,13 @@ impl Lowering<'_> {
             [(left.input, timed[0]), (right.input, timed[1])].map(|(side, is_timed)| {
                 if is_timed || join.is_lookup() { side } else { self.without_watermark(side) }
             });
-        let sides =
+        let mut sides =
             Sides { left: self.with_a_column(left)?, right: self.with_a_column(right)?, on };
+
+        if hides_versions(known[1]) {
+            let keys: Vec<_> = sides.on.iter().map(|(_, key)| *key).collect();
+            sides.right.nodes = self.upserts(&sides.right.nodes, &keys);
+        }
 
         let changelog = known[0].properties.changes;
         let join_type = if changelog == ChangelogMode::Retract {
@@ -71,6 +79,20 @@ impl Lowering<'_> {
                 .collect(),
             filter: self.condition(schemas, &sides, filter.iter().cloned().collect())?,
         };
+        let joined = self.add_temporal_join(spec, &sides, changelog)?;
+        match changelog {
+            ChangelogMode::Retract => self.remembering(joined, &sides, join.choice.join_type),
+            ChangelogMode::AppendOnly if timed[0] || join.is_lookup() => Ok(joined),
+            ChangelogMode::AppendOnly => Ok(self.without_watermark(joined)),
+        }
+    }
+
+    fn add_temporal_join(
+        &mut self,
+        spec: TemporalJoinSpec,
+        sides: &Sides,
+        changelog: ChangelogMode,
+    ) -> Result<Relation> {
         if let Some(time) = spec.right_time {
             let time = sides.right.schema(&self.flow)?.field(time).data_type();
             if !TemporalJoinSpec::can_compare(time) {
@@ -78,18 +100,8 @@ impl Lowering<'_> {
                     .unsupported(format!("a streaming join as of a {}", type_sql(time)), "");
             }
         }
-        let joined = self.add_join(
-            OperatorSpec::TemporalJoin(spec),
-            join_type,
-            &sides,
-            changelog,
-            Zone::UTC,
-        )?;
-        match changelog {
-            ChangelogMode::Retract => self.remembering(joined, &sides, join.choice.join_type),
-            ChangelogMode::AppendOnly if timed[0] || join.is_lookup() => Ok(joined),
-            ChangelogMode::AppendOnly => Ok(self.without_watermark(joined)),
-        }
+        let join_type = spec.join_type;
+        self.add_join(OperatorSpec::TemporalJoin(spec), join_type, sides, changelog, Zone::UTC)
     }
 
     fn check_temporal_join(
@@ -177,6 +189,21 @@ impl Lowering<'_> {
         }
         Ok(rows)
     }
+}
+
+/// Returns whether the old rows of a table's updates would look like deletions. They do not if the
+/// time of a change comes from its metadata, and is thus the same for both rows.
+fn hides_versions(table: &Derived<'_>) -> bool {
+    let Some(site) = ScanSite::of(table.plan) else {
+        return table.inputs.iter().any(hides_versions);
+    };
+    let fields = site.table.physical_schema();
+    let is_metadata = |column: &datafusion::common::Column| {
+        fields.field_with_name(&column.name).is_ok_and(|field| metadata_key(field).is_some())
+    };
+    let has_own_time =
+        site.watermark.is_some_and(|(time, _)| time.column_refs().into_iter().any(is_metadata));
+    site.table.source_mode() == Some(SourceMode::Changelog) && !has_own_time
 }
 
 /// Returns whether only stateless nodes lie between a plan and its one table, so that the source

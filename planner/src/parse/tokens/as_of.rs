@@ -19,7 +19,7 @@ pub(super) fn rewrite(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpa
         let is_kind =
             |index| ["INNER", "LEFT", "RIGHT", "FULL", "OUTER"].iter().any(|it| is(index, it));
         let is_column = at > 0 && tokens[at - 1].token == Token::Period;
-        let join = (at + 1..).find(|index| !is_kind(*index)).unwrap_or(at);
+        let join = (at + 1..tokens.len()).find(|index| !is_kind(*index)).unwrap_or(at);
         if !is(at, "ASOF") || is_column || !is(join, "JOIN") {
             continue;
         }

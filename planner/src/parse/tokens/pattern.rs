@@ -45,8 +45,8 @@ fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
 
 /// Turns `PATTERN (…) WITHIN length DEFINE …` into a first definition with a reserved name.
 fn within_as_definition(clause: &mut [TokenWithSpan]) -> Option<()> {
-    let patterns = (0..clause.len()).filter(|index| is_word(&clause[*index], "PATTERN"));
-    let within = patterns.filter_map(|index| closing(clause, index + 1)).next()? + 1;
+    let mut patterns = (0..clause.len()).filter(|index| is_word(&clause[*index], "PATTERN"));
+    let within = patterns.find_map(|index| closing(clause, index + 1))? + 1;
     clause.get(within).filter(|it| is_word(it, "WITHIN"))?;
     let define = (within..clause.len()).find(|index| is_word(&clause[*index], "DEFINE"))?;
     (clause[within].token, clause[define].token) = (quoted(WITHIN), Token::Comma);

@@ -55,7 +55,7 @@ pub(super) fn parse(
         match parameter.split_once('=').unwrap_or((parameter, "true")) {
             ("user", user) => drop(given.insert(USERNAME.key.to_owned(), decoded(user))),
             (key @ ("sslmode" | "sslrootcert"), value) => {
-                drop(given.insert(key.to_owned(), decoded(value)))
+                given.insert(key.to_owned(), decoded(value));
             }
             ("ssl", "true") => {
                 given.entry(SSL_MODE.key.to_owned()).or_insert("verify-full".to_owned());

@@ -66,7 +66,7 @@ impl Column {
             }
             Self::Boolean(values) => values.append_option(text.map(|text| text == b"t")),
             Self::Text(values) => {
-                values.append_option(text.map(std::str::from_utf8).transpose().ok()?)
+                values.append_option(text.map(std::str::from_utf8).transpose().ok()?);
             }
             Self::Bytes(values) => match text {
                 Some(text) => values.append_value(hex::decode(text.strip_prefix(b"\\x")?).ok()?),

@@ -25,7 +25,6 @@ mod text_content;
 mod text_file;
 mod text_pieces;
 mod text_reader;
-pub(crate) mod upserts;
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use arrow::datatypes::SchemaRef;
 
 use crate::Result;
-use crate::connector::CONTROL_COLUMNS;
+use crate::graph::CONTROL_COLUMNS;
 use crate::graph::check::ensure;
 use crate::graph::fields::fields;
 use crate::graph::{Facts, OperatorNode, Spec};

@@ -7,9 +7,9 @@ use arrow::compute::kernels::cmp;
 use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 
+use crate::batch::columns::normalise;
 use crate::operator::Output;
 use crate::operator::late_rows::without_late_rows;
-use crate::state::memory::group_table::normalise;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 

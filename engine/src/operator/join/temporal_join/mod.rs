@@ -34,7 +34,7 @@ const RIGHT: usize = 1;
 /// only the last is kept. If left rows have no time, they are joined at once.
 ///
 /// A retraction is a version that deletes its key. If it has only the time of the row that it
-/// retracts, and an insertion of that key follows directly, the two are one update.
+/// retracts, it replaces that version, so the planner drops the old rows of updates.
 ///
 /// State: the [`TimedRows`] `waiting` and `versions`, in which deletions are marked, and the list
 /// `passed`.
@@ -92,10 +92,6 @@ impl TemporalJoin {
         for (row, id) in ids.iter().copied().enumerate() {
             let own = times.as_ref().map_or(Some(0), |it| it.is_valid(row).then(|| it.value(row)));
             let latest = self.versions.latest(id).filter(|_| retracts(row));
-            let is_update = ids.get(row + 1) == Some(&id) && !retracts(row + 1);
-            if latest.is_some() && own <= latest && is_update {
-                continue;
-            }
             // A deletion without a later time of its own replaces the last version.
             let Some(time) = own.max(latest) else { continue };
             let exists = exists.is_none_or(|it| it.is_valid(row) && it.value(row));
@@ -148,9 +144,13 @@ impl TemporalJoin {
 
     fn join_now(&mut self, batch: &Batch, out: &mut Output) -> Result<()> {
         let ids = self.keys.intern(batch.rows(), &self.key_columns[LEFT])?;
-        ids.iter().for_each(|id| self.versions.sort(*id));
+        for id in &ids {
+            self.versions.sort(*id);
+        }
         let chosen: Vec<_> = ids.iter().map(|id| self.version_at(*id, i64::MAX)).collect();
-        ids.into_iter().for_each(|id| self.free_if_empty(id));
+        for id in ids {
+            self.free_if_empty(id);
+        }
         out.push(self.pairing.join(batch, &chosen, &self.versions)?)
     }
 

@@ -4,8 +4,8 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, TimeUnit};
 
+use crate::batch::columns::normalise;
 use crate::graph::Nearest;
-use crate::state::memory::group_table::normalise;
 use crate::state::table::due_keys::END_OF_INPUT;
 use crate::time::TimestampMs;
 use crate::{Error, Result};

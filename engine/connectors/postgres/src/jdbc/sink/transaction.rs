@@ -61,7 +61,8 @@ impl Statements {
         );
         Ok(Self {
             prepare: format!(
-                "DROP TABLE IF EXISTS {CHANGES}; CREATE TABLE {CHANGES} ON COMMIT DELETE ROWS AS \
+                "DROP TABLE IF EXISTS {CHANGES}; CREATE TEMPORARY TABLE {CHANGES} \
+                 ON COMMIT DELETE ROWS AS \
                  SELECT {columns}, true AS {KEEPS} FROM {table} WITH NO DATA; \
                  ALTER TABLE {CHANGES} ADD {NUMBER} int8 GENERATED ALWAYS AS IDENTITY (CACHE 100000)"
             ),

@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use async_trait::async_trait;
 
 use crate::batch::{RowKind, record_batch};
-use crate::connector::filesystem::options::ORDER_COLUMNS;
+use crate::connector::filesystem::ORDER_COLUMNS;
 use crate::connector::options::has_order_columns;
 use crate::connector::{AS_UPSERTS, Read, RowDetails, Source, SourceRef, Split, SplitReader};
 use crate::graph::SourceSpec;
