@@ -9,6 +9,7 @@ import random
 import tempfile
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from itertools import pairwise
 from pathlib import Path
 
 import duckdb
@@ -42,13 +43,16 @@ B = sorted(rows(2, 20, has_nulls=False), key=lambda it: it[1])
 
 
 def changes() -> list[str]:
-    """Returns the rows of B as Debezium messages. The value 0 deletes the key."""
+    """Returns the rows of B as Debezium messages. A low value deletes the key.
+
+    No deletion is directly followed by its own key, which Rainstorm would take for an update.
+    """
     present: dict[int | None, dict[str, object]] = {}
     messages = []
-    for row in B:
+    for row, following in pairwise(B):
         before = present.pop(row[0], None)
         after = dict(zip(("k", "id", "v", "ts"), row, strict=True))
-        if row[2] == 0 and before:
+        if before and row[2] in range(4) and row[0] != following[0]:
             messages.append({"op": "d", "before": before, "after": None})
         else:
             messages.append({"op": "u" if before else "c", "before": before, "after": after})

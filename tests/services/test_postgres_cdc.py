@@ -53,7 +53,7 @@ def wait_for_copy(postgres):
 
 
 def wait_for_error(rainstorm, *words):
-    error = rainstorm.wait_for_state("copy", "FAILED", "SUSPENDED")["error"]
+    error = rainstorm.wait_for_state("copy", "failed", "suspended")["error"]
     assert all(word in error for word in words), error
 
 
@@ -88,12 +88,13 @@ def test_the_slot_advances_while_quiet_and_refuses_what_it_has_passed(rainstorm,
     rainstorm.start_cluster()
     submit_copy(rainstorm, postgres, more="'slot.name' = 'mine'")
     wait_for_copy(postgres)
-    savepoint = rainstorm.rows("savepoint", "copy")[0]["savepoint"]
+    savepoint = rainstorm.run("savepoint", "copy").strip()
     postgres.sql("CREATE TABLE other AS SELECT generate_series(1, 10000)")
     [(end,)] = postgres.sql("SELECT pg_current_wal_lsn()::text")
     passed = f"SELECT FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{end}'"
     wait_until("the slot advances", lambda: postgres.sql(f"SELECT EXISTS ({passed})") == [(True,)])
-    assert rainstorm.sql("SELECT retained_bytes FROM rainstorm.sources")[0]["retained_bytes"] >= 0
+    shown = "SELECT source FROM rainstorm.sources WHERE retained_bytes >= 0"
+    wait_until("the retained log is shown", lambda: rainstorm.sql(shown) == [{"source": "items"}])
 
     rainstorm.run("cancel", "copy")
     refused = rainstorm.attempt("submit", "copy.sql", "--from", savepoint)
@@ -109,7 +110,7 @@ def test_the_slot_advances_while_quiet_and_refuses_what_it_has_passed(rainstorm,
     postgres.sql("SELECT pg_create_logical_replication_slot('mine', 'pgoutput')")
     rainstorm.attempt("submit", "copy.sql", "--restore")
     wait_for_error(rainstorm, "'mine'", "created again", "without a checkpoint")
-    rainstorm.run("jobs", "--remove", "copy")
+    rainstorm.run("jobs", "remove", "copy")
     assert not slots(postgres)
 
 

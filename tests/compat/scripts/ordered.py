@@ -28,5 +28,5 @@ JOBS = [
         "  MEASURES A.id AS head, COUNT(*) AS n, PREV(A.id) AS earlier\n"
         "  PATTERN (A B+? C) WITHIN INTERVAL '1' MINUTE DEFINE C AS C.v > A.v)",
     ),
-    appending("sorted", "TemporalSort", "id INT", "SELECT id FROM (SELECT * FROM events ORDER BY ts, id LIMIT ALL)"),
+    appending("sorted", "TemporalSort", "id INT", "SELECT id FROM events ORDER BY ts, id"),
 ]
