@@ -115,18 +115,26 @@ BEST = "FROM b WHERE b.k = a.k ORDER BY v DESC, id"
 OTHER_JOINS = [
     *(
         f"SELECT a.id, b.id FROM a ASOF {kind} b ON a.k = b.k AND a.ts {operator} b.ts"
-        for kind, operator in [("JOIN", ">="), ("LEFT JOIN", ">"), ("JOIN", "<"), ("LEFT JOIN", "<=")]
+        for kind, operator in [
+            ("JOIN", ">="),
+            ("LEFT JOIN", ">"),
+            ("JOIN", "<"),
+            ("LEFT JOIN", "<="),
+        ]
     ),
     "SELECT a.id, b.id FROM a ASOF LEFT JOIN b USING (k, ts)",
     "SELECT a.id, b.id FROM a ASOF JOIN b ON b.id <= a.v * 9 WHERE b.v > 3",
     f"SELECT a.id, t.id FROM a, LATERAL (SELECT id {BEST} LIMIT 2) AS t WHERE a.v = 1",
     f"SELECT a.id, t.id FROM a LEFT JOIN LATERAL (SELECT id {BEST} LIMIT 1 OFFSET 1) AS t ON TRUE",
-    "SELECT a.id, (SELECT id FROM b WHERE b.ts < a.ts AND b.v > a.v ORDER BY id DESC LIMIT 1) FROM a",
+    "SELECT a.id, (SELECT id FROM b WHERE b.ts < a.ts AND b.v > a.v ORDER BY id DESC LIMIT 1) "
+    "FROM a",
     "SELECT a.id, (SELECT v FROM b WHERE b.id = a.id) FROM a",
 ]
 
 
-def write(name: str, queries: list[str], modes: list[str], answer: Callable[[str], list[str]]) -> None:
+def write(
+    name: str, queries: list[str], modes: list[str], answer: Callable[[str], list[str]]
+) -> None:
     setup = ["SET 'parallelism.default' = '1'"]
     for table, lines in files().items():
         values = ",\n".join(f"  ('{line}')" for line in lines)

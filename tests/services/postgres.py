@@ -27,7 +27,8 @@ class Postgres:
 
     def __init__(self, data: Path, settings: tuple[str, ...]) -> None:
         self.data = data
-        (self.port,) = free_ports(1)
+        ports = [int(it.removeprefix("port=")) for it in settings if it.startswith("port=")]
+        (self.port,) = ports or free_ports(1)
         self.database = "postgres"
         place = (f"port={self.port}", "listen_addresses=127.0.0.1", "unix_socket_directories=")
         self.settings = [*place, *settings]
@@ -79,13 +80,17 @@ class Postgres:
 
 
 @contextmanager
-def postgres_server(*settings: str) -> Iterator[Postgres]:
-    """Starts a server with settings such as `work_mem=8MB`."""
+def postgres_server(*settings: str, stored: Path | None = None) -> Iterator[Postgres]:
+    """Starts a server with settings such as `work_mem=8MB`, and perhaps with `stored` data."""
     with tempfile.TemporaryDirectory() as data:
+        if stored:
+            shutil.copytree(stored, data, dirs_exist_ok=True)
         if ACCOUNT:
-            shutil.chown(data, ACCOUNT)
+            subprocess.run(["chown", "-R", ACCOUNT, data], check=True)
         server = Postgres(Path(data), settings)
-        server.run("initdb", "--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-sync")
+        if not stored:
+            flags = ["--auth=trust", "--username=postgres", "--encoding=UTF8", "--locale=C"]
+            server.run("initdb", *flags, "--no-sync")
         server.start()
         try:
             yield server

@@ -125,7 +125,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory, postgres_server(*settings) as postgres:
         rainstorm = Rainstorm(arguments.program.resolve(), Path(directory))
         benchmark = Benchmark(postgres, rainstorm, arguments.rows)
-        benchmark.psql(f"CREATE TABLE items ({THEIR_COLUMNS}); CREATE TABLE target ({THEIR_COLUMNS})")
+        benchmark.psql(
+            f"CREATE TABLE items ({THEIR_COLUMNS}); CREATE TABLE target ({THEIR_COLUMNS})"
+        )
         benchmark.psql(f"INSERT INTO items {ROWS.format(1, arguments.rows)}")
         benchmark.psql("VACUUM ANALYZE items")
         try:
@@ -133,7 +135,9 @@ def main() -> None:
             benchmark.snapshot("FULL")
             benchmark.snapshot("DEFAULT")
             benchmark.sink("sink, appending", COLUMNS)
-            benchmark.sink("sink, exactly once", COLUMNS, "'sink.delivery-guarantee' = 'exactly-once'")
+            benchmark.sink(
+                "sink, exactly once", COLUMNS, "'sink.delivery-guarantee' = 'exactly-once'"
+            )
             benchmark.sink("sink, upserts", KEYED)
             benchmark.replication()
         finally:

@@ -76,7 +76,9 @@ class Rainstorm:
 
     def start_node(self, name: str) -> None:
         """Starts a node, with the data and the port that it had before. It logs to NAME.log."""
-        role = ["master", *self.master_flags] if name.startswith("m") else ["worker", "--slots", "2"]
+        role = (
+            ["master", *self.master_flags] if name.startswith("m") else ["worker", "--slots", "2"]
+        )
         place = ["--name", name, "--data", name, "--listen", self.addresses[name]]
         join = ["--join", self.environment["RAINSTORM_MASTER"], "--end-with-stdin"]
         with (self.directory / f"{name}.log").open("ab") as log:

@@ -36,7 +36,7 @@ def test_the_postgres_example_shows_enriched_orders_in_psql(broker, postgres, ra
     rainstorm.master_flags = ["--pg-listen", f"127.0.0.1:{port}"]
     rainstorm.start_cluster()
     variables = ["-D", f"BROKERS={broker.address}", "-D", f"PORT={postgres.port}"]
-    rainstorm.run("run", str(EXAMPLES / "postgres" / "orders.sql"), *variables)
+    rainstorm.run("sql", *variables, f"--command={(EXAMPLES / 'postgres/orders.sql').read_text()}")
 
     def wait_for(lines):
         query = "SELECT * FROM enriched_orders ORDER BY id"

@@ -125,7 +125,9 @@ def test_the_slot_advances_while_quiet_and_refuses_what_it_has_passed(rainstorm,
         ("DEFAULT", "DROP TABLE items", ["public.items", "dropped"]),
     ],
 )
-def test_a_change_that_cannot_be_followed_fails_the_job(rainstorm, postgres, identity, change, words):
+def test_a_change_that_cannot_be_followed_fails_the_job(
+    rainstorm, postgres, identity, change, words
+):
     create_items(postgres, identity)
     rainstorm.start_cluster()
     submit_copy(rainstorm, postgres)
@@ -219,9 +221,9 @@ def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres):
             f"'sslrootcert' = '{rainstorm.directory}/{trusted}.crt'"
         )
         return (
-            f"CREATE TEMPORARY TABLE t (id INT, PRIMARY KEY (id) NOT ENFORCED) {connector('items', more, 'app')};"
-            "CREATE TEMPORARY TABLE one (id INT) WITH ('connector' = 'values', 'rows' = '{\"id\": 2}');"
-            "SELECT t.id FROM one JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON one.id = t.id"
+            f"CREATE TEMPORARY TABLE t (id INT, PRIMARY KEY (id) NOT ENFORCED) "
+            f"{connector('items', more, 'app')}; SELECT t.id FROM (VALUES (2)) AS one (id) "
+            "JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON one.id = t.id"
         )
 
     rainstorm.environment["PASSWORD"] = "open sesame"

@@ -1,4 +1,7 @@
-"""The stopped Kafka jobs of the compatibility corpus resume. stopped_job.py describes them."""
+"""The stopped Kafka and PostgreSQL jobs of the compatibility corpus resume.
+
+stopped_job.py and stopped_postgres_job.py describe them.
+"""
 
 import json
 import shutil
@@ -6,7 +9,9 @@ import subprocess
 
 import pytest
 from broker import HERE, Broker, wait_until
+from postgres import postgres_server
 from stopped_job import create_topics, send_events, send_price, wait_for_total
+from stopped_postgres_job import SETTINGS, wait_for_copy
 
 
 @pytest.mark.parametrize("entry", ["0.2.0-connectors"])
@@ -36,3 +41,20 @@ def test_a_stopped_job_publishes_its_staged_rows_and_continues(rainstorm, reques
     assert sorted(copies) == [(n, n + 1 + n // 10) for n in range(30)]
     count = "SELECT COUNT(*) AS n FROM rejected"
     wait_until("five rows are rejected", lambda: rainstorm.sql(count) == [{"n": 5}])
+
+
+@pytest.mark.parametrize("entry", ["0.2.0-patterns"])
+def test_a_stopped_postgres_job_keeps_its_rows_and_its_slot(rainstorm, entry):
+    archive = HERE.parent / "compat" / entry / "postgres.tar.xz"
+    subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    (rainstorm.directory / "m1" / "original").unlink()
+    with postgres_server(*SETTINGS, stored=rainstorm.directory / "postgres") as postgres:
+        assert postgres.sql("SELECT n FROM copied WHERE id = 1") == [(1,)]
+        # A new snapshot would not delete these rows, nor would a job that has lost them.
+        postgres.sql("DELETE FROM items WHERE id > 10; UPDATE items SET id = 50 WHERE id = 2")
+        rainstorm.start_cluster()
+        rainstorm.run("submit", "copy.sql", "--restore")
+        wait_for_copy(postgres)
+        rainstorm.run("cancel", "copy")
+        rainstorm.run("jobs", "remove", "copy")
+        assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")

@@ -203,7 +203,9 @@ def main() -> None:
         rainstorm_server(arguments.program.resolve(), Path(directory)) as ours,
         postgres_server("shared_buffers=512MB") as theirs,
     ):
-        benchmark = Benchmark((ours, theirs.address), Path(directory), arguments.keys, arguments.seconds)
+        benchmark = Benchmark(
+            (ours, theirs.address), Path(directory), arguments.keys, arguments.seconds
+        )
         benchmark.load()
         benchmark.compare_lookups()
         benchmark.compare_constants()

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::Join;
@@ -22,7 +23,7 @@ use crate::lower::relation::Relation;
 use crate::stream::{Derived, conditions};
 
 /// The operators between a source and a join, each with the schema of its input.
-type Steps = Vec<(arrow::datatypes::SchemaRef, OperatorSpec)>;
+type Steps = Vec<(SchemaRef, OperatorSpec)>;
 
 impl Lowering<'_> {
     pub(super) fn lookup_join(
@@ -182,14 +183,17 @@ impl Lowering<'_> {
     }
 }
 
-/// Returns the source column that a column is after these steps, perhaps as a wider integer.
+/// Returns the source column that a column is after these steps, perhaps as a wider number.
 fn origin(column: usize, steps: &Steps) -> Option<usize> {
-    fn read(expr: &PhysicalExprRef, input: &arrow::datatypes::Schema) -> Option<usize> {
+    fn read(expr: &PhysicalExprRef, input: &Schema) -> Option<usize> {
         let Some(cast) = expr.downcast_ref::<CastExpr>() else {
             return expr.downcast_ref::<Column>().map(Column::index);
         };
-        let is_exact = cast.cast_type().is_integer() || cast.cast_type().is_decimal();
-        read(cast.expr(), input).filter(|it| is_exact && input.field(*it).data_type().is_integer())
+        let is_exact = |column: &usize| match (input.field(*column).data_type(), cast.cast_type()) {
+            (DataType::Decimal128(_, from), DataType::Decimal128(_, to)) => from <= to,
+            (from, to) => from.is_integer() && (to.is_integer() || to.is_decimal()),
+        };
+        read(cast.expr(), input).filter(is_exact)
     }
     steps.iter().rev().try_fold(column, |column, (input, step)| match step {
         OperatorSpec::Project(exprs) => read(&exprs[column], input),

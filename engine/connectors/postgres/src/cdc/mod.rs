@@ -108,6 +108,12 @@ impl Connector for PostgresCdc {
     fn warnings(&self, options: &Values) -> Vec<String> {
         let is_ignored = |key: &&String| options::IGNORED.iter().any(|it| it.matches(key));
         let ignored = options.keys().filter(is_ignored);
-        ignored.map(|key| format!("option '{key}' has no effect")).collect()
+        let mut warnings: Vec<_> =
+            ignored.map(|key| format!("option '{key}' has no effect")).collect();
+        if matches!(Options::new(options).choice(&options::STARTUP), Ok(Some("latest-offset"))) {
+            let warning = "without a snapshot, deletions of earlier rows are passed on only if the table has REPLICA IDENTITY FULL";
+            warnings.push(warning.to_owned());
+        }
+        warnings
     }
 }

@@ -31,7 +31,7 @@ pub(super) const SLOT: OptionSpec = string(
     "slot.name",
     "The job's replication slot, which is created if it is missing. Without it, a name is generated.",
 );
-const STARTUP: OptionSpec = OptionSpec::new(
+pub(super) const STARTUP: OptionSpec = OptionSpec::new(
     "scan.startup.mode",
     Choice(&["initial", "latest-offset"]),
     "Whether the existing rows are read first, or only the changes.",

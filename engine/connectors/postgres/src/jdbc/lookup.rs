@@ -74,7 +74,9 @@ pub(super) fn create(
         )));
     }
     if keys.is_empty() || keys.iter().any(|key| spec.schema.field(*key).data_type().is_nested()) {
-        let message = "a lookup must compare a column that is no array with =, unless 'lookup.cache' is 'FULL'";
+        let message = "a lookup needs an equality with a column of the table, unless 'lookup.cache' \
+            is 'FULL'; a column does not count if it must be converted, or is an array, a \
+            floating-point number or a time in whole seconds";
         return Err(OptionError::new(OptionSubject::Connector, message));
     }
     let source = Box::new(Lookup {
