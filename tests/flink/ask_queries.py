@@ -48,7 +48,7 @@ def changes() -> list[str]:
     No deletion is directly followed by its own key, which Rainstorm would take for an update.
     """
     present: dict[int | None, dict[str, object]] = {}
-    messages = []
+    messages: list[dict[str, object]] = []
     for row, following in pairwise(B):
         before = present.pop(row[0], None)
         after = dict(zip(("k", "id", "v", "ts"), row, strict=True))
@@ -146,10 +146,10 @@ def write(
     parts = [f"# The answers of {name}. tests/flink/ask_queries.py writes this file."]
     parts.append("statement ok\n" + ";\n".join(setup + definitions("sdfs://")))
     for query in queries:
-        lines = "\n".join(sorted(answer(query)))
+        expected = "\n".join(sorted(answer(query)))
         for mode in modes:
             setting = f"SET 'execution.runtime-mode' = '{mode}';"
-            parts.append(f"query T rowsort\n{setting}\n{as_lines(query)}\n----\n{lines}".rstrip())
+            parts.append(f"query T rowsort\n{setting}\n{as_lines(query)}\n----\n{expected}".rstrip())
     path = HERE.parent / "sql" / f"answers_of_{name.lower()}.slt"
     path.write_text("\n\n".join(parts) + "\n")
 
