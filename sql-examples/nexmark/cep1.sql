@@ -6,7 +6,7 @@ CREATE TABLE nexmark_cep1 (
   bidder BIGINT,
   start_time TIMESTAMP(3),
   end_time TIMESTAMP(3),
-  average_price BIGINT
+  average_price DOUBLE
 ) WITH (
   'connector' = 'blackhole'
 );

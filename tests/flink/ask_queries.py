@@ -149,7 +149,9 @@ def write(
         expected = "\n".join(sorted(answer(query)))
         for mode in modes:
             setting = f"SET 'execution.runtime-mode' = '{mode}';"
-            parts.append(f"query T rowsort\n{setting}\n{as_lines(query)}\n----\n{expected}".rstrip())
+            parts.append(
+                f"query T rowsort\n{setting}\n{as_lines(query)}\n----\n{expected}".rstrip()
+            )
     path = HERE.parent / "sql" / f"answers_of_{name.lower()}.slt"
     path.write_text("\n\n".join(parts) + "\n")
 

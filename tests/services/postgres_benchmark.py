@@ -4,6 +4,7 @@ docs/performance.md has the method.
 """
 
 import argparse
+import signal
 import statistics
 import subprocess
 import tempfile
@@ -11,6 +12,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import IO
 
 from postgres import Postgres, postgres_server, tool
 from program import Rainstorm
@@ -22,8 +24,8 @@ COLUMNS = "id BIGINT, k INT, price DECIMAL(12, 2), note STRING, at TIMESTAMP(6)"
 KEYED = f"{COLUMNS}, PRIMARY KEY (id) NOT ENFORCED"
 ROWS = """SELECT n, n % 1000, n % 99991 / 100.0, md5(n::text),
 timestamp '2026-01-01' + n * interval '1 ms' FROM generate_series({}, {}) n"""
-# It reads every column, and returns when the last row has arrived.
-LAST_ROW = "SELECT * FROM items WHERE id + k * 0 = {} LIMIT 1"
+# It reads every column, and has a row when the last has arrived.
+LAST_ROW = "SELECT * FROM items WHERE id + k * 0 = {}"
 
 
 def timed(work: Callable[[], object]) -> float:
@@ -49,12 +51,31 @@ class Benchmark:
     def psql(self, command: str) -> None:
         subprocess.run([tool("psql"), "-q", self.postgres.address, "-c", command], check=True)
 
+    def wait_for_last_row(self, output: IO[bytes] | None) -> None:
+        if not any(str(self.rows).encode() in line for line in output or []):
+            raise RuntimeError("the last row was not printed")
+
+    def until_last_row(self, script: str) -> float:
+        """Runs SQL that never ends, and returns the seconds until it prints the last row."""
+        rainstorm, start = self.rainstorm, time.monotonic()
+        with subprocess.Popen(
+            [rainstorm.binary, "sql", "--format", "changelog", "-c", script],
+            cwd=rainstorm.directory,
+            env=rainstorm.environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        ) as process:
+            self.wait_for_last_row(process.stdout)
+            seconds = time.monotonic() - start
+            process.send_signal(signal.SIGINT)
+        return seconds
+
     def snapshot(self, identity: str) -> None:
         self.psql(f"ALTER TABLE items REPLICA IDENTITY {identity}")
         table = f"CREATE TEMPORARY TABLE items ({KEYED}) {self.postgres.cdc('items')}"
         pairs = [
             (
-                timed(lambda: self.rainstorm.sql(f"{table}; {LAST_ROW.format(self.rows)}")),
+                self.until_last_row(f"{table}; {LAST_ROW.format(self.rows)}"),
                 timed(lambda: self.psql("\\copy items TO '/dev/null'")),
             )
             for _ in range(RUNS)
@@ -70,7 +91,7 @@ class Benchmark:
             SET 'parallelism.default' = '1'; INSERT INTO target SELECT * FROM source"""
 
         def fill(work: Callable[[], object]) -> float:
-            self.psql("TRUNCATE target; DROP TABLE IF EXISTS rainstorm_progress; CHECKPOINT")
+            self.psql("TRUNCATE target; CHECKPOINT")
             seconds = timed(work)
             if self.postgres.sql("SELECT count(*) FROM target") != [(self.rows,)]:
                 raise RuntimeError("rows are missing")
@@ -91,28 +112,34 @@ class Benchmark:
         self.psql(f"CREATE TABLE changed ({THEIR_COLUMNS}); CREATE PUBLICATION p FOR TABLE changed")
         for name in [f"{it}{run}" for it in ("ours", "theirs") for run in range(RUNS)]:
             postgres.sql(f"SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')")
-        rows = ROWS.format("first", f"first + {ROWS_PER_TRANSACTION - 1}")
-        self.psql(f"""DO $$ BEGIN FOR first IN 1..{self.rows} BY {ROWS_PER_TRANSACTION} LOOP
+        rows = ROWS.format("low", f"low + {ROWS_PER_TRANSACTION - 1}")
+        self.psql(f"""DO $$ BEGIN FOR low IN 1..{self.rows} BY {ROWS_PER_TRANSACTION} LOOP
             INSERT INTO changed {rows}; COMMIT; END LOOP; END $$""")
         self.psql("CHECKPOINT")
         [(end,)] = postgres.sql("SELECT pg_current_wal_flush_lsn()::text")
 
-        def ours(run: int) -> None:
+        def ours(run: int) -> float:
             options = (
                 f"'slot.name' = 'ours{run}', 'scan.startup.mode' = 'latest-offset', "
                 "'debezium.publication.name' = 'p'"
             )
-            self.rainstorm.sql(f"""
+            script = f"""
                 CREATE TEMPORARY TABLE items ({KEYED}) {postgres.cdc("changed", options)};
-                CREATE TEMPORARY TABLE done ({KEYED}) WITH ('connector' = 'blackhole');
-                INSERT INTO done {LAST_ROW.format(self.rows)}""")
+                CREATE TEMPORARY TABLE done ({KEYED}) WITH ('connector' = 'print');
+                SET 'parallelism.default' = '1'; INSERT INTO done {LAST_ROW.format(self.rows)}"""
+            start = time.monotonic()
+            self.rainstorm.submit(f"read{run}", script)
+            self.wait_for_last_row(self.rainstorm.nodes["w1"].stdout)
+            seconds = time.monotonic() - start
+            self.rainstorm.run("cancel", f"read{run}")
+            return seconds
 
         def theirs(run: int) -> None:
             command = [str(tool("pg_recvlogical")), "-d", postgres.address, "--start", "-E", end]
             command += ["-S", f"theirs{run}", "-f", "/dev/null", "--fsync-interval=0"]
             subprocess.run([*command, "-oproto_version=1", "-opublication_names=p"], check=True)
 
-        pairs = [(timed(partial(ours, run)), timed(partial(theirs, run))) for run in range(RUNS)]
+        pairs = [(ours(run), timed(partial(theirs, run))) for run in range(RUNS)]
         report("replication", self.rows, pairs)
 
 
@@ -139,7 +166,8 @@ def main() -> None:
                 "sink, exactly once", COLUMNS, "'sink.delivery-guarantee' = 'exactly-once'"
             )
             benchmark.sink("sink, upserts", KEYED)
-            benchmark.replication()
+            # The server decodes its log far more slowly than it copies.
+            Benchmark(postgres, rainstorm, arguments.rows // 2).replication()
         finally:
             rainstorm.close()
 

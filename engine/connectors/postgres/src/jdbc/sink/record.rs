@@ -47,6 +47,11 @@ pub(super) fn encode(layout: &Layout, batch: &Batch) -> Result<Vec<u8>> {
     Ok([header.to_string().as_bytes(), b"\n", &lines].concat())
 }
 
+/// Returns whether any line of a record with a key is a deletion.
+pub(super) fn has_deletion(lines: &[u8]) -> bool {
+    memchr::memmem::find(lines, b"\tf\n").is_some()
+}
+
 /// Takes the first record off `records`, and returns its layout and its lines.
 pub(super) fn decode<'a>(records: &mut &'a [u8]) -> Result<(Layout, &'a [u8])> {
     let mut read = || {

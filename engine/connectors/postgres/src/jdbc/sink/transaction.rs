@@ -24,6 +24,8 @@ pub(super) struct Transactions {
     /// The layout of the latest record, and the statements for it.
     prepared: Option<(Layout, Statements)>,
     is_open: bool,
+    /// Whether the temporary table may have a deletion.
+    has_deletions: bool,
 }
 
 #[derive(Default)]
@@ -31,8 +33,9 @@ struct Statements {
     /// Creates the temporary table.
     prepare: String,
     copy: String,
-    /// Applies the temporary table.
-    apply: String,
+    /// These two apply the temporary table.
+    delete: String,
+    upsert: String,
 }
 
 impl Statements {
@@ -67,9 +70,11 @@ impl Statements {
                  ALTER TABLE {CHANGES} ADD {NUMBER} int8 GENERATED ALWAYS AS IDENTITY (CACHE 100000)"
             ),
             copy: format!("COPY {CHANGES} ({columns}, {KEEPS}) FROM STDIN"),
-            apply: format!(
-                "DELETE FROM {table} t USING {last} WHERE NOT c.{KEEPS} AND {same_key}; \
-                 INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} \
+            delete: format!(
+                "DELETE FROM {table} t USING {last} WHERE NOT c.{KEEPS} AND {same_key}"
+            ),
+            upsert: format!(
+                "INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} \
                  FROM {last} WHERE {KEEPS} ON CONFLICT ({key}) DO {update}"
             ),
         })
@@ -79,12 +84,14 @@ impl Statements {
 impl Transactions {
     pub(super) async fn open(connection: Connection, table: &JdbcTable) -> Result<Self> {
         // The locks of a writer that hangs must not block its successor for ever. A commit must be
-        // durable, because a checkpoint relies on it. The planner has no statistics of the changes.
+        // durable, because a checkpoint relies on it. The planner has no statistics of the changes,
+        // which should fit in memory.
         let settings = "SET idle_in_transaction_session_timeout = '60s'; SET jit = off; \
+            SET work_mem = '32MB'; SET temp_buffers = '32MB'; \
             SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
         connection.run(settings).await?;
         let table = RemoteTable::find(&connection, &table.name).await?;
-        Ok(Self { connection, table, prepared: None, is_open: false })
+        Ok(Self { connection, table, prepared: None, is_open: false, has_deletions: false })
     }
 
     /// Runs the statements for a layout without any rows.
@@ -121,6 +128,7 @@ impl Transactions {
         let mut input =
             std::pin::pin!(self.connection.copy_in(&statement).await.map_err(of_client)?);
         for lines in lines {
+            self.has_deletions = self.has_deletions || record::has_deletion(lines);
             input.send(Bytes::copy_from_slice(lines)).await.map_err(of_client)?;
         }
         input.finish().await.map(drop).map_err(of_client)
@@ -138,7 +146,10 @@ impl Transactions {
         self.begin().await?;
         match &self.prepared {
             Some((layout, statements)) if !layout.key.is_empty() => {
-                self.connection.run(&statements.apply).await
+                if std::mem::take(&mut self.has_deletions) {
+                    self.connection.run(&statements.delete).await?;
+                }
+                self.connection.run(&statements.upsert).await
             }
             _ => Ok(()),
         }
