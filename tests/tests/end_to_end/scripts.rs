@@ -21,7 +21,15 @@ const DUE: &str = "-- before the end: ";
 const HELD_OPEN: [&str; 4] =
     ["--set", "execution.runtime-mode=streaming", "--set", "table.exec.source.stays-open=1 h"];
 /// Operators that hold rows back until their time has passed, or all are there.
-const WAIT: [&str; 4] = ["Window", "IntervalJoin", "SessionAssign", "OverAggregate"];
+const WAIT: [&str; 7] = [
+    "Window",
+    "IntervalJoin",
+    "SessionAssign",
+    "OverAggregate",
+    "TemporalJoin",
+    "TemporalSort",
+    "MatchRecognize",
+];
 
 pub(crate) fn trials() -> Vec<Trial> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("sql");
