@@ -1,8 +1,9 @@
 -- Enriches orders from Kafka with customers from PostgreSQL, in a view that psql can read.
 --
 --   psql -h localhost -U postgres -f sql-examples/postgres/shop.sql
---   rainstorm local --pg-listen 127.0.0.1:5433 &
---   rainstorm sql -D BROKERS=localhost:9092 -D PORT=5432 < sql-examples/postgres/orders.sql
+--   rainstorm local --listen 127.0.0.1:7400 --pg-listen 127.0.0.1:5433 &
+--   rainstorm sql --master 127.0.0.1:7400 -D BROKERS=localhost:9092 -D PORT=5432 \
+--     < sql-examples/postgres/orders.sql
 --   psql -h 127.0.0.1 -p 5433 -c 'SELECT * FROM enriched_orders ORDER BY id'
 --
 -- An order keeps the country that its customer had when it was placed. Change a customer in
