@@ -196,7 +196,8 @@ def test_joins_see_each_version_and_wait_for_the_snapshot(rainstorm, postgres):
     assert len(slots(postgres)) == 1
 
 
-def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres):
+@pytest.mark.parametrize("authority", ["authority", "server"])
+def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres, authority):
     def openssl(name, *more):
         files = ["-keyout", f"{name}.key", "-out", f"{name}.crt", "-subj", f"/CN={name}"]
         command = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *files, *more]
@@ -204,8 +205,9 @@ def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres):
 
     openssl("authority")
     openssl("stranger")
-    leaf = ["-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1"]
-    openssl("server", "-CA", "authority.crt", "-CAkey", "authority.key", *leaf)
+    signed = ["-CA", "authority.crt", "-CAkey", "authority.key"]
+    leaf = [*signed, "-addext", "basicConstraints=CA:FALSE"] if authority == "authority" else []
+    openssl("server", *leaf, "-addext", "subjectAltName=IP:127.0.0.1")
     for name in ("server.crt", "server.key"):
         postgres.write(name, (rainstorm.directory / name).read_text())
     create_items(postgres)
@@ -228,7 +230,7 @@ def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres):
 
     rainstorm.environment["PASSWORD"] = "open sesame"
     for connector in (postgres.cdc, postgres.jdbc):
-        assert rainstorm.sql(script(connector, "{{env:PASSWORD}}", "authority")) == [{"id": 2}]
-        assert "'password'" in rainstorm.error(script(connector, "wrong", "authority"))
+        assert rainstorm.sql(script(connector, "{{env:PASSWORD}}", authority)) == [{"id": 2}]
+        assert "'password'" in rainstorm.error(script(connector, "wrong", authority))
         assert "TLS failed" in rainstorm.error(script(connector, "open sesame", "stranger"))
     wait_until("no slot is left", lambda: not slots(postgres))

@@ -77,7 +77,7 @@ impl Tls {
         #[expect(deprecated, reason = "connections to others are made by the same provider")]
         let provider = Arc::new(crypto::ring::default_provider());
         let verifier = Verifier {
-            roots: self.roots(storage).await?,
+            trusted: self.trusted(storage).await?,
             checks_name: self.mode == "verify-full",
             algorithms: provider.signature_verification_algorithms,
         };
@@ -99,7 +99,7 @@ impl Tls {
     }
 
     /// Returns the trusted certificates, unless any certificate is accepted.
-    async fn roots(&self, storage: &Storage) -> Result<Option<RootCertStore>> {
+    async fn trusted(&self, storage: &Storage) -> Result<Option<Vec<CertificateDer<'static>>>> {
         let certificates = match &self.trusted {
             None if !self.mode.starts_with("verify") => return Ok(None),
             None => rustls_native_certs::load_native_certs().certs,
@@ -114,15 +114,13 @@ impl Tls {
                 read.map_err(|error| permanent(format!("'sslrootcert' cannot be read: {error}")))?
             }
         };
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates);
-        Ok(Some(roots))
+        Ok(Some(certificates))
     }
 }
 
 #[derive(Debug)]
 struct Verifier {
-    roots: Option<RootCertStore>,
+    trusted: Option<Vec<CertificateDer<'static>>>,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -136,15 +134,23 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Some(roots) = &self.roots {
-            let parsed = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(
+        if let Some(trusted) = &self.trusted {
+            let (parsed, mut roots) =
+                (ParsedCertificate::try_from(certificate)?, RootCertStore::empty());
+            roots.add_parsable_certificates(trusted.iter().cloned());
+            match verify_server_cert_signed_by_trust_anchor(
                 &parsed,
-                roots,
+                &roots,
                 intermediates,
                 now,
                 self.algorithms.all,
-            )?;
+            ) {
+                // As libpq does, accept an authority's certificate that is itself trusted. Its dates
+                // are checked before that use, and have errors of their own.
+                Err(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_)))
+                    if trusted.iter().any(|it| it.as_ref() == certificate.as_ref()) => {}
+                verified => verified?,
+            }
             if self.checks_name {
                 verify_server_name(&parsed, name)?;
             }

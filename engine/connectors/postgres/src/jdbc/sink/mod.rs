@@ -117,7 +117,7 @@ impl Sink for PostgresSink {
         .await
     }
 
-    /// Rows cannot be taken back. The outbox refuses a rollback, and at-least-once allows duplicates.
+    /// Committed rows stay. The outbox refuses a rollback, and at-least-once allows duplicates.
     async fn roll_back(&self, _id: &CommitId) -> Result<()> {
         Ok(())
     }
