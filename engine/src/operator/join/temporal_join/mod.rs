@@ -111,7 +111,7 @@ impl TemporalJoin {
     }
 
     /// Of a key's first `count` versions, keeps only the last, and not even that if it deletes the
-    /// key for good.
+    /// key permanently.
     fn keep_last_of(&mut self, id: u32, count: usize) {
         let Some(last) = count.checked_sub(1) else { return };
         // Without a watermark, an older version may still follow a deletion that has a time.
