@@ -32,7 +32,9 @@ def counts(rainstorm: Rainstorm, name: str, options: str) -> Row:
 def compact_and_delete(rainstorm: Rainstorm, options: str) -> None:
     def is_one_file() -> bool:
         rainstorm.sql(table(rainstorm, "t", options) + "ALTER TABLE t COMPACT")
-        return sum(path.is_file() for path in (rainstorm.directory / "t").iterdir()) == 1
+        # A merge that `cancel` interrupted leaves an unpublished file, which stays for an hour.
+        paths = (rainstorm.directory / "t").iterdir()
+        return sum(path.is_file() and path.suffix != ".new" for path in paths) == 1
 
     wait_until("the replaced files are deleted", is_one_file)
 
