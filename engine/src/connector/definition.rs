@@ -161,6 +161,12 @@ pub trait Connector: Debug + Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
 
+    /// Returns the directory under which CREATE TABLE chooses the option `path`, if Rainstorm keeps
+    /// a log of the table's rows there. Such a table must be in the shared catalog.
+    fn log_directory(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns whether an option says *which* data the table has, as a topic does. A stopped job
     /// does not resume after a change of such an option. No other option feeds an operator id.
     ///

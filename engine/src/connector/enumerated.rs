@@ -45,6 +45,12 @@ pub trait SplitEnumerator: Debug + Send + Sync {
         None
     }
 
+    /// Returns the URL of the table's log and the offset of the first row that these splits have yet
+    /// to read, if Rainstorm keeps that log. See [`PositionStore`](super::PositionStore).
+    fn position_in_log(&self, _splits: &[Split]) -> Option<(String, u64)> {
+        None
+    }
+
     /// See [`Source::check_restore`].
     ///
     /// # Errors

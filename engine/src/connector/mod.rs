@@ -43,6 +43,7 @@ mod divisible;
 mod enumerated;
 mod error_policy;
 pub mod filesystem;
+pub mod http;
 mod layout;
 mod lease;
 pub mod lookup;
@@ -51,6 +52,7 @@ pub mod nexmark;
 mod options;
 pub mod outbox;
 mod position_version;
+mod positions;
 pub mod print;
 mod random;
 mod registry;
@@ -83,6 +85,7 @@ pub use options::{
     EMIT_STRATEGY, IDLE_TIMEOUT, IS_TEMPORARY, LAST_REMOVAL, NULLABLE_KEY, POSITIONS,
     SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
 };
+pub use positions::{JobPositions, PositionStore};
 pub use registry::{
     AcceptedOption, ConnectorInfo, accepted_options, awaits_watermark, capabilities, connectors,
     data_identity, describe, enforces, is_read_once, lookup_source, named, names, overlap,

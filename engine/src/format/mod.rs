@@ -42,7 +42,7 @@ pub(crate) use self::csv::reader::CsvDecoder;
 pub(crate) use self::csv::records::Records;
 pub(crate) use self::csv::separator_rows::SeparatorRows;
 pub use self::csv::writer::write_csv;
-pub(crate) use self::parquet::columns::is_fine_time;
+pub(crate) use self::parquet::columns::{adapt, adapt_fields, is_fine_time};
 pub(crate) use self::parquet::fetch::ParquetBytes;
 pub(crate) use self::parquet::predicate::Predicate;
 pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};

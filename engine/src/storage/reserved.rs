@@ -16,7 +16,11 @@ pub fn is_system_path(path: &Path) -> bool {
     matches!(
         (segments.next(), segments.next(), segments.next()),
         (Some("_logs" | "_uploads"), _, _)
-            | (Some("catalog"), Some("default" | "_leases" | "_secrets" | "_users"), _)
+            | (
+                Some("catalog"),
+                Some("default" | "_http" | "_leases" | "_positions" | "_secrets" | "_users"),
+                _
+            )
             | (Some("members"), Some("admin-states"), _)
             | (
                 Some("jobs"),

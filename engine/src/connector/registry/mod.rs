@@ -13,6 +13,7 @@ pub use self::keys::AcceptedOption;
 use super::blackhole::Blackhole;
 use super::datagen::Datagen;
 use super::filesystem::Filesystem;
+use super::http::Http;
 use super::lookup::LookupSource;
 use super::nexmark::Nexmark;
 use super::options::{OptionError, OptionResult, OptionSubject, check_generic, suggest};
@@ -28,7 +29,7 @@ use crate::{Error, Result};
 
 /// The connectors of this crate.
 const BUILT_IN: &[&dyn Connector] =
-    &[&Blackhole, &Datagen, &Filesystem, &Nexmark, &Print, &System, &Values];
+    &[&Blackhole, &Datagen, &Filesystem, &Http, &Nexmark, &Print, &System, &Values];
 
 /// All connectors by name. Entries are only ever added.
 static CONNECTORS: LazyLock<RwLock<BTreeMap<&str, &dyn Connector>>> =

@@ -1,0 +1,244 @@
+//! The files of a log. Rows are numbered by their *offset*, from 0.
+//!
+//! ```text
+//! head                           the newest rows and keys; replaced by compare-and-swap
+//! segments/<end>-<first>-<time>  older rows, copied from a committed head
+//! keys/<end>-<time>              older idempotency keys, copied from a committed head
+//! ```
+//!
+//! Replacing `head` is the only commit. The other files hold only what was committed before, so a
+//! writer that is out of date cannot write a wrong one. Each file is a line of JSON, followed by an
+//! Arrow IPC stream if it has rows. The last column of the rows is the time when they were stored.
+
+use std::io::Cursor;
+use std::sync::Arc;
+
+use arrow::array::{Array as _, AsArray as _, RecordBatch};
+use arrow::datatypes::Int64Type;
+use arrow::error::ArrowError;
+use arrow::ipc::MetadataVersion;
+use arrow::ipc::reader::StreamReader;
+use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectMeta, ObjectStore, PutMode, UpdateVersion};
+use rainstorm_base::format::Format;
+use serde::{Deserialize, Serialize};
+
+use crate::storage::Storage;
+use crate::time::TimestampMs;
+use crate::{Error, Result};
+
+const VERSION: u32 = 1;
+const FORMAT: Format = Format::new("http log", VERSION);
+/// The smallest alignment of buffers that Arrow allows.
+const ALIGNMENT: usize = 8;
+
+/// The record of a request that had an idempotency key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Receipt {
+    /// A hash of the key.
+    pub(super) key: u128,
+    /// A hash of the body.
+    pub(super) body: u64,
+    pub(super) rows: u64,
+    pub(super) time_ms: TimestampMs,
+}
+
+/// The content of a file of a log.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct LogFile {
+    version: u32,
+    /// In the head, the offset of the oldest row that the log still has.
+    pub(super) start: u64,
+    /// The offset of the first of `rows`.
+    pub(super) first: u64,
+    pub(super) receipts: Vec<Receipt>,
+    /// `None` if there are none.
+    #[serde(skip)]
+    pub(super) rows: Option<RecordBatch>,
+}
+
+impl LogFile {
+    pub(super) fn of_rows(first: u64, rows: RecordBatch) -> Self {
+        Self { first, rows: Some(rows), ..Self::default() }
+    }
+
+    pub(super) fn of_receipts(receipts: Vec<Receipt>) -> Self {
+        Self { receipts, ..Self::default() }
+    }
+
+    /// Returns the offset after the last row.
+    pub(super) fn end(&self) -> u64 {
+        self.first + self.rows.as_ref().map_or(0, |rows| rows.num_rows() as u64)
+    }
+
+    /// Describes the rows as a segment, if there are any.
+    pub(super) fn extent(&self) -> Option<Segment> {
+        let rows = self.rows.as_ref()?;
+        let time_ms = *rows.columns().last()?.as_primitive_opt::<Int64Type>()?.values().last()?;
+        Some(Segment { first: self.first, end: self.end(), time_ms, bytes: size_of_rows(rows) })
+    }
+
+    fn encode(&self) -> Result<Vec<u8>, ArrowError> {
+        let header = serde_json::to_vec(&Self { version: VERSION, ..self.clone() });
+        let mut bytes = header.map_err(|error| ArrowError::JsonError(error.to_string()))?;
+        bytes.push(b'\n');
+        let Some(rows) = &self.rows else { return Ok(bytes) };
+        let options = IpcWriteOptions::try_new(ALIGNMENT, false, MetadataVersion::V5)?;
+        let mut writer = StreamWriter::try_new_with_options(bytes, rows.schema_ref(), options)?;
+        writer.write(rows)?;
+        writer.into_inner()
+    }
+
+    fn decode(bytes: &Bytes) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u32,
+        }
+        let end = memchr::memchr(b'\n', bytes).ok_or("it has no header")?;
+        let (header, rows) = (&bytes[..end], &bytes[end + 1..]);
+        let Versioned { version } = serde_json::from_slice(header).map_err(|it| it.to_string())?;
+        FORMAT.check(version).map_err(|newer| newer.to_string())?;
+        let file: Self = serde_json::from_slice(header).map_err(|it| it.to_string())?;
+        if rows.is_empty() {
+            return Ok(file);
+        }
+        let rows = StreamReader::try_new(Cursor::new(rows), None)
+            .and_then(|mut batches| batches.next().transpose())
+            .map_err(|error| error.to_string())?;
+        Ok(Self { rows, ..file })
+    }
+}
+
+/// Returns the bytes that rows count towards the size limit.
+pub(super) fn size_of_rows(rows: &RecordBatch) -> u64 {
+    let sizes = rows.columns().iter().map(|column| {
+        column.to_data().get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size())
+    });
+    sizes.sum::<usize>() as u64
+}
+
+/// A range of rows in a file of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Segment {
+    pub(super) first: u64,
+    pub(super) end: u64,
+    /// When its newest row was stored.
+    pub(super) time_ms: TimestampMs,
+    pub(super) bytes: u64,
+}
+
+/// The directory of one log.
+#[derive(Debug, Clone)]
+pub(super) struct Log {
+    store: Arc<dyn ObjectStore>,
+    directory: Path,
+}
+
+impl Log {
+    pub(super) fn open(url: &str, storage: &Storage) -> Result<Self> {
+        let (store, directory) = storage.resolve(url)?;
+        Ok(Self { store, directory })
+    }
+
+    fn path(&self, name: &str) -> Path {
+        Path::from(format!("{}/{name}", self.directory))
+    }
+
+    pub(super) fn head_path(&self) -> Path {
+        self.path("head")
+    }
+
+    pub(super) fn segment_path(&self, Segment { first, end, time_ms, .. }: &Segment) -> Path {
+        self.path(&format!("segments/{end:020}-{first:020}-{}", time_ms.max(&0)))
+    }
+
+    pub(super) fn keys_path(&self, end: u64, time_ms: TimestampMs) -> Path {
+        self.path(&format!("keys/{end:020}-{}", time_ms.max(0)))
+    }
+
+    /// Reads a file. Returns `None` if it does not exist, or if it still has the version `known`.
+    pub(super) async fn read(
+        &self,
+        path: &Path,
+        known: Option<&UpdateVersion>,
+    ) -> Result<Option<(LogFile, UpdateVersion)>> {
+        use object_store::Error::{NotFound, NotModified};
+        let options = GetOptions::new().with_if_none_match(known.and_then(|it| it.e_tag.clone()));
+        let read = async {
+            let found = self.store.get_opts(path, options).await?;
+            let ObjectMeta { e_tag, version, .. } = found.meta.clone();
+            Ok((found.bytes().await?, UpdateVersion { e_tag, version }))
+        };
+        let (bytes, version) = match read.await {
+            Err(NotFound { .. } | NotModified { .. }) => return Ok(None),
+            read => read.map_err(|error| Error::storage(format!("read /{path}"), error))?,
+        };
+        let invalid = |reason| Error::Invalid(format!("cannot read /{path}: {reason}"));
+        Ok(Some((LogFile::decode(&bytes).map_err(invalid)?, version)))
+    }
+
+    /// Returns the head, which is empty before the first request.
+    pub(super) async fn head(&self) -> Result<(LogFile, Option<UpdateVersion>)> {
+        let (head, version) = self.read(&self.head_path(), None).await?.unzip();
+        Ok((head.unwrap_or_default(), version))
+    }
+
+    /// Writes a file. Returns `None` if the condition of `mode` does not hold.
+    pub(super) async fn write(
+        &self,
+        path: &Path,
+        file: &LogFile,
+        mode: PutMode,
+    ) -> Result<Option<UpdateVersion>> {
+        use object_store::Error::{AlreadyExists, Precondition};
+        let bytes = file.encode().map_err(|error| Error::compute("encode a log's rows", error))?;
+        match self.store.put_opts(path, bytes.into(), mode.into()).await {
+            Ok(written) => Ok(Some(written.into())),
+            Err(AlreadyExists { .. } | Precondition { .. }) => Ok(None),
+            Err(error) => Err(Error::storage(format!("write /{path}"), error)),
+        }
+    }
+
+    /// Lists the segments that end after an offset, in order.
+    pub(super) async fn segments(&self, after: u64) -> Result<Vec<Segment>> {
+        let parse = |file: &ObjectMeta| {
+            let mut parts = file.location.filename()?.split('-');
+            let (end, first) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+            Some(Segment { first, end, time_ms: parts.next()?.parse().ok()?, bytes: file.size })
+        };
+        let files = self.list("segments", &format!("{:020}", after + 1)).await?;
+        Ok(files.iter().filter_map(parse).collect())
+    }
+
+    /// Lists the files of keys, each with the time of its newest key.
+    pub(super) async fn key_files(&self) -> Result<Vec<(Path, TimestampMs)>> {
+        let parse = |file: ObjectMeta| {
+            let time_ms = file.location.filename()?.split_once('-')?.1.parse().ok()?;
+            Some((file.location, time_ms))
+        };
+        Ok(self.list("keys", "0").await?.into_iter().filter_map(parse).collect())
+    }
+
+    async fn list(&self, folder: &str, after: &str) -> Result<Vec<ObjectMeta>> {
+        let (offset, folder) = (self.path(&format!("{folder}/{after}")), self.path(folder));
+        let listed = self.store.list_with_offset(Some(&folder), &offset).try_collect().await;
+        let mut files: Vec<ObjectMeta> =
+            listed.map_err(|error| Error::storage(format!("list /{folder}"), error))?;
+        files.sort_by(|one, other| one.location.cmp(&other.location));
+        Ok(files)
+    }
+
+    pub(super) async fn delete(&self, paths: Vec<Path>) -> Result<()> {
+        let mut deleted = self.store.delete_stream(stream::iter(paths).map(Ok).boxed());
+        while let Some(result) = deleted.next().await {
+            match result {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(Error::storage("delete the files of a log", error)),
+            }
+        }
+        Ok(())
+    }
+}

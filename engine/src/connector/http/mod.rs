@@ -1,0 +1,74 @@
+//! The `http` connector: a table whose rows are posted to a master, and kept in a log in SDFS.
+//!
+//! - `body`: decodes the body of a request, whole or not at all
+//! - `writer`: appends requests to a log, and removes the rows that are no longer needed
+//! - `source`: reads a log
+//! - `log`: the files of a log
+//! - `options`: the options of a table
+
+mod body;
+mod log;
+mod options;
+mod source;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, TimeUnit};
+
+pub use self::body::{BodyError, BodyFormat, decode_body};
+pub use self::options::{DIRECTORY, LogSettings};
+use self::source::LogSource;
+pub use self::writer::{Append, IdempotencyKey, LogWriter, Outcome};
+use super::{
+    Capabilities, Connector, ConnectorContext, FormatSlot, SourceRef, TableOptions, enumerated,
+};
+use crate::graph::SourceSpec;
+use crate::option::{MetadataColumn, OptionResult, OptionSpec};
+use crate::time::instant_type;
+
+/// The `http` connector.
+#[derive(Debug)]
+pub(super) struct Http;
+
+impl Connector for Http {
+    fn name(&self) -> &'static str {
+        options::NAME
+    }
+
+    fn options(&self) -> &'static [OptionSpec] {
+        options::SPECS
+    }
+
+    fn formats(&self) -> &'static [FormatSlot] {
+        &[FormatSlot { option: options::FORMAT.key, prefix: "" }]
+    }
+
+    fn metadata(&self, _options: &BTreeMap<String, String>) -> Vec<MetadataColumn> {
+        let instant = instant_type(TimeUnit::Millisecond);
+        vec![
+            MetadataColumn::new(source::OFFSET, DataType::Int64, "The row's number, from 0."),
+            MetadataColumn::new(source::TIMESTAMP, instant, "When the row was stored."),
+        ]
+    }
+
+    fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
+        body::check_columns(table)?;
+        Capabilities::of_source(self, table)
+    }
+
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        Ok(enumerated(Arc::new(LogSource::new(spec, context)?)))
+    }
+
+    fn identifies_data(&self, key: &str) -> bool {
+        key == options::PATH.key
+    }
+
+    fn log_directory(&self) -> Option<&'static str> {
+        Some(DIRECTORY)
+    }
+}
