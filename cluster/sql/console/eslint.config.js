@@ -1,0 +1,17 @@
+import js from "@eslint/js";
+import ts from "typescript-eslint";
+
+export default ts.config({ ignores: ["dist"] }, js.configs.recommended, {
+  files: ["src/**/*.{ts,tsx}"],
+  extends: [ts.configs.recommendedTypeChecked],
+  languageOptions: { parserOptions: { projectService: true } },
+  rules: {
+    "@typescript-eslint/explicit-module-boundary-types": "error",
+    // Data is always shown as text.
+    "no-restricted-syntax": [
+      "error",
+      "JSXAttribute[name.name='dangerouslySetInnerHTML']",
+      "MemberExpression[property.name=/^(innerHTML|outerHTML|insertAdjacentHTML)$/]",
+    ],
+  },
+});
