@@ -28,13 +28,17 @@ const STORED: [&str; 7] = [
     ".rainstorm.monitor.v1.TableWatermark",
 ];
 const SERDE: &str = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
+const UNLESS_EMPTY: &str = "#[serde(skip_serializing_if = \"Vec::is_empty\")]";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
     let builder = tonic_prost_build::configure()
         .bytes(".")
-        .field_attribute(".rainstorm.client.v1.Job.tasks", "#[serde(skip)]");
+        .field_attribute(".rainstorm.client.v1.Job.tasks", "#[serde(skip)]")
+        .field_attribute(".rainstorm.client.v1.Job.stages", "#[serde(skip)]")
+        .field_attribute(".rainstorm.client.v1.Job.edges", "#[serde(skip)]")
+        .field_attribute(".rainstorm.client.v1.Job.restart_times_ms", UNLESS_EMPTY);
     STORED
         .iter()
         .fold(builder, |builder, name| builder.type_attribute(name, SERDE))

@@ -41,6 +41,7 @@ pub mod catalog;
 mod check;
 mod coerce;
 mod define;
+mod dependencies;
 mod diagnose;
 mod differences;
 pub mod error;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use rainstorm_engine::secret::MASK;
 
@@ -115,6 +116,34 @@ pub enum UserCommand {
         if_exists: bool,
     },
     /// SHOW USERS.
+    Show,
+    /// A statement about API tokens.
+    Token {
+        /// What it does.
+        action: TokenAction,
+        /// FOR: the user whose tokens it concerns, if that is not the script's.
+        user: Option<String>,
+    },
+}
+
+/// What a statement does with the API tokens of a user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TokenAction {
+    /// CREATE TOKEN.
+    Create {
+        /// The token's name.
+        name: String,
+        /// EXPIRES IN.
+        lifetime: Option<Duration>,
+    },
+    /// DROP TOKEN.
+    Drop {
+        /// The token's name.
+        name: String,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
+    /// SHOW TOKENS.
     Show,
 }
 

@@ -61,11 +61,11 @@ impl ServerTls {
         Ok(Self(Arc::new(config.map_err(|error| bad_key(&error))?).into()))
     }
 
-    /// Returns a copy that offers HTTP/2, as gRPC requires.
+    /// Returns a copy that offers HTTP/2, as gRPC requires, and HTTP/1.1.
     #[must_use]
-    pub fn for_http2(&self) -> Self {
+    pub fn for_http(&self) -> Self {
         let mut config = ServerConfig::clone(self.0.config());
-        config.alpn_protocols = vec![b"h2".to_vec()];
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Self(Arc::new(config).into())
     }
 

@@ -4,16 +4,17 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `postgres`: the PostgreSQL protocol
-//! - `http`: passes the gRPC calls of users on to the leader
+//! - `http`: the HTTP API, the web console, and the gRPC calls of users
 //! - `service`: sessions that return final answers, by calling the leader
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
 //! - `batch`, [`show`], `rescale`, `subscription`: steps that need no new job
+//! - `ingest`: stores the rows that are posted to `http` tables
 //! - `index`: the rows of materialized views by key, for lookups
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
-//! - `users`: users, their passwords and their roles
+//! - `users`: users, their passwords, tokens and roles
 //! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
 //! - `statements`: limits, lists and cancels planning and batch queries
@@ -30,6 +31,7 @@ mod grpc;
 mod http;
 mod index;
 mod inference;
+mod ingest;
 mod job_names;
 mod master;
 mod own_thread;
@@ -51,10 +53,10 @@ mod users;
 
 pub use self::answer::fold::Fold;
 pub use self::grpc::{
-    Current, alignment_service, client_service, session_service, statement_service, user_service,
-    worker_service,
+    Current, alignment_service, client_service, ingest_service, session_service, statement_service,
+    user_service, worker_service,
 };
-pub use self::http::HttpServer;
+pub use self::http::{HttpConfig, HttpServer};
 pub use self::inference::FileInference;
 pub use self::master::Master;
 pub use self::postgres::PostgresServer;

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::batch::BatchQueries;
 use crate::index::Indexes;
+use crate::ingest::Ingest;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
@@ -22,6 +23,7 @@ use crate::statements::Statements;
 pub struct Master {
     pub(crate) coordinator: Coordinator,
     pub(crate) scripts: Arc<Scripts>,
+    pub(crate) ingest: Arc<Ingest>,
     /// Cancelled when this master steps down and must resume no more scripts.
     is_leader: CancellationToken,
 }
@@ -42,6 +44,7 @@ impl Master {
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers));
+        let ingest = Arc::new(Ingest::new(&planner, node.connectors.clone()));
         let views = Views::default();
         let scripts = Arc::new(Scripts {
             indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
@@ -56,14 +59,16 @@ impl Master {
             jobs,
             node,
         });
-        Ok(Self { coordinator, is_leader: scripts.views.stopped.clone(), scripts })
+        Ok(Self { coordinator, is_leader: scripts.views.stopped.clone(), scripts, ingest })
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
-    /// ended.
+    /// ended. It also starts to maintain the logs of `http` tables.
     pub fn resume_submitted(&self) {
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
+        let maintain = Arc::clone(&self.ingest).maintain(Arc::clone(&self.coordinator.jobs));
+        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
     }
 
     /// Lists all jobs with their tasks, newest first.

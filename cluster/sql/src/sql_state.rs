@@ -29,6 +29,7 @@ pub(crate) const TOO_MANY_CONNECTIONS: &str = "53300";
 pub(crate) const LIMIT_EXCEEDED: &str = "54000";
 pub(crate) const QUERY_CANCELED: &str = "57014";
 pub(crate) const CANNOT_CONNECT_NOW: &str = "57P03";
+pub(crate) const SYSTEM_ERROR: &str = "58000";
 pub(crate) const INTERNAL_ERROR: &str = "XX000";
 
 /// Returns the code of an error in the text of a statement.
@@ -56,7 +57,7 @@ pub(crate) fn of_kind(kind: ErrorKind) -> &'static str {
     match kind {
         ErrorKind::Data => DATA_EXCEPTION,
         ErrorKind::Invalid => "55000",
-        ErrorKind::Retry | ErrorKind::Unavailable => "58000",
+        ErrorKind::Retry | ErrorKind::Unavailable => SYSTEM_ERROR,
         ErrorKind::Bug => INTERNAL_ERROR,
     }
 }

@@ -76,6 +76,11 @@ impl Rights<'_> {
             {
                 Ok(())
             }
+            Statement::User(UserCommand::Token { user, .. })
+                if user.as_ref().is_none_or(|name| name == self.user.name()) =>
+            {
+                Ok(())
+            }
             Statement::User(_) => Err(only_admins(here, "manage users")),
         }
     }

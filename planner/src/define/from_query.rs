@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::connector::filesystem::{ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_engine::connector::named;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -69,8 +70,8 @@ impl Definer<'_> {
         Ok(TableFromQuery { columns, ..created })
     }
 
-    /// Defines a table that names no connector, in a new directory. With a primary key, it is an
-    /// upsert table.
+    /// Defines a table in a new directory: one with a log, or one that names no connector. With a
+    /// primary key, the latter is an upsert table.
     pub(crate) fn create_managed(
         &self,
         session: &mut Session,
@@ -78,9 +79,11 @@ impl Definer<'_> {
         run_id: Option<&str>,
     ) -> Result<TableFromQuery, SqlErrors> {
         let mut create = create.clone();
-        let upserts = UPSERTS.into_iter().filter(|_| !create.primary_key.is_empty());
-        let defaults: Vec<_> = upserts.chain([(ALLOW_EMPTY, "true")]).collect();
-        add_missing(&mut create, &defaults);
+        if log_directory(&create).is_none() {
+            let upserts = UPSERTS.into_iter().filter(|_| !create.primary_key.is_empty());
+            let defaults: Vec<_> = upserts.chain([(ALLOW_EMPTY, "true")]).collect();
+            add_missing(&mut create, &defaults);
+        }
         self.create_placed(session, create, run_id)
     }
 
@@ -159,6 +162,11 @@ fn choose_place(
 ) -> Result<Option<String>, SqlError> {
     let has = |key: &str| create.options.iter().any(|option| option.key == key);
     let Ident { value: name, span, .. } = &create.name;
+    if let Some(directory) = log_directory(create) {
+        let path = new_path(directory, &create.name, run_id.filter(|id| !id.is_empty()));
+        add_missing(create, &[("path", &path)]);
+        return Ok(None);
+    }
     if has("connector") {
         return Ok(None);
     }
@@ -174,14 +182,26 @@ fn choose_place(
              directory that the first run chose; `rainstorm fs ls tables` lists it",
         ));
     }
-    let run = run_id.map_or_else(|| unique_id().simple().to_string(), str::to_owned);
-    let plain = plain_name(name);
-    // The position tells apart the statements of one script.
-    let path =
-        format!("{DEFAULT_DIRECTORY}/{plain}-{run}-{}-{}", span.start.line, span.start.column);
+    let path = new_path(DEFAULT_DIRECTORY, &create.name, run_id);
     add_missing(create, &[("path", &path)]);
     add_missing(create, &PARQUET_FILES);
     Ok(Some(path))
+}
+
+fn new_path(
+    directory: &str,
+    Ident { value: name, span, .. }: &Ident,
+    run_id: Option<&str>,
+) -> String {
+    let run = run_id.map_or_else(|| unique_id().simple().to_string(), str::to_owned);
+    // The position tells apart the statements of one script.
+    format!("{directory}/{}-{run}-{}-{}", plain_name(name), span.start.line, span.start.column)
+}
+
+/// Returns the directory for the new log of a table, if its connector keeps one.
+fn log_directory(create: &CreateTable) -> Option<&'static str> {
+    let value = |key: &str| create.options.iter().find(|it| it.key == key).map(|it| &*it.value);
+    named(value("connector")?)?.log_directory().filter(|_| value("path").is_none())
 }
 
 /// Returns the part of a name that can be part of a directory's or a job's.
@@ -204,7 +224,8 @@ pub(super) fn add_missing(create: &mut CreateTable, defaults: &[(&str, &str)]) {
 /// Returns whether a statement declares columns, and leaves their storage to Rainstorm.
 pub(crate) fn is_managed(create: &CreateTable) -> bool {
     let is_physical = |it: &ColumnClause| matches!(it.kind, ColumnClauseKind::Physical { .. });
-    create.like.is_none()
+    let has_files = create.like.is_none()
         && create.columns.iter().any(is_physical)
-        && create.options.iter().all(|option| option.key != "connector" && option.key != "path")
+        && create.options.iter().all(|option| option.key != "connector" && option.key != "path");
+    has_files || log_directory(create).is_some()
 }

@@ -31,6 +31,8 @@ impl StatementParser<'_> {
             self.parse_create_secret(mode)
         } else if self.accept("USER") {
             self.parse_create_user(mode)
+        } else if self.accept("TOKEN") {
+            self.parse_create_token(mode)
         } else {
             self.unsupported_or_expected("TABLE, VIEW or FUNCTION")
         }

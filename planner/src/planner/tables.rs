@@ -126,7 +126,7 @@ impl ScriptPlanner<'_> {
         Ok(())
     }
 
-    /// Plans a CREATE TABLE without a connector.
+    /// Plans a CREATE TABLE whose directory the planner chooses.
     pub(super) fn create_managed(&mut self, create: &CreateTable) -> Result<(), SqlErrors> {
         if let Some(message) = define::is_taken(&self.session, create)? {
             self.push(Step::Done { message });

@@ -207,6 +207,12 @@ impl StatementText {
 }
 
 impl BoundText {
+    /// Returns a text in which nothing was replaced.
+    #[must_use]
+    pub fn verbatim(text: &str) -> Self {
+        Self { text: text.to_owned(), ..Self::default() }
+    }
+
     /// Returns whether the name of a column contains a literal. The name of an expression is its
     /// text, so it would change with the values.
     #[must_use]

@@ -1,6 +1,6 @@
 //! Supplies the rows of the system tables that describe the session, such as `rainstorm.settings`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::datatypes::Field;
@@ -17,6 +17,7 @@ use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
 use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
+use crate::dependencies::relations_used;
 use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::session::{QueryContext, Session};
@@ -126,6 +127,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             (field.name(), field.data_type().to_string(), field.is_nullable());
         json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
     };
+    let uses = context.session.layers().flat_map(|layer| relations_used(layer, relation));
+    let uses: BTreeSet<_> = uses.collect();
     match relation {
         Relation::Table(table) => {
             let table = table.seen_with(context.semantics());
@@ -137,14 +140,17 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             };
             let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
-            json!([schema, name, kind, table.temporary, table.comment, query, key, columns])
+            let connector = (kind == "table").then_some(&table.connector);
+            let (temporary, comment) = (table.temporary, &table.comment);
+            json!([schema, name, kind, temporary, comment, query, key, columns, connector, uses])
         }
         Relation::View(view) => {
             let bound = view_schema(context, view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
             let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
             let query = Passwords::find(&view.query_sql).masked();
-            json!([schema, name, "view", view.temporary, view.comment, query, [], columns])
+            let (temporary, comment) = (view.temporary, &view.comment);
+            json!([schema, name, "view", temporary, comment, query, [], columns, null, uses])
         }
     }
 }

@@ -17,8 +17,9 @@
 use rainstorm_engine::function::Registry;
 use serde::{Deserialize, Serialize};
 
-use super::{HEADER, dependencies, invalid, load};
+use super::{HEADER, invalid, load};
 use crate::catalog::{Catalog, Namespace, Relation, Unreadable};
+use crate::dependencies;
 use crate::error::SqlErrors;
 use crate::parse::parse_script;
 use crate::session::Session;

@@ -2,10 +2,8 @@
 //!
 //! - `document`: version 3, the typed objects of the shared catalog
 //! - `script`: versions 1 and 2, which earlier releases stored, and which jobs and sessions keep
-//! - `dependencies`: the objects that a definition uses
 //! - `load`: loads one definition, from either form
 
-mod dependencies;
 mod document;
 mod load;
 mod script;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rainstorm_engine::Result;
 use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::LeaseStore;
-use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::connector::{LeaseStore, PositionStore, SplitState};
+use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_jobs::{OperatorKey, Prepared};
 
@@ -15,6 +15,13 @@ use crate::registry::job::Job;
 
 /// How often the leader tries again to release leases.
 const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Returns the splits with which the source of a stage starts.
+pub(super) fn first_splits<'a>(start: &'a Prepared, stage: &Stage) -> Option<&'a Vec<SplitState>> {
+    let key = OperatorKey(stage.source.as_ref()?.id);
+    let restored = start.restored.as_ref().and_then(|it| it.sources.get(&key));
+    restored.map(|source| &source.splits).or_else(|| start.splits.get(&stage.id))
+}
 
 impl JobRunner {
     /// Records the leases with which a job starts, and releases those of its last run.
@@ -30,10 +37,7 @@ impl JobRunner {
             let Some(spec) = stage.source.as_ref().filter(|it| it.query.is_none()) else {
                 continue;
             };
-            let restored =
-                start.restored.as_ref().and_then(|it| it.sources.get(&OperatorKey(spec.id)));
-            let states =
-                restored.map(|source| &source.splits).or_else(|| start.splits.get(&stage.id));
+            let states = first_splits(start, stage);
             // The tasks report a source that cannot be created.
             let source = source_of(spec, &self.connectors, &memory).ok();
             let lease = source.and_then(|it| it.enumerator()).zip(states).and_then(
@@ -49,11 +53,12 @@ impl JobRunner {
         }
     }
 
-    /// Releases the leases of a script that is removed.
+    /// Releases the leases and the positions of a script that is removed.
     ///
     /// # Errors
     /// `Storage`. If only the other system fails, the release is repeated later.
     pub async fn release_leases(&self, script: &str) -> Result<()> {
+        PositionStore::open(&self.connectors)?.remove(|it| it.script == script).await?;
         LeaseStore::open(&self.connectors)?.remove(script).await
     }
 

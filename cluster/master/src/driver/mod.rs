@@ -16,6 +16,7 @@ pub mod attempts;
 mod committer;
 mod leases;
 mod outboxes;
+mod positions;
 mod preparation;
 mod removed_data;
 mod sources;
@@ -33,6 +34,7 @@ use futures::FutureExt as _;
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Clock, Instant};
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::JobPositions;
 use rainstorm_engine::graph::{SinkTarget, Stage};
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::task::TaskId;
@@ -111,6 +113,8 @@ struct Driver {
     /// Whether any source has an enumerator.
     has_enumerators: bool,
     initial_splits: InitialSplits,
+    /// The positions in logs at the checkpoint whose manifest was written last.
+    positions: Option<(u64, JobPositions)>,
     /// Cancelled when the job is being stopped, which ends the waits for splits and sinks.
     stopping: CancellationToken,
     end: Option<(JobState, Option<Failure>)>,
@@ -183,6 +187,7 @@ async fn drive_to_end(
         store,
         held: None,
         savepoint: None,
+        positions: None,
         channels: BTreeMap::new(),
         losses: BTreeMap::new(),
         addresses: BTreeMap::new(),
@@ -194,10 +199,8 @@ async fn drive_to_end(
         stopping,
         end: None,
     };
-    tracing::info!(
-        target: EVENTS, job_id = %driver.job.id, script = driver.job.script,
-        "job created"
-    );
+    let Job { id, script, .. } = &*driver.job;
+    tracing::info!(target: EVENTS, job_id = %id, script, "job created");
     driver.offer_workers(&mut manager, &mut effects);
     loop {
         driver.perform(&mut effects);

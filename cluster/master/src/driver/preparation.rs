@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::JobRunner;
 use super::adoption::adopt;
 use super::committer::Committer;
+use super::leases::first_splits;
 use super::outboxes::Outboxes;
 use super::sources::{InitialSplits, wait_for_splits};
 use crate::convert::SharedGraph;
@@ -35,6 +36,7 @@ pub(super) struct Preparation {
     pub(super) graph: SharedGraph,
     pub(super) config: JobConfig,
     pub(super) job: Arc<Job>,
+    pub(super) is_named: bool,
     /// The splits that an earlier leader started the job with.
     pub(super) recorded_splits: InitialSplits,
     pub(super) stopping: CancellationToken,
@@ -88,6 +90,10 @@ impl Preparation {
             None => self.beginning().await?,
         };
         self.runner.hold_leases(&self.job, &self.graph, &start).await?;
+        let job = (&*self.job, self.is_named);
+        let positions =
+            self.runner.positions(job, &self.graph, |stage| first_splits(&start, stage));
+        self.runner.record_positions(&positions).await?;
         Ok(with_head(held, start))
     }
 

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_engine::connector::{CommitId, Committable};
+use rainstorm_engine::graph::Stage;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Attempt, Error, JobId, OperatorId, Result};
+use rainstorm_jobs::OperatorKey;
 use rainstorm_jobs::{
     ATTEMPT_FORMAT, CheckpointRef, HeldHead, JobState, Kept, Manifest, Message, StatePlace,
 };
@@ -32,6 +34,7 @@ impl Driver {
             graph: Arc::clone(&self.run.graph),
             config: self.run.config.clone(),
             job: Arc::clone(&self.job),
+            is_named: self.run.is_named,
             recorded_splits: recorded
                 .map(|it| it.record.initial_splits.clone())
                 .unwrap_or_default(),
@@ -90,6 +93,15 @@ impl Driver {
     pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>) {
         let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
         self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
+        if self.has_enumerators {
+            let splits_of = |stage: &Stage| {
+                Some(&manifest.sources.get(&OperatorKey(stage.source.as_ref()?.id))?.splits)
+            };
+            let job = (&*self.job, self.run.is_named);
+            let positions = self.runner.positions(job, &self.run.graph, splits_of);
+            self.positions =
+                (!positions.offsets.is_empty()).then_some((manifest.checkpoint.epoch, positions));
+        }
         let (store, is_durable) = (self.store.clone(), self.run.config.durable);
         self.store_effect.spawn(async move {
             // A query is never restored. Its checkpoints only publish its dead letters.
@@ -107,7 +119,8 @@ impl Driver {
         self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
         let leader_epoch = self.runner.jobs.leader_epoch();
         let clock = Arc::clone(&self.runner.node.clock);
-        let is_durable = self.run.config.durable;
+        let (runner, is_durable) = (self.runner.clone(), self.run.config.durable);
+        let positions = self.positions.take().filter(|(epoch, _)| *epoch == checkpoint.epoch);
         self.store_effect.spawn(async move {
             if !is_durable {
                 job.committed(checkpoint.epoch, clock.now_ms());
@@ -118,6 +131,12 @@ impl Driver {
             }
             let held = held.ok_or_else(without_head)?;
             let held = store.commit(&held, checkpoint, kept).await?;
+            if let Some((_, positions)) = positions
+                && let Err(error) = runner.record_positions(&positions).await
+            {
+                // The logs keep more rows until the next checkpoint.
+                tracing::warn!(job_id = %job.id, %error, "cannot record the job's positions");
+            }
             job.committed(checkpoint.epoch, clock.now_ms());
             Ok((Some(held), Message::HeadSwung))
         });

@@ -260,7 +260,7 @@ impl Jobs {
 
     /// Lists all jobs with the metrics of their tasks, newest first.
     pub fn list_with_tasks(&self) -> Vec<client::Job> {
-        self.list_by(|job| client::Job { tasks: job.tasks(), ..job.describe() })
+        self.list_by(Job::describe_with_tasks)
     }
 
     fn list_by(&self, describe: fn(&Job) -> client::Job) -> Vec<client::Job> {

@@ -55,6 +55,12 @@ struct Point {
 }
 
 impl Placement {
+    /// Returns where a node's points are, each as a fraction of the ring.
+    pub fn positions(&self, node: Uuid) -> Vec<f32> {
+        let own = self.points.iter().filter(|point| self.nodes[point.node as usize].uuid == node);
+        own.map(|point| point.key as f32 / Key::MAX as f32).collect()
+    }
+
     /// Computes the placement of a layout.
     pub fn new(layout: &RingLayout) -> Self {
         let placed = |(uuid, node): (&Uuid, &Node)| Placed {

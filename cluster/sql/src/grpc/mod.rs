@@ -2,6 +2,7 @@
 
 mod client;
 mod final_rows;
+mod ingest;
 mod sessions;
 mod statements;
 mod users;
@@ -13,6 +14,7 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
+use rainstorm_proto::session::ingest_server::IngestServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
 use rainstorm_proto::session::users_server::UsersServer;
@@ -20,6 +22,7 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use self::client::ClientApi;
+use self::ingest::IngestApi;
 use self::sessions::SessionApi;
 use self::statements::StatementApi;
 use self::users::UserApi;
@@ -52,6 +55,11 @@ pub fn statement_service(current: Current) -> StatementsServer<StatementApi> {
 /// Returns the service from which masters get the logins of users.
 pub fn user_service(current: Current) -> UsersServer<UserApi> {
     UsersServer::new(UserApi(current))
+}
+
+/// Returns the service that stores the rows of `http` tables.
+pub fn ingest_service(current: Current) -> IngestServer<IngestApi> {
+    IngestServer::new(IngestApi(current)).max_decoding_message_size(MAX_MESSAGE_BYTES)
 }
 
 /// Returns the service that receives the workers' reports.

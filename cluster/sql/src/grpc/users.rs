@@ -23,7 +23,7 @@ impl UsersService for UserApi {
         request: Request<GetLoginRequest>,
     ) -> Result<Response<Login>, Status> {
         let users = Arc::clone(&leader(&self.0)?.scripts.planner.users);
-        let login = users.login(&request.into_inner().user).await;
+        let login = users.login(&request.into_inner()).await;
         Ok(Response::new(login.unwrap_or_else(|error| {
             tracing::error!(%error, "no client can log in");
             Login { is_unreadable: true, ..Login::default() }

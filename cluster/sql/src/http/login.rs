@@ -1,71 +1,137 @@
-//! Checks the name and the password in the header `authorization` of a request (RFC 7617).
+//! Checks the header `authorization` of a request: a name and a password (RFC 7617), or a token.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::{Request, State};
+use axum::http::HeaderValue;
 use axum::http::header::AUTHORIZATION;
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rainstorm_base::threads::spawn_blocking;
+use rainstorm_planner::user::Role;
 use rainstorm_proto::session::Login;
 use tokio::runtime::Handle;
 use tonic::Status;
 
+use super::error::{ApiError, Code, Result};
 use super::socket::Peer;
 use crate::service::leader::Leaders;
-use crate::service::login::login_of;
+use crate::service::login::{login_of, login_of_token};
 use crate::users::scram::Verifier;
 use crate::users::throttle::{Refused, Throttle};
 
-/// The identity of the user who has sent a request.
+/// The identity of the user who has sent a gRPC call.
 #[derive(Clone)]
 pub(super) struct Identity(pub(super) String);
+
+/// The sender of a request to the API.
+#[derive(Clone)]
+pub(super) struct Principal {
+    /// `None` for a local account, which a cluster without users admits as an admin.
+    pub(super) identity: Option<String>,
+    pub(super) role: Role,
+}
+
+enum Credentials {
+    Password { user: String, password: String },
+    Token(String),
+}
+
+impl Credentials {
+    fn parse(header: &HeaderValue) -> Option<Self> {
+        let (scheme, value) = header.to_str().ok()?.split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return Some(Self::Token(value.trim().to_owned()));
+        }
+        let encoded = Some(value.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let decoded = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
+        let (user, password) = decoded.split_once(':')?;
+        Some(Self::Password { user: user.to_owned(), password: password.to_owned() })
+    }
+}
 
 pub(super) struct Logins {
     pub(super) leaders: Arc<Leaders>,
     pub(super) throttle: Throttle,
 }
 
-/// Passes a request on with its [`Identity`], or refuses it.
-pub(super) async fn authenticate(
+/// Passes a gRPC call on with its [`Identity`], or refuses it.
+pub(super) async fn authenticate_call(
     State(logins): State<Arc<Logins>>,
     mut request: Request,
     next: Next,
 ) -> Response {
     let peer = request.extensions().get::<Peer>().cloned();
-    let Some((peer, (user, password))) = peer.zip(credentials_of(&request)) else {
+    let credentials = request.headers().get(AUTHORIZATION).and_then(Credentials::parse);
+    let Some((peer, credentials)) = peer.zip(credentials) else {
         return Status::unauthenticated("this port requires a user and a password").into_http();
     };
-    match logins.check(&peer, &user, password).await {
-        Ok(identity) => {
-            peer.has_logged_in.store(true, Ordering::Relaxed);
-            request.extensions_mut().insert(identity);
+    match logins.check(&peer, credentials).await {
+        Ok(login) => {
+            request.extensions_mut().insert(Identity(login.identity));
             next.run(request).await
         }
-        Err(status) => status.into_http(),
+        Err(error) if error.code == Code::Unavailable => {
+            Status::unavailable(error.message).into_http()
+        }
+        Err(error) => Status::unauthenticated(error.message).into_http(),
     }
 }
 
-fn credentials_of(request: &Request) -> Option<(String, String)> {
-    let encoded = request.headers().get(AUTHORIZATION)?.as_bytes().strip_prefix(b"Basic ")?;
-    let decoded = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
-    decoded.split_once(':').map(|(user, password)| (user.to_owned(), password.to_owned()))
+/// Passes a request on with its [`Principal`], or refuses it.
+pub(super) async fn authenticate(
+    State(logins): State<Arc<Logins>>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response> {
+    let missing = || ApiError::new(Code::Unauthenticated, "send a token, or a user and a password");
+    let peer = request.extensions().get::<Peer>().cloned().ok_or_else(missing)?;
+    let principal = match request.headers().get(AUTHORIZATION).map(Credentials::parse) {
+        Some(credentials) => {
+            let Login { identity, role, .. } =
+                logins.check(&peer, credentials.ok_or_else(missing)?).await?;
+            // A leader of an earlier release sends no role.
+            Principal { identity: Some(identity), role: Role::named(&role).unwrap_or_default() }
+        }
+        None if peer.is_trusted && !login_of(&logins.leaders, "").await?.has_users => {
+            peer.has_logged_in.store(true, Ordering::Relaxed);
+            Principal { identity: None, role: Role::Admin }
+        }
+        None => return Err(missing()),
+    };
+    request.extensions_mut().insert(principal);
+    Ok(next.run(request).await)
 }
 
 impl Logins {
-    async fn check(&self, peer: &Peer, user: &str, password: String) -> Result<Identity, Status> {
-        let refuse = |refused: Refused| Status::unauthenticated(refused.message(user));
+    async fn check(&self, peer: &Peer, credentials: Credentials) -> Result<Login> {
+        let login = match credentials {
+            Credentials::Password { user, password } => self.verify(peer, &user, password).await?,
+            // A token cannot be guessed, so its failures need no limit.
+            Credentials::Token(token) => login_of_token(&self.leaders, &token).await?,
+        };
+        if login.identity.is_empty() {
+            return Err(ApiError::new(
+                Code::Unauthenticated,
+                "the token is unknown or has expired",
+            ));
+        }
+        peer.has_logged_in.store(true, Ordering::Relaxed);
+        Ok(login)
+    }
+
+    async fn verify(&self, peer: &Peer, user: &str, password: String) -> Result<Login> {
+        let refuse = |it: Refused| ApiError::new(Code::Unauthenticated, it.message(user));
         // A client that is blocked costs no hash.
         self.throttle.attempt(peer.address, user, || Some(())).map_err(refuse)?;
-        let login = login_of(&self.leaders, user).await;
-        let Login { identity, verifier, .. } =
-            login.map_err(|it| Status::unavailable(it.message))?;
-        let verify = move || Verifier::parse(&verifier).is_some_and(|it| it.matches(&password));
+        let login = login_of(&self.leaders, user).await?;
+        let verifier = Verifier::parse(&login.verifier);
+        let verify = move || verifier.is_some_and(|it| it.matches(&password));
         let is_right = spawn_blocking(&Handle::current(), verify).await.unwrap_or(false);
-        let identified = || (is_right && !identity.is_empty()).then_some(Identity(identity));
+        let identified = || (is_right && !login.identity.is_empty()).then_some(login);
         self.throttle.attempt(peer.address, user, identified).map_err(refuse)
     }
 }

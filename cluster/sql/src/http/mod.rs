@@ -1,22 +1,39 @@
-//! The listener at which users reach the cluster over gRPC, with a password and without the key.
+//! The listener at which users reach the cluster without the key: the HTTP API, the web console,
+//! and the gRPC calls of the command line.
 //!
 //! - `socket`: accepts a bounded number of connections
-//! - `login`: checks the password of every request, before it is routed or read
-//! - `calls`: passes the few calls that users have on to the leader
+//! - `origin`: refuses foreign hosts and cross-site requests
+//! - `console`: the files of the web console
+//! - `api`: the routes under `/api/v1`
+//! - `calls`: passes the few gRPC calls that users have on to the leader
+//! - `login`: checks the credentials of a request, before its body is read
+//! - `error`: the one shape of all errors
 
+mod api;
 mod calls;
+mod console;
+mod error;
 mod login;
+mod origin;
 mod socket;
 
 use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::body::Body;
-use axum::middleware::from_fn_with_state;
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::Response;
+use axum::routing::get_service;
+use object_store::ObjectStore;
 use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
+use rainstorm_membership::MembershipRef;
+use rainstorm_net::local::LocalAccess;
 use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
 use rainstorm_proto::client::client_server::ClientServer;
@@ -24,20 +41,44 @@ use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
+use tonic::codegen::Service as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
+use self::api::Api;
 use self::calls::{Calls, needs_key};
+use self::error::{ApiError, Code};
 use self::login::Logins;
+use self::socket::Admission;
 use crate::service::leader::Leaders;
 use crate::users::throttle::Throttle;
 
-/// The largest request. It holds the largest script.
+/// The largest gRPC request. It holds the largest script.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// The most calls in progress on one connection.
 const CALLS_MAX: u32 = 32;
-/// How many threads pass calls on, and how many more hash passwords.
+/// How many threads serve requests, and how many more hash passwords.
 const THREADS: usize = 2;
+
+/// What an [`HttpServer`] needs from its node.
+pub struct HttpConfig {
+    /// The certificate. With one, all clients must use TLS.
+    pub tls: Option<ServerTls>,
+    /// The accounts that are admins at a loopback address while the cluster has no users.
+    pub local: LocalAccess,
+    /// The names by which clients may call the server, beside `localhost` and its own address.
+    pub allowed_hosts: Vec<String>,
+    /// The routes `/metrics`, `/healthz` and `/readyz`.
+    pub monitoring: Router,
+    /// The route to the leading master.
+    pub leader: Route,
+    /// The cluster's members.
+    pub members: MembershipRef,
+    /// SDFS.
+    pub files: Arc<dyn ObjectStore>,
+    /// The clock.
+    pub clock: ClockRef,
+}
 
 /// Serves users until it is dropped. It has threads of its own, so that they delay neither Raft nor
 /// gossip.
@@ -47,24 +88,19 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Starts serving. With `tls`, all clients must use it.
+    /// Starts serving.
     ///
     /// # Errors
     /// `Io` if the threads cannot be started.
-    pub fn start(
-        listener: TcpListener,
-        tls: Option<&ServerTls>,
-        leader: Route,
-        clock: ClockRef,
-    ) -> Result<Self, Error> {
+    pub fn start(listener: TcpListener, config: HttpConfig) -> Result<Self, Error> {
         let failed = |error| Error::io("start the HTTP server", error);
         let address = listener.local_addr().map_err(failed)?;
-        let (listener, tls) = (listener.into_std().map_err(failed)?, tls.map(ServerTls::for_http2));
+        let listener = listener.into_std().map_err(failed)?;
         let mut builder = Builder::new_multi_thread();
         builder.thread_name("http").worker_threads(THREADS).max_blocking_threads(THREADS);
         let runtime = OwnRuntime::start(&mut builder).map_err(failed)?;
         runtime.spawn(async move {
-            if let Err(error) = serve(listener, tls, leader, clock).await {
+            if let Err(error) = serve(listener, config).await {
                 tracing::error!(%error, "the HTTP server has stopped");
             }
         });
@@ -80,12 +116,38 @@ impl HttpServer {
 
 async fn serve(
     listener: std::net::TcpListener,
-    tls: Option<ServerTls>,
-    leader: Route,
-    clock: ClockRef,
+    config: HttpConfig,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let HttpConfig { tls, local, allowed_hosts, monitoring, leader, members, files, clock } =
+        config;
+    let caller = leader.caller().clone();
     let leaders = Arc::new(Leaders::new(leader, Arc::clone(&clock)));
-    let (calls, throttle) = (Calls(Arc::clone(&leaders)), Throttle::new(Arc::clone(&clock)));
+    let throttle = Throttle::new(Arc::clone(&clock));
+    let logins = Arc::new(Logins { leaders: Arc::clone(&leaders), throttle });
+    let api = Api::new(leaders, caller, members, files, Arc::clone(&clock));
+    let authenticated = from_fn_with_state(Arc::clone(&logins), login::authenticate);
+    let routes = api::routes(api)
+        .route_layer(authenticated.clone())
+        .merge(api::description())
+        .merge(console::routes())
+        .method_not_allowed_fallback(async || ApiError::of(Code::MethodNotAllowed))
+        .fallback(async || ApiError::new(Code::NotFound, "there is no such route"))
+        .layer(from_fn_with_state(Arc::<[String]>::from(allowed_hosts), origin::check))
+        .route("/metrics", get_service(monitoring.clone()).layer(authenticated))
+        .route("/healthz", get_service(monitoring.clone()))
+        .route("/readyz", get_service(monitoring))
+        .layer(from_fn(origin::add_headers))
+        .layer(from_fn_with_state(grpc_routes(logins), divert_grpc));
+    let local = listener.local_addr()?.ip().is_loopback().then_some(local);
+    let admission = Admission { tls: tls.as_ref().map(ServerTls::for_http), local, clock };
+    let connections = socket::accept(TcpListener::from_std(listener)?, admission);
+    let server = rainstorm_net::listen::tuned(Server::builder()).accept_http1(true);
+    let mut server = server.max_concurrent_streams(CALLS_MAX);
+    Ok(server.add_routes(routes.into()).serve_with_incoming(connections).await?)
+}
+
+fn grpc_routes(logins: Arc<Logins>) -> Router {
+    let calls = Calls(Arc::clone(&logins.leaders));
     let client = ClientServer::new(calls.clone()).max_decoding_message_size(REQUEST_BYTES_MAX);
     let statements =
         StatementsServer::new(calls.clone()).max_decoding_message_size(REQUEST_BYTES_MAX);
@@ -93,11 +155,17 @@ async fn serve(
     let routes =
         Routes::new(client).add_service(statements).add_service(sessions).into_axum_router();
     // The layer is added last, so that it covers every route.
-    let routes = routes
+    routes
         .fallback(|| ready(needs_key().into_http::<Body>()))
-        .layer(from_fn_with_state(Arc::new(Logins { leaders, throttle }), login::authenticate));
-    let mut server =
-        rainstorm_net::listen::tuned(Server::builder()).max_concurrent_streams(CALLS_MAX);
-    let connections = socket::accept(TcpListener::from_std(listener)?, tls, clock);
-    Ok(server.add_routes(routes.into()).serve_with_incoming(connections).await?)
+        .layer(from_fn_with_state(logins, login::authenticate_call))
+}
+
+/// Passes gRPC calls to their own routes. These always need a password, so any host may be named.
+async fn divert_grpc(State(mut grpc): State<Router>, request: Request, next: Next) -> Response {
+    let kind = request.headers().get(CONTENT_TYPE);
+    if !kind.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
+        return next.run(request).await;
+    }
+    let Ok(response) = grpc.call(request).await;
+    response
 }

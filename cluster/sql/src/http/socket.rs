@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use rainstorm_base::time::ClockRef;
+use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -35,7 +36,20 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 #[derive(Clone)]
 pub(super) struct Peer {
     pub(super) address: IpAddr,
+    /// The address of this machine that the client has connected to.
+    pub(super) own_address: IpAddr,
+    /// Whether it is a local account that needs no password while there are no users.
+    pub(super) is_trusted: bool,
     pub(super) has_logged_in: Arc<AtomicBool>,
+}
+
+/// How connections are opened.
+#[derive(Clone)]
+pub(super) struct Admission {
+    pub(super) tls: Option<ServerTls>,
+    /// `None` unless the listener has a loopback address.
+    pub(super) local: Option<LocalAccess>,
+    pub(super) clock: ClockRef,
 }
 
 pub(super) struct Socket {
@@ -48,8 +62,7 @@ pub(super) struct Socket {
 
 pub(super) fn accept(
     listener: TcpListener,
-    tls: Option<ServerTls>,
-    clock: ClockRef,
+    admission: Admission,
 ) -> impl Stream<Item = Result<Socket, Infallible>> {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptors / 8) as usize));
@@ -58,16 +71,16 @@ pub(super) fn accept(
         while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    let (tls, clock, sender) = (tls.clone(), Arc::clone(&clock), sender.clone());
+                    let (admission, sender) = (admission.clone(), sender.clone());
                     tokio::spawn(async move {
-                        if let Some(socket) = Socket::open(stream, tls, clock, permit).await {
+                        if let Some(socket) = Socket::open(stream, admission, permit).await {
                             drop(sender.send(socket).await);
                         }
                     });
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
-                    clock.sleep(ACCEPT_PAUSE).await;
+                    admission.clock.sleep(ACCEPT_PAUSE).await;
                 }
             }
         }
@@ -78,13 +91,17 @@ pub(super) fn accept(
 impl Socket {
     async fn open(
         stream: TcpStream,
-        tls: Option<ServerTls>,
-        clock: ClockRef,
+        Admission { tls, local, clock }: Admission,
         permit: OwnedSemaphorePermit,
     ) -> Option<Self> {
         // Small replies must not be delayed. A failure only costs time.
         let _ = stream.set_nodelay(true);
-        let peer = Peer { address: stream.peer_addr().ok()?.ip(), has_logged_in: Arc::default() };
+        let peer = Peer {
+            address: stream.peer_addr().ok()?.ip(),
+            own_address: stream.local_addr().ok()?.ip(),
+            is_trusted: local.is_some_and(|local| local.check(&stream).is_ok()),
+            has_logged_in: Arc::default(),
+        };
         let deadline = clock.instant() + LOGIN_TIMEOUT;
         let mut expiry = async move { clock.sleep_until(deadline).await }.boxed();
         let io: Box<dyn Io> = match tls {

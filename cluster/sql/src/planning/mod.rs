@@ -171,7 +171,7 @@ impl ScriptPlanner {
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
             sessions: Sessions::default(),
-            users: Arc::new(Users::new(Arc::clone(&files))),
+            users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
+use rainstorm_engine::connector::{Connector, named};
 use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
+use rainstorm_planner::script::CreatedTable;
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::user::User;
 
 use super::ScriptRun;
+use super::tables::created_by;
 use crate::events::Stop;
 use crate::job_names;
 use crate::planning::is_durable;
@@ -21,6 +24,21 @@ use crate::planning::is_durable;
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many job names an error message lists.
 const NAMED_MAX: usize = 10;
+
+/// Refuses a new table that no request could name, because it would not be in the shared catalog.
+fn check_logs(steps: &[Step], has_session: bool) -> Result<(), Stop> {
+    for CreatedTable { table, .. } in created_by(steps) {
+        let has_log = named(&table.connector).and_then(Connector::log_directory).is_some();
+        if has_log && (table.temporary || !has_session) {
+            return Err(invalid(format!(
+                "table '{}' receives rows by its name, so it must be in the catalog: create it \
+                 with `rainstorm sql`, without TEMPORARY; scripts can then read it",
+                table.name
+            )));
+        }
+    }
+    Ok(())
+}
 
 impl ScriptRun {
     /// Claims the name and finds the checkpoints, or refuses the script.
@@ -39,6 +57,7 @@ impl ScriptRun {
                     .to_owned(),
             ));
         }
+        check_logs(steps, !self.session.is_empty())?;
         if self.detached && !plans.iter().any(|plan| is_durable(plan)) {
             return Err(invalid("nothing to submit: the script has no INSERT".to_owned()));
         }

@@ -7,7 +7,7 @@ use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
-use rainstorm_planner::user::UserCommand;
+use rainstorm_planner::user::{TokenAction, UserCommand};
 use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::Description;
 
@@ -20,6 +20,7 @@ use crate::show::analyze::PLAN_COLUMN;
 use crate::show::jobs;
 use crate::show::members::table_of_members;
 use crate::users;
+use crate::users::tokens::{TOKEN_COLUMN, token_rows};
 
 impl Scripts {
     /// Plans a statement, and keeps nothing that it defines.
@@ -58,6 +59,12 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         }
         Step::Secret(SecretCommand::Show) => strings(NAME_COLUMN),
         Step::User(UserCommand::Show) => users::rows_of([])?.schema(),
+        Step::User(UserCommand::Token { action: TokenAction::Create { .. }, .. }) => {
+            strings(TOKEN_COLUMN)
+        }
+        Step::User(UserCommand::Token { action: TokenAction::Show, .. }) => {
+            token_rows(&std::collections::BTreeMap::new(), 0)?.schema()
+        }
         Step::Maintain(_, Maintenance::ShowPartitions(_)) => strings(PARTITION_COLUMN),
         Step::Done { .. }
         | Step::Warning { .. }

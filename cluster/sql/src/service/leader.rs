@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::FutureExt as _;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_net::deadline::Connection;
@@ -59,6 +60,15 @@ impl Leaders {
     /// Returns the connection to the master that is thought to lead, for calls that are passed on.
     pub(crate) fn connection(&self) -> Result<Connection> {
         Ok(self.current()?.connection)
+    }
+
+    /// Returns the leader's reply to a call, unless another master becomes the leader first.
+    pub(crate) async fn call<T, F: Future<Output = Result<T, Status>>>(
+        &self,
+        call: impl FnOnce(Connection) -> F,
+    ) -> Result<Result<T, Status>> {
+        let leader = self.current()?;
+        leader.call(call(leader.connection.clone()).map(Ok)).await
     }
 
     /// Returns the master that is thought to lead.

@@ -7,14 +7,24 @@ use super::error::{Result, StatementError};
 use super::leader::Leaders;
 use super::session::{LEADER_INTERVAL, LEADER_TIMEOUT};
 use crate::sql_state;
+use crate::users::tokens::hash_of;
 
 /// Waits for a leader, and returns the login of a user.
 pub(crate) async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
+    ask(leaders, GetLoginRequest { user: user.to_owned(), ..GetLoginRequest::default() }).await
+}
+
+/// Waits for a leader, and returns the login of the user who has a token.
+pub(crate) async fn login_of_token(leaders: &Leaders, token: &str) -> Result<Login> {
+    ask(leaders, GetLoginRequest { token_hash: hash_of(token), ..GetLoginRequest::default() }).await
+}
+
+async fn ask(leaders: &Leaders, request: GetLoginRequest) -> Result<Login> {
     let attempts = async {
         loop {
             let leader = leaders.current()?;
             let mut client = UsersClient::new(leader.connection.clone());
-            match leader.call(client.get_login(GetLoginRequest { user: user.to_owned() })).await {
+            match leader.call(client.get_login(request.clone())).await {
                 Ok(reply) => return Ok::<_, StatementError>(reply.into_inner()),
                 Err(_) => leaders.clock.sleep(LEADER_INTERVAL).await,
             }

@@ -69,6 +69,8 @@ pub(crate) struct Execution {
     result: Option<OpenResult>,
     /// The last report of its job.
     progress: Progress,
+    /// The confirmations that have not been taken, such as `table t created`.
+    messages: Vec<String>,
 }
 
 struct Events {
@@ -113,6 +115,16 @@ impl Execution {
         }
     }
 
+    /// Returns the confirmations since the last call.
+    pub(crate) fn take_messages(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.messages)
+    }
+
+    /// Returns how the leader has described the result, while it is read.
+    pub(crate) fn announcement(&self) -> Option<&RowsStarted> {
+        self.result.as_ref().map(|result| &result.started)
+    }
+
     /// Returns the number of rows that its job has written.
     pub(crate) fn rows_written(&self) -> u64 {
         self.progress.rows_out
@@ -155,7 +167,8 @@ impl Execution {
                 self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
                 self.events = None;
             }
-            Some(Event::JobStarted(_) | Event::Message(_)) | None => {}
+            Some(Event::Message(message)) => self.messages.push(message),
+            Some(Event::JobStarted(_)) | None => {}
         }
         Ok(())
     }

@@ -119,7 +119,13 @@ impl Session {
         statement: &StatementText,
         values: &[Value],
     ) -> Result<Option<Columns>> {
-        if matches!(statement.keyword(0), Keyword::CREATE | Keyword::DROP | Keyword::ALTER) {
+        let is_token = statement
+            .tokens()
+            .nth(1)
+            .is_some_and(|it| it.to_string().eq_ignore_ascii_case("token"));
+        if matches!(statement.keyword(0), Keyword::CREATE | Keyword::DROP | Keyword::ALTER)
+            && !is_token
+        {
             return Ok(None);
         }
         let leader = self.leader().await?;
@@ -217,6 +223,19 @@ impl Session {
         let mut execution = start(leader, request, text).await?;
         execution.finish().await.map_err(|error| StatementError { position: None, ..error })?;
         execution.with_string(JOB_ID, &name)
+    }
+
+    /// Submits a script with the session's rights, as `rainstorm submit` does.
+    pub(crate) async fn submit_script(&mut self, mut script: ExecuteRequest) -> Result<Execution> {
+        let leader = self.leader().await?;
+        let ExecuteRequest { base_directory, variables, .. } = self.request("");
+        // SQL cannot name the variables that have a space. They are the cluster's own.
+        script.variables.retain(|name, _| !name.contains(' '));
+        script.variables.extend(variables);
+        let text = BoundText::verbatim(&script.text);
+        let session = String::new();
+        start(leader, ExecuteRequest { session, base_directory, detached: true, ..script }, text)
+            .await
     }
 
     /// Starts a script of its own, which has the session's settings and temporary objects. Its job

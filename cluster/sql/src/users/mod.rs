@@ -1,6 +1,7 @@
 //! The users of a cluster.
 //!
 //! - `statements`: runs CREATE USER, ALTER USER, DROP USER and SHOW USERS
+//! - [`tokens`]: runs CREATE TOKEN, DROP TOKEN and SHOW TOKENS
 //! - `store`: the object in SDFS, and the leader's copy of it
 //! - [`scram`]: verifiers of passwords, and the server's side of a login
 //! - [`throttle`]: limits failed logins
@@ -12,6 +13,7 @@ pub(crate) mod scram;
 mod statements;
 mod store;
 pub(crate) mod throttle;
+pub(crate) mod tokens;
 
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::user::User;

@@ -1,5 +1,6 @@
 //! Runs CREATE USER, ALTER USER, DROP USER and SHOW USERS. The planner has authorized them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
@@ -10,7 +11,7 @@ use rainstorm_proto::client::execute_event::Event;
 
 use super::logged_name;
 use super::scram::{ITERATIONS_MAX, MECHANISM, Verifier, random};
-use super::store::{Account, Accounts, Users};
+use super::store::{Account, Accounts, Users, unknown};
 use crate::events::{Events, Stop, send, show};
 use crate::planning_threads::on_thread;
 
@@ -45,6 +46,9 @@ impl Users {
                     None => return Err(unknown(&name).into()),
                 }
             }
+            UserCommand::Token { action, user } => {
+                return self.manage_tokens(action, (user, by), self.clock.now_ms(), events).await;
+            }
             UserCommand::Show => {
                 let accounts = self.accounts().await?;
                 let rows = rows_of(accounts.iter().map(|(name, it)| (&**name, &*it.role)))?;
@@ -66,6 +70,7 @@ impl Users {
             identity: format!("{name}:{}", unique_id().simple()),
             role: role.name().to_owned(),
             verifier: verifier_of(password).await?,
+            tokens: BTreeMap::new(),
         };
         let create = |users: &mut Accounts| {
             if users.contains_key(name) {
@@ -123,8 +128,4 @@ async fn verifier_of(Password(text): Password) -> Result<String> {
     }
     let salt = random()?;
     Ok(on_thread(move || Verifier::of(&text, &salt)).await?.to_string())
-}
-
-fn unknown(name: &str) -> Error {
-    Error::Invalid(format!("there is no user '{name}'"))
 }

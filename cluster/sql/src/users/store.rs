@@ -7,10 +7,11 @@ use std::sync::Arc;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
+use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::user::{ROLE, Role, USER, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
-use rainstorm_proto::session::Login;
+use rainstorm_proto::session::{GetLoginRequest, Login};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 
@@ -19,18 +20,35 @@ use crate::events::Stop;
 use crate::sql_state;
 
 const PATH: &str = "catalog/_users";
-const VERSION: u32 = 1;
+/// Version 2 has tokens. It is written only while there are any.
+const VERSION: u32 = 2;
 const FORMAT: Format = Format::new("users", VERSION);
 
 /// The users by their names.
-pub(super) type Accounts = BTreeMap<String, Account>;
+pub(crate) type Accounts = BTreeMap<String, Account>;
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Account {
+pub(crate) struct Account {
     /// The name and a random id.
     pub(super) identity: String,
     pub(super) role: String,
     pub(super) verifier: String,
+    /// By their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) tokens: BTreeMap<String, Token>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Token {
+    pub(super) hash: String,
+    pub(super) created_ms: TimestampMs,
+    pub(super) expires_ms: Option<TimestampMs>,
+}
+
+impl Token {
+    pub(super) fn is_valid(&self, now_ms: TimestampMs) -> bool {
+        self.expires_ms.is_none_or(|expires_ms| now_ms < expires_ms)
+    }
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -54,6 +72,7 @@ impl File {
 /// Reads and changes the users.
 pub(crate) struct Users {
     store: Arc<dyn ObjectStore>,
+    pub(super) clock: ClockRef,
     /// `None` if the stored version is unknown.
     cached: watch::Sender<Option<Arc<File>>>,
     /// Held while the object is read or written.
@@ -61,17 +80,27 @@ pub(crate) struct Users {
 }
 
 impl Users {
-    pub(crate) fn new(store: Arc<dyn ObjectStore>) -> Self {
-        Self { store, cached: watch::Sender::new(None), io: Mutex::default() }
+    pub(crate) fn new(store: Arc<dyn ObjectStore>, clock: ClockRef) -> Self {
+        Self { store, clock, cached: watch::Sender::new(None), io: Mutex::default() }
     }
 
-    /// Returns what is needed to check the password of a client.
-    pub(crate) async fn login(&self, name: &str) -> Result<Login> {
-        let (file, name) = (self.current().await?, name.to_ascii_lowercase());
-        let decoy = (String::new(), Verifier::decoy(&file.decoy_secret, &name).to_string());
-        let (identity, verifier) =
-            file.users.get(&name).map_or(decoy, |it| (it.identity.clone(), it.verifier.clone()));
-        Ok(Login { has_users: !file.users.is_empty(), identity, verifier, is_unreadable: false })
+    /// Returns the user who has a token, or what is needed to check the password of a client.
+    pub(crate) async fn login(&self, request: &GetLoginRequest) -> Result<Login> {
+        let (file, name) = (self.current().await?, request.user.to_ascii_lowercase());
+        let now_ms = self.clock.now_ms();
+        let is_meant = |token: &Token| token.hash == request.token_hash && token.is_valid(now_ms);
+        let account = if request.token_hash.is_empty() {
+            file.users.get(&name)
+        } else {
+            file.users.values().find(|account| account.tokens.values().any(is_meant))
+        };
+        let decoy = Verifier::decoy(&file.decoy_secret, &name).to_string();
+        let (identity, role, verifier) = account
+            .map_or((String::new(), String::new(), decoy), |it| {
+                (it.identity.clone(), it.role.clone(), it.verifier.clone())
+            });
+        let has_users = !file.users.is_empty();
+        Ok(Login { has_users, identity, verifier, role, is_unreadable: false })
     }
 
     /// Returns a request with the present role of its user, or refuses it if the user was dropped.
@@ -126,11 +155,13 @@ impl Users {
     ) -> Result<T> {
         let _io = self.io.lock().await;
         let before = self.load().await?;
-        let mut file = File { version: VERSION, ..(*before).clone() };
+        let mut file = (*before).clone();
         let result = change(&mut file.users)?;
         if file.users == before.users {
             return Ok(result);
         }
+        let has_tokens = file.users.values().any(|account| !account.tokens.is_empty());
+        file.version = if has_tokens { VERSION } else { 1 };
         if file.decoy_secret.is_empty() {
             file.decoy_secret = hex::encode(random()?);
         }
@@ -187,6 +218,10 @@ fn decode(bytes: &[u8]) -> Result<File> {
             "it is damaged; remove it with `rainstorm fs rm --force`, and create them again".into(),
         )
     })
+}
+
+pub(super) fn unknown(name: &str) -> Error {
+    Error::Invalid(format!("there is no user '{name}'"))
 }
 
 fn dropped(identity: &str) -> Failed {

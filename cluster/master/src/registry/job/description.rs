@@ -1,13 +1,48 @@
 //! Describes a job for clients and system tables.
 
+use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::graph::Partitioning;
 use rainstorm_jobs::{Failure, JobState};
 use rainstorm_proto::client;
 
 use super::{INTERRUPTED, Job};
+use super::{JobStatus, REMEMBERED_RESTARTS};
 use crate::registry::late_rows;
 use crate::registry::sources::set_lags;
 
+impl JobStatus {
+    pub(super) fn note_restart(&mut self, failure: &Failure, now: TimestampMs) {
+        self.restarts += 1;
+        self.restart_causes.push_back(failure.clone().text());
+        self.restart_times_ms.push_back(now);
+        self.restart_causes.drain(..self.restart_causes.len().saturating_sub(REMEMBERED_RESTARTS));
+        self.restart_times_ms
+            .drain(..self.restart_times_ms.len().saturating_sub(REMEMBERED_RESTARTS));
+    }
+}
+
 impl Job {
+    /// Returns its status with its graph and the metrics of its tasks.
+    pub(crate) fn describe_with_tasks(&self) -> client::Job {
+        let job = client::Job { tasks: self.tasks(), ..self.describe() };
+        let Some(graph) = self.graph() else { return job };
+        let stages = graph.stages.iter().map(|stage| client::Stage {
+            id: stage.id.0,
+            source: stage.source.as_ref().map(|it| it.table.clone()).unwrap_or_default(),
+            sink: stage.sink.as_ref().map(|it| it.table.clone()).unwrap_or_default(),
+        });
+        let edges = graph.edges.iter().map(|edge| {
+            let partitioning = match edge.partitioning {
+                Partitioning::Forward => "forward",
+                Partitioning::Hash(_) => "hash",
+                Partitioning::RoundRobin => "round-robin",
+                Partitioning::Broadcast => "broadcast",
+            };
+            client::Edge { from: edge.from.0, to: edge.to.0, partitioning: partitioning.to_owned() }
+        });
+        client::Job { stages: stages.collect(), edges: edges.collect(), ..job }
+    }
+
     /// Returns its status, without its tasks.
     pub fn describe(&self) -> client::Job {
         let (progress, parallelism) = (self.progress(), self.parallelism() as u32);
@@ -50,7 +85,10 @@ impl Job {
             restart_causes: status.restart_causes.iter().cloned().collect(),
             checkpoints: status.checkpoints.iter().cloned().collect(),
             parallelism,
+            restart_times_ms: status.restart_times_ms.iter().copied().collect(),
             tasks: Vec::new(),
+            stages: Vec::new(),
+            edges: Vec::new(),
             generation: status.attempt.map_or(0, |(generation, _)| generation.0),
             attempt: status.attempt.map_or(0, |(_, attempt)| attempt.0),
         }

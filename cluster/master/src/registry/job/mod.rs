@@ -91,6 +91,8 @@ struct JobStatus {
     restarts: usize,
     /// The causes of the last restarts, oldest first.
     restart_causes: VecDeque<String>,
+    /// The times of the last of those restarts.
+    restart_times_ms: VecDeque<TimestampMs>,
     /// The last checkpoints, oldest first.
     checkpoints: VecDeque<client::Checkpoint>,
     late_row_warnings: LateRowWarnings,
@@ -153,6 +155,7 @@ impl Job {
         status.started_ms = previous.started_ms;
         status.restarts = previous.restarts as usize;
         status.restart_causes = previous.restart_causes.into();
+        status.restart_times_ms = previous.restart_times_ms.into();
     }
 
     /// Returns whether its first attempt has yet to be deployed or adopted.
@@ -212,13 +215,7 @@ impl Job {
             }
         }
         match (state, &failure) {
-            (JobState::Restarting, Some(failure)) => {
-                status.restarts += 1;
-                if status.restart_causes.len() == REMEMBERED_RESTARTS {
-                    status.restart_causes.pop_front();
-                }
-                status.restart_causes.push_back(failure.clone().text());
-            }
+            (JobState::Restarting, Some(failure)) => status.note_restart(failure, now),
             (JobState::Running, _) => status.lost.clear(),
             _ if state.is_end() => status.ended_ms = now,
             _ => {}

@@ -17,13 +17,23 @@ use crate::visit::visit;
 
 /// Returns the sorted ids of the objects that a table or view names. Those of a materialized view
 /// include the objects that it reads through plain views.
-pub(super) fn of(catalog: &Catalog, relation: &Relation) -> Vec<u64> {
+pub(crate) fn of(catalog: &Catalog, relation: &Relation) -> Vec<u64> {
     let mut uses = Uses { catalog, ids: BTreeSet::new(), queries: Vec::new() };
     match relation {
         Relation::Table(table) => uses.table(table),
         Relation::View(view) => drop(visit(&*view.query, &mut uses)),
     }
     uses.ids.into_iter().collect()
+}
+
+/// Returns the names of the tables and views among those objects.
+pub(crate) fn relations_used<'a>(catalog: &'a Catalog, relation: &Relation) -> Vec<&'a str> {
+    let ids = of(catalog, relation);
+    if ids.is_empty() {
+        return Vec::new();
+    }
+    let used = catalog.ordered_relations().filter(|(id, _)| ids.contains(id));
+    used.map(|(_, relation)| relation.name()).collect()
 }
 
 struct Uses<'a> {

@@ -1,0 +1,45 @@
+//! Records how far a job has read the logs that Rainstorm keeps, so that they keep the rest.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::batch_query::source_of;
+use rainstorm_engine::connector::{JobPositions, PositionStore, Split, SplitState};
+use rainstorm_engine::graph::{JobGraph, Stage};
+use rainstorm_engine::memory::MemoryBudget;
+
+use super::JobRunner;
+use crate::registry::job::Job;
+
+impl JobRunner {
+    /// Returns the positions of a job whose stages have the splits that `splits_of` returns.
+    pub(super) fn positions<'a>(
+        &self,
+        (job, is_named): (&Job, bool),
+        graph: &JobGraph,
+        splits_of: impl Fn(&Stage) -> Option<&'a Vec<SplitState>>,
+    ) -> JobPositions {
+        let memory = Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes));
+        let position = |stage: &Stage| {
+            let spec = stage.source.as_ref().filter(|it| it.query.is_none())?;
+            let enumerator = source_of(spec, &self.connectors, &memory).ok()?.enumerator()?;
+            let unfinished = splits_of(stage)?.iter().filter(|state| !state.finished);
+            let splits: Vec<Split> = unfinished.map(|state| state.split.clone()).collect();
+            enumerator.position_in_log(&splits)
+        };
+        let mut offsets = BTreeMap::new();
+        for (log, offset) in graph.stages.iter().filter_map(position) {
+            offsets.entry(log).and_modify(|it: &mut u64| *it = offset.min(*it)).or_insert(offset);
+        }
+        JobPositions { script: job.script.clone(), job: job.id.to_string(), is_named, offsets }
+    }
+
+    /// Replaces the stored positions of a job.
+    pub(super) async fn record_positions(&self, positions: &JobPositions) -> Result<()> {
+        match PositionStore::open(&self.connectors) {
+            Err(_) if positions.offsets.is_empty() => Ok(()),
+            store => store?.write(positions).await,
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Lists and downloads the files of SDFS.
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::response::{IntoResponse as _, Response};
+use object_store::path::Path;
+use object_store::{GetOptions, ListResult, ObjectStoreExt as _};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use rainstorm_engine::Error;
+use rainstorm_engine::storage::is_system_path;
+use rainstorm_planner::user::Role;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::request::Query;
+use super::{Api, Json, TIMEOUT};
+use crate::http::error::{ApiError, Code, Result};
+use crate::http::login::Principal;
+
+/// The most entries in one response.
+const ENTRIES_MAX: usize = 1000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Listing {
+    #[serde(default)]
+    path: String,
+    #[serde(default)]
+    after: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Download {
+    path: String,
+    limit: Option<std::num::NonZeroU64>,
+}
+
+fn parse(path: &str) -> Result<Path> {
+    Path::parse(path).map_err(|error| ApiError::invalid(format!("invalid path: {error}")))
+}
+
+/// Lists a directory in the order of its names.
+pub(super) async fn list(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    Query(Listing { path, after }): Query<Listing>,
+) -> Result<Json> {
+    principal.require(Role::Admin)?;
+    let directory = parse(&path)?;
+    let list = async {
+        let listed = api.files.list_with_delimiter(Some(&directory)).await;
+        listed.map_err(|error| failed(&directory, error))
+    };
+    let ListResult { common_prefixes, objects, .. } = api.within(TIMEOUT, list).await?;
+    let directories = common_prefixes.iter().map(|path| (path, None));
+    let all = directories.chain(objects.iter().map(|file| (&file.location, Some(file))));
+    let mut all: Vec<_> = all.filter(|(path, _)| path.filename() > Some(&after)).collect();
+    all.sort_by_key(|(path, _)| path.filename());
+    let entries = all.iter().take(ENTRIES_MAX).map(|(path, file)| {
+        json!({
+            "name": path.filename(),
+            "path": format!("/{path}"),
+            "is_directory": file.is_none(),
+            "is_system": is_system_path(path),
+            "size": file.map(|it| it.size),
+            "modified_ms": file.map(|it| it.last_modified.timestamp_millis()),
+        })
+    });
+    let entries: Value = entries.collect();
+    Ok(Json(json!({ "entries": entries, "has_more": all.len() > ENTRIES_MAX })))
+}
+
+/// Sends a file, or its beginning, as an attachment. A browser never shows it as a page.
+pub(super) async fn content(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    Query(Download { path, limit }): Query<Download>,
+) -> Result<Response> {
+    principal.require(Role::Admin)?;
+    let path = parse(&path)?;
+    if is_system_path(&path) {
+        // It has secrets and the verifiers of passwords.
+        let message = "permission denied: system data is read only with `rainstorm fs`";
+        return Err(ApiError::new(Code::PermissionDenied, message));
+    }
+    let open = async {
+        let size = api.files.head(&path).await?.size;
+        let range = limit.map(|it| 0..it.get()).filter(|range| range.end < size);
+        api.files.get_opts(&path, GetOptions::new().with_range(range)).await
+    };
+    let file = api.within(TIMEOUT, async { open.await.map_err(|it| failed(&path, it)) }).await?;
+    let name = utf8_percent_encode(path.filename().unwrap_or_default(), NON_ALPHANUMERIC);
+    let headers = [
+        (CONTENT_TYPE, "application/octet-stream".to_owned()),
+        (CONTENT_DISPOSITION, format!("attachment; filename*=UTF-8''{name}")),
+        (CONTENT_LENGTH, (file.range.end - file.range.start).to_string()),
+    ];
+    Ok((headers, Body::from_stream(file.into_stream())).into_response())
+}
+
+fn failed(path: &Path, error: object_store::Error) -> ApiError {
+    match error {
+        object_store::Error::NotFound { .. } => {
+            ApiError::new(Code::NotFound, format!("there is no file /{path}"))
+        }
+        error => Error::storage(format!("read /{path}"), error).into(),
+    }
+}

@@ -1,0 +1,61 @@
+//! Passes the rows for an `http` table on to the leader.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use rainstorm_proto::session::append_reply::Refusal;
+use rainstorm_proto::session::ingest_client::IngestClient;
+use rainstorm_proto::session::{AppendRequest, BodyFormat};
+use serde_json::json;
+
+use super::request::{Name, RawBody, media_type};
+use super::{Api, Json, TIMEOUT};
+use crate::http::error::{ApiError, Code, Result};
+use crate::http::login::Principal;
+
+const KEY_BYTES_MAX: usize = 255;
+const RETRY_HINT: &str =
+    "the rows may or may not be stored; repeat the request with the same Idempotency-Key";
+
+pub(super) async fn append(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    Name(table): Name,
+    headers: HeaderMap,
+    RawBody(body): RawBody,
+) -> Result<Json> {
+    let format = match &*media_type(&headers) {
+        "application/json" | "application/x-ndjson" | "application/jsonl" => BodyFormat::Json,
+        "text/csv" => BodyFormat::Csv,
+        _ => BodyFormat::Unspecified,
+    };
+    let (user, idempotency_key) = (principal.identity, key_of(&headers)?);
+    let request = AppendRequest { table, user, format: format.into(), body, idempotency_key };
+    let call = api.leaders.call(async |leader| IngestClient::new(leader).append(request).await);
+    let reply = api.within(TIMEOUT, async { Ok(call.await??.into_inner()) }).await;
+    let reply = reply.map_err(|error| error.with_hint(RETRY_HINT))?;
+    let code = match reply.refusal() {
+        Refusal::Unspecified => {
+            return Ok(Json(json!({ "rows": reply.rows, "repeated": reply.is_repeated })));
+        }
+        Refusal::Unavailable => {
+            return Err(ApiError::new(Code::Unavailable, reply.message).with_hint(RETRY_HINT));
+        }
+        Refusal::UnknownTable => Code::NotFound,
+        Refusal::WrongKind => Code::Conflict,
+        Refusal::Denied => Code::PermissionDenied,
+        Refusal::Malformed => Code::MalformedRow,
+        Refusal::KeyReused => Code::KeyReused,
+        Refusal::TooLarge => Code::TooLarge,
+        Refusal::Full => Code::LogFull,
+        Refusal::Failed => Code::Internal,
+    };
+    Err(ApiError::new(code, reply.message).at_line(reply.line))
+}
+
+fn key_of(headers: &HeaderMap) -> Result<Option<String>> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
+    let key = key.to_str().ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+    let message = format!("the Idempotency-Key must have 1 to {KEY_BYTES_MAX} ASCII characters");
+    key.map(|key| Some(key.to_owned())).ok_or_else(|| ApiError::invalid(message))
+}

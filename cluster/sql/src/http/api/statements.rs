@@ -1,0 +1,320 @@
+//! Runs SQL, and returns its whole result or follows it with server-sent events.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use arrow::array::RecordBatch;
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use rainstorm_engine::time::Zone;
+use rainstorm_planner::prepared::{StatementText, character_at};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::encode::{ArrowStream, csv, json_columns, json_rows};
+use super::parameters::values_of;
+use super::request::{Buffer, JsonBody, Query};
+use super::{Api, TIMEOUT};
+use crate::http::error::{ApiError, Code, Result};
+use crate::http::login::Principal;
+use crate::service::error::StatementError;
+use crate::service::rows::{Columns, Execution, Output};
+use crate::service::session::Session;
+
+/// The largest result that is returned whole.
+const RESULT_BYTES_MAX: usize = 64 << 20;
+const TIMEOUT_MAX: Duration = Duration::from_hours(1);
+/// The longest silence of a stream. Proxies close idle connections.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// How many events wait for a slow client before its query does.
+const QUEUED_EVENTS: usize = 4;
+/// The header that has the warnings about a result in CSV or Arrow, and how many it has at most.
+const WARNING_HEADER: &str = "rainstorm-warning";
+const WARNINGS_MAX: usize = 8;
+const WARNING_CHARACTERS_MAX: usize = 400;
+const CSV: &str = "text/csv";
+const ARROW: &str = "application/vnd.apache.arrow.stream";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Statements {
+    sql: String,
+    #[serde(default)]
+    parameters: Vec<Value>,
+    #[serde(default)]
+    settings: BTreeMap<String, String>,
+    #[serde(default)]
+    strings: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Format {
+    Json,
+    Csv,
+    Arrow,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RunOptions {
+    format: Option<Format>,
+    timeout_ms: Option<u64>,
+}
+
+/// The last statement of a request, while it runs.
+struct Running {
+    sql: String,
+    as_strings: bool,
+    execution: Execution,
+    /// Those of all statements so far.
+    messages: Vec<String>,
+    warnings: Vec<String>,
+    session: Session,
+}
+
+impl Running {
+    /// Runs the statements of a request in a new session, up to the start of the last.
+    async fn start(session: Session, request: Statements) -> Result<Self> {
+        let Statements { sql, parameters, settings, strings: as_strings } = request;
+        let (statements, values) = (split(&sql)?, values_of(&parameters)?);
+        let expected = statements.iter().map(StatementText::parameter_count).max().unwrap_or(0);
+        if values.len() != expected {
+            let message = format!("the SQL takes {expected} parameters, not {}", values.len());
+            return Err(ApiError::new(Code::StatementFailed, message));
+        }
+        let (execution, messages, warnings) = (Execution::default(), Vec::new(), Vec::new());
+        let mut running = Self { sql, as_strings, execution, messages, warnings, session };
+        for (key, value) in &settings {
+            running.session.set(key, Some(value)).await?;
+        }
+        for statement in &statements {
+            while let Some(output) = running.next().await? {
+                if matches!(output, Output::Columns(Columns { is_bounded: false, .. })) {
+                    let message = "only the last statement may be an unbounded query";
+                    return Err(ApiError::new(Code::StatementFailed, message));
+                }
+            }
+            let started = Box::pin(running.session.execute(statement, &values)).await;
+            running.execution = started.map_err(|error| ApiError::in_sql(error, &running.sql))?;
+        }
+        Ok(running)
+    }
+
+    /// Returns the next part of the answer, and collects its warnings and messages.
+    async fn next(&mut self) -> Result<Option<Output>> {
+        let output = self.execution.next().await.map_err(|it| ApiError::in_sql(it, &self.sql))?;
+        if let Some(Output::Warning(warning)) = &output {
+            self.warnings.push(warning.clone());
+        }
+        self.messages.extend(self.execution.take_messages());
+        Ok(output)
+    }
+}
+
+fn split(sql: &str) -> Result<Vec<StatementText>> {
+    let statements = StatementText::split(sql).map_err(|errors| {
+        let position = errors.0.first().and_then(|it| character_at(sql, it.line, it.column));
+        ApiError::in_sql(StatementError { position, ..errors.into() }, sql)
+    })?;
+    let empty = || ApiError::new(Code::StatementFailed, "the SQL has no statement");
+    Some(statements).filter(|it| !it.is_empty()).ok_or_else(empty)
+}
+
+/// Returns the whole result, so that the status tells whether the statements have succeeded.
+pub(super) async fn run(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    Query(RunOptions { format, timeout_ms }): Query<RunOptions>,
+    headers: HeaderMap,
+    JsonBody(request): JsonBody<Statements>,
+) -> Result<Response> {
+    let timeout = timeout_ms.map_or(TIMEOUT, Duration::from_millis);
+    if timeout.is_zero() || timeout > TIMEOUT_MAX {
+        return Err(ApiError::invalid(format!(
+            "timeout_ms must be 1 to {}",
+            TIMEOUT_MAX.as_millis()
+        )));
+    }
+    let accepted = headers.get(ACCEPT).and_then(|it| it.to_str().ok()).unwrap_or_default();
+    let format = format.unwrap_or(match accepted {
+        _ if accepted.starts_with(CSV) => Format::Csv,
+        _ if accepted.starts_with(ARROW) => Format::Arrow,
+        _ => Format::Json,
+    });
+    let (session, body) =
+        (api.session(&principal), api.budget.buffer("the result", RESULT_BYTES_MAX));
+    let work = async { whole(Running::start(session, request).await?, format, body).await };
+    api.within(timeout, work).await.map_err(|error| match error.code {
+        Code::TooLarge => error.with_hint("POST /api/v1/streams returns results of any size"),
+        _ => error,
+    })
+}
+
+async fn whole(mut running: Running, format: Format, mut body: Buffer) -> Result<Response> {
+    let mut columns = None;
+    while columns.is_none()
+        && let Some(output) = running.next().await?
+    {
+        columns = if let Output::Columns(columns) = output { Some(columns) } else { None };
+    }
+    if columns.as_ref().is_some_and(|it| !it.is_bounded) {
+        return Err(ApiError::new(Code::StatementFailed, "the query is unbounded")
+            .with_hint("follow it with POST /api/v1/streams, or add LIMIT"));
+    }
+    let media_type = match (format, &columns) {
+        (Format::Json, _) => write_json(&mut running, columns.as_ref(), &mut body).await?,
+        (_, None) => return Ok(StatusCode::NO_CONTENT.into_response()),
+        (Format::Csv, Some(columns)) => {
+            body.push(&csv(&RecordBatch::new_empty(columns.schema.clone()), columns.zone, true)?)?;
+            while let Some(rows) = next_rows(&mut running).await? {
+                body.push(&csv(&rows, columns.zone, false)?)?;
+            }
+            "text/csv; charset=utf-8"
+        }
+        (Format::Arrow, Some(columns)) => {
+            let mut stream = ArrowStream::new(&columns.schema)?;
+            while let Some(rows) = next_rows(&mut running).await? {
+                body.push(&stream.part(Some(&rows))?)?;
+            }
+            body.push(&stream.part(None)?)?;
+            ARROW
+        }
+    };
+    let mut response = ([(CONTENT_TYPE, media_type)], Bytes::from_owner(body)).into_response();
+    // The last warnings are those about dropped rows.
+    for warning in
+        running.warnings.iter().rev().take(WARNINGS_MAX).filter(|_| format != Format::Json)
+    {
+        let printable = |it: char| if it.is_ascii_graphic() { it } else { ' ' };
+        let text: String = warning.chars().take(WARNING_CHARACTERS_MAX).map(printable).collect();
+        if let Ok(value) = HeaderValue::try_from(text) {
+            response.headers_mut().append(WARNING_HEADER, value);
+        }
+    }
+    Ok(response)
+}
+
+async fn next_rows(running: &mut Running) -> Result<Option<RecordBatch>> {
+    while let Some(output) = running.next().await? {
+        if let Output::Rows(rows) = output
+            && rows.num_rows() > 0
+        {
+            return Ok(Some(rows));
+        }
+    }
+    Ok(None)
+}
+
+/// Writes the result as a JSON object, and returns its media type.
+async fn write_json(
+    running: &mut Running,
+    columns: Option<&Columns>,
+    body: &mut Buffer,
+) -> Result<&'static str> {
+    let described = columns.map_or_else(|| json!([]), json_columns);
+    body.push(format!(r#"{{"columns":{described},"rows":["#).as_bytes())?;
+    let mut separator = "";
+    while let Some(columns) = columns
+        && let Some(rows) = next_rows(running).await?
+    {
+        body.push(std::mem::replace(&mut separator, ",").as_bytes())?;
+        body.push(json_rows(&rows, columns.zone, running.as_strings)?.as_bytes())?;
+    }
+    let (messages, warnings) = (json!(running.messages), json!(running.warnings));
+    body.push(format!("],\"messages\":{messages},\"warnings\":{warnings}}}\n").as_bytes())?;
+    Ok("application/json")
+}
+
+/// Sends the answer as events. The statement is cancelled when the client disconnects.
+pub(super) async fn follow(
+    State(api): State<Api>,
+    Extension(principal): Extension<Principal>,
+    JsonBody(request): JsonBody<Statements>,
+) -> Response {
+    let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
+    let session = api.session(&principal);
+    tokio::spawn(async move {
+        let answer = async {
+            let last = match Box::pin(send_answer(session, request, &events)).await {
+                Ok(()) => event("end", "{}"),
+                Err(error) => event("error", &error.to_json()),
+            };
+            drop(events.send(last).await);
+        };
+        let heartbeat = async {
+            while events.send(":\n\n".to_owned()).await.is_ok() {
+                api.clock.sleep(HEARTBEAT_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = answer => {}
+            () = heartbeat => {}
+            () = events.closed() => {}
+        }
+    });
+    let body = Body::from_stream(ReceiverStream::new(receiver).map(Ok::<_, Infallible>));
+    // The second header keeps nginx from buffering.
+    ([("content-type", "text/event-stream"), ("x-accel-buffering", "no")], body).into_response()
+}
+
+async fn send_answer(
+    session: Session,
+    request: Statements,
+    events: &mpsc::Sender<String>,
+) -> Result<()> {
+    let mut running = Running::start(session, request).await?;
+    let mut zone = Zone::UTC;
+    loop {
+        let output = running.next().await?;
+        let notes = [("message", &mut running.messages), ("warning", &mut running.warnings)];
+        let notes = notes.into_iter().flat_map(|(name, texts)| {
+            texts.drain(..).map(move |text| event(name, &json!({ "message": text }).to_string()))
+        });
+        let mut text: String = notes.collect();
+        match &output {
+            Some(Output::Columns(columns)) => {
+                zone = columns.zone;
+                text += &event("columns", &announcement(columns, &running.execution).to_string());
+            }
+            Some(Output::Rows(rows)) if rows.num_rows() > 0 => {
+                text +=
+                    &event("rows", &format!("[{}]", json_rows(rows, zone, running.as_strings)?));
+            }
+            _ => {}
+        }
+        if (!text.is_empty() && events.send(text).await.is_err()) || output.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Describes a result, and how a client keeps its current rows if it is unbounded.
+fn announcement(columns: &Columns, execution: &Execution) -> Value {
+    let started = execution.announcement().filter(|_| !columns.is_bounded);
+    let has_changes = started.is_some_and(|it| it.retracts);
+    let keys = started.into_iter().flat_map(|started| {
+        started.order_by.iter().take_while(move |it| it.index < started.visible)
+    });
+    let order_by: Vec<_> = keys
+        .map(|it| {
+            let column = it.index + u32::from(has_changes);
+            json!({ "column": column, "descending": it.descending, "nulls_first": it.nulls_first })
+        })
+        .collect();
+    let (columns, bounded) = (json_columns(columns), columns.is_bounded);
+    json!({ "columns": columns, "bounded": bounded, "changes": has_changes, "order_by": order_by })
+}
+
+fn event(name: &str, json: &str) -> String {
+    format!("event: {name}\ndata: {json}\n\n")
+}

@@ -1,0 +1,182 @@
+//! Stores the rows that are posted to `http` tables. It runs on the leader.
+//!
+//! - `queue`: combines the requests for one log into commits
+//! - `upkeep`: applies the retention periods, and deletes the logs of dropped tables
+
+mod queue;
+mod upkeep;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::http::{
+    Append, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, decode_body,
+};
+use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_jobs::Failure;
+use rainstorm_planner::catalog::{Namespace, Relation, TableDefinition};
+use rainstorm_planner::user::{Role, name_of};
+use rainstorm_proto::session::append_reply::Refusal;
+use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat as WireFormat};
+use ring::digest::{SHA256, digest};
+use tokio::sync::Semaphore;
+
+use self::queue::LogQueue;
+use crate::own_thread::on_own_thread;
+use crate::planning::ScriptPlanner;
+
+/// How many bodies are decoded at once.
+const DECODINGS_MAX: usize = 4;
+
+/// The logs of the `http` tables.
+pub(crate) struct Ingest {
+    planner: Arc<ScriptPlanner>,
+    context: ConnectorContext,
+    /// By the URL of each log.
+    queues: Mutex<BTreeMap<String, LogQueue>>,
+    decodings: Semaphore,
+}
+
+/// Why the rows of a request were not stored.
+struct Refused(AppendReply);
+
+fn refused(refusal: Refusal, message: String) -> Refused {
+    Refused(AppendReply { refusal: refusal.into(), message, ..AppendReply::default() })
+}
+
+impl From<Error> for Refused {
+    fn from(error: Error) -> Self {
+        let is_transient = matches!(error.kind(), ErrorKind::Retry | ErrorKind::Unavailable);
+        let refusal = if is_transient { Refusal::Unavailable } else { Refusal::Failed };
+        refused(refusal, Failure::from(error).text())
+    }
+}
+
+impl From<BodyError> for Refused {
+    fn from(error: BodyError) -> Self {
+        match error {
+            BodyError::Malformed { line, reason } => {
+                let message = format!("line {line}: {reason}");
+                Self(AppendReply { line, ..refused(Refusal::Malformed, message).0 })
+            }
+            BodyError::TooLarge(bytes) => {
+                let message = format!("the rows take more than {bytes} bytes; send fewer at once");
+                refused(Refusal::TooLarge, message)
+            }
+            BodyError::Failed(error) => refused(Refusal::Malformed, Failure::from(error).text()),
+        }
+    }
+}
+
+impl Ingest {
+    pub(crate) fn new(planner: &Arc<ScriptPlanner>, context: ConnectorContext) -> Self {
+        let (planner, decodings) = (Arc::clone(planner), Semaphore::new(DECODINGS_MAX));
+        Self { planner, context, queues: Mutex::default(), decodings }
+    }
+
+    /// Returns once the rows of a request are durable, or have been refused.
+    pub(crate) async fn append(&self, request: AppendRequest) -> AppendReply {
+        self.try_append(request).await.unwrap_or_else(|Refused(reply)| reply)
+    }
+
+    async fn try_append(&self, request: AppendRequest) -> Result<AppendReply, Refused> {
+        let table = self.writable_table(&request).await?;
+        let name = &table.name;
+        let settings = LogSettings::of(&table.connector, &table.options).ok_or_else(|| {
+            let message = format!("table '{name}' does not have 'connector' = 'http'");
+            refused(Refusal::WrongKind, message)
+        })?;
+        let (append, limit) = (self.decode(&table, request).await?, settings.size_limit);
+        let (refusal, message) = match self.queue(&settings.url).append(settings, append).await? {
+            Outcome::Stored(rows) => return Ok(AppendReply { rows, ..AppendReply::default() }),
+            Outcome::Repeated(rows) => {
+                return Ok(AppendReply { rows, is_repeated: true, ..AppendReply::default() });
+            }
+            Outcome::KeyReused => {
+                (Refusal::KeyReused, "the Idempotency-Key was used with another body".to_owned())
+            }
+            Outcome::TooLarge => {
+                let message = format!("the rows exceed the 'size-limit' of {limit} bytes");
+                (Refusal::TooLarge, message)
+            }
+            Outcome::Full(slowest) => {
+                let cause = slowest.map_or_else(
+                    || "no job reads the table".to_owned(),
+                    |job| format!("job {job} is furthest behind; resume it, or remove it"),
+                );
+                let full =
+                    format!("the unread rows of table '{name}' have reached its 'size-limit'");
+                (Refusal::Full, format!("{full} of {limit} bytes: {cause}"))
+            }
+            Outcome::TooManyKeys(keys) => {
+                let message = format!(
+                    "table '{name}' has {keys} idempotency keys from the last 24 hours, which is \
+                     the limit; send more rows with each request"
+                );
+                (Refusal::Full, message)
+            }
+        };
+        Err(refused(refusal, message))
+    }
+
+    /// Finds the table of a request, if its user could INSERT into it.
+    async fn writable_table(
+        &self,
+        request: &AppendRequest,
+    ) -> Result<Arc<TableDefinition>, Refused> {
+        let AppendRequest { table: name, user, .. } = request;
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let Some(Relation::Table(table)) = catalog.relation(name) else {
+            return Err(refused(Refusal::UnknownTable, format!("there is no table '{name}'")));
+        };
+        let Some(user) = user else { return Ok(Arc::clone(table)) };
+        let is_owner = catalog.owner(Namespace::Relation, &table.name) == Some(user);
+        let reason = match self.planner.users.role_of(user).await? {
+            Some(Role::Admin) => return Ok(Arc::clone(table)),
+            Some(Role::Writer) if is_owner => return Ok(Arc::clone(table)),
+            Some(Role::Writer) => format!("does not own '{}'", table.name),
+            Some(Role::Reader) => "is a reader".to_owned(),
+            None => "has been dropped".to_owned(),
+        };
+        let message = format!("permission denied: user '{}' {reason}", name_of(user));
+        Err(refused(Refusal::Denied, message))
+    }
+
+    async fn decode(
+        &self,
+        table: &TableDefinition,
+        request: AppendRequest,
+    ) -> Result<Append, Refused> {
+        let format = match request.format() {
+            WireFormat::Unspecified => None,
+            WireFormat::Json => Some(BodyFormat::Json),
+            WireFormat::Csv => Some(BodyFormat::Csv),
+        };
+        let (table, AppendRequest { body, idempotency_key, .. }) =
+            (table.connector_options(), request);
+        let decode = async move {
+            let key = idempotency_key
+                .map(|key| IdempotencyKey { key: hash(key.as_bytes()), body: hash(&body) as u64 });
+            Ok(decode_body(&table, format, &body).await.map(|rows| Append { rows, key }))
+        };
+        let _permit = self.decodings.acquire().await;
+        Ok(on_own_thread(decode).await??)
+    }
+
+    fn queue(&self, url: &str) -> LogQueue {
+        let start = || LogQueue::start(self.context.clone());
+        self.queues().entry(url.to_owned()).or_insert_with(start).clone()
+    }
+
+    fn queues(&self) -> MutexGuard<'_, BTreeMap<String, LogQueue>> {
+        // Nothing panics while the lock is held.
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the first half of a SHA-256 hash. Logs store it, so it must not change.
+fn hash(bytes: &[u8]) -> u128 {
+    let hash = digest(&SHA256, bytes);
+    hash.as_ref().iter().take(size_of::<u128>()).fold(0, |all, byte| all << 8 | u128::from(*byte))
+}

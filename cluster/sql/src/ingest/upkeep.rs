@@ -1,0 +1,69 @@
+//! Applies the retention periods of logs, and deletes the logs of dropped tables.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_engine::connector::PositionStore;
+use rainstorm_engine::connector::http::{DIRECTORY, LogSettings};
+use rainstorm_engine::{Error, Result};
+use rainstorm_master::registry::jobs::Jobs;
+use rainstorm_planner::catalog::{Catalog, Relation};
+
+use super::Ingest;
+
+const INTERVAL: Duration = Duration::from_secs(5);
+
+impl Ingest {
+    /// Maintains the logs until the future is dropped.
+    pub(crate) async fn maintain(self: Arc<Self>, jobs: Arc<Jobs>) {
+        let mut is_failing = false;
+        loop {
+            self.context.clock.sleep(INTERVAL).await;
+            let result = self.round(&jobs).await;
+            if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
+                tracing::warn!(%error, "cannot maintain the logs of http tables; retrying");
+            }
+            is_failing = result.is_err();
+        }
+    }
+
+    /// Maintains every log, even if an earlier one fails.
+    async fn round(&self, jobs: &Jobs) -> Result<()> {
+        let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
+        let listed = store.list_with_delimiter(Some(&directory)).await;
+        let logs = listed.map_err(|error| Error::storage("list the logs", error))?.common_prefixes;
+        if logs.is_empty() {
+            return Ok(());
+        }
+        // The catalog is read after the listing, so it has the table of each new log.
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let positions = PositionStore::open(&self.context)?;
+        let is_running = |id: &str| jobs.find(id).is_some_and(|job| !job.state().is_end());
+        positions.remove(|it| !it.is_named && !is_running(&it.job)).await?;
+        let mut result = Ok(());
+        for log in logs {
+            let url = format!("sdfs:///{log}");
+            if let Some(settings) = settings_of(catalog, &url) {
+                result = result.and(self.queue(&url).expire(settings).await);
+            } else if !catalog.unreadable().any(|it| it.sql.contains(&url))
+                && positions.read().await?.iter().all(|it| !it.offsets.contains_key(&url))
+            {
+                self.queues().remove(&url);
+                let files = store.list(Some(&log)).map_ok(|file| file.location).boxed();
+                let deleted = store.delete_stream(files).try_for_each(async |_| Ok(())).await;
+                result = result.and(deleted.map_err(|it| Error::storage("delete a log", it)));
+            }
+        }
+        result
+    }
+}
+
+/// Returns the settings of a log. If several tables share it, the longest retention applies.
+fn settings_of(catalog: &Catalog, url: &str) -> Option<LogSettings> {
+    let of_tables = catalog.relations().filter_map(|relation| match relation {
+        Relation::Table(table) => LogSettings::of(&table.connector, &table.options),
+        Relation::View(_) => None,
+    });
+    of_tables.filter(|settings| settings.url == url).max_by_key(|settings| settings.retention)
+}
