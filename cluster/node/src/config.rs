@@ -83,8 +83,10 @@ pub struct ClientAccess {
     pub local: LocalAccess,
     /// The address at which a master serves the PostgreSQL protocol.
     pub postgres: Option<SocketAddr>,
-    /// The address at which a master serves gRPC to users.
+    /// The address at which a master serves the HTTP API, the console, and gRPC to users.
     pub http: Option<SocketAddr>,
+    /// The names by which clients may call that address, beside `localhost` and the node's own.
+    pub allowed_hosts: Vec<String>,
     /// The certificate for both addresses. Only loopback addresses may lack one.
     pub tls: Option<ServerTls>,
 }
@@ -102,10 +104,16 @@ impl ClientAccess {
         Self { postgres, ..self }
     }
 
-    /// Sets the address for gRPC.
+    /// Sets the address for HTTP.
     #[must_use]
     pub fn with_http(self, http: Option<SocketAddr>) -> Self {
         Self { http, ..self }
+    }
+
+    /// Sets the further names of that address.
+    #[must_use]
+    pub fn with_allowed_hosts(self, allowed_hosts: Vec<String>) -> Self {
+        Self { allowed_hosts, ..self }
     }
 
     /// Sets the certificate.

@@ -21,5 +21,5 @@ mod registration;
 pub use self::config::{ClientAccess, Config, LogConfig};
 pub use self::error::StartError;
 pub use self::monitor::{MetricFamily, MetricKind, MetricScope, metric_families};
-pub use self::process::{Node, found_cluster};
+pub use self::process::{Node, bootstrap, found_cluster};
 pub use self::registration::register_connectors;

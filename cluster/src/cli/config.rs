@@ -16,8 +16,9 @@ use std::path::{Path, PathBuf};
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::error::ArrowError;
+use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
-use clap::{Arg, Command};
+use clap::{Arg, ArgAction, Command};
 use toml::{Table, Value};
 
 use super::error::{CliError, Result};
@@ -33,6 +34,9 @@ pub(crate) const MEMORY_LIMIT_VARIABLE: &str = "RAINSTORM_MEMORY_LIMIT";
 pub(crate) const SPILL_DIR_VARIABLE: &str = "RAINSTORM_SPILL_DIR";
 /// The same for `--spill-limit`.
 pub(crate) const SPILL_LIMIT_VARIABLE: &str = "RAINSTORM_SPILL_LIMIT";
+/// The environment variables of a master's `--join` and `--bootstrap-expect`.
+pub(crate) const JOIN_VARIABLE: &str = "RAINSTORM_JOIN";
+pub(crate) const BOOTSTRAP_VARIABLE: &str = "RAINSTORM_BOOTSTRAP_EXPECT";
 
 /// A flag that can also be set in the environment or the configuration file.
 struct Setting {
@@ -70,15 +74,19 @@ const SERVERS: &[&str] = &["master", "worker", "local"];
 const MASTERS: &[&str] = &["master", "local"];
 const SETTINGS: &[Setting] = &[
     Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
+    Setting { name: "allowed-hosts", variable: "RAINSTORM_ALLOWED_HOSTS", commands: MASTERS },
+    Setting { name: "bootstrap-expect", variable: BOOTSTRAP_VARIABLE, commands: &["master"] },
     Setting { name: "cluster-key-file", variable: "RAINSTORM_CLUSTER_KEY_FILE", commands: ALL },
     Setting { name: "data", variable: "RAINSTORM_DATA", commands: ALL },
     Setting { name: "http-listen", variable: "RAINSTORM_HTTP_LISTEN", commands: MASTERS },
+    Setting { name: "join", variable: JOIN_VARIABLE, commands: &["master"] },
     Setting { name: "listen", variable: "RAINSTORM_LISTEN", commands: SERVERS },
     Setting { name: "log-files", variable: "RAINSTORM_LOG_FILES", commands: NODES },
     Setting { name: "log-format", variable: "RAINSTORM_LOG_FORMAT", commands: NODES },
     Setting { name: "log-retention", variable: "RAINSTORM_LOG_RETENTION", commands: NODES },
     Setting { name: "log-size", variable: "RAINSTORM_LOG_SIZE", commands: NODES },
     Setting { name: "master", variable: "RAINSTORM_MASTER", commands: ALL },
+    Setting { name: "masters", variable: "RAINSTORM_MASTERS", commands: &["local"] },
     Setting { name: "memory-limit", variable: MEMORY_LIMIT_VARIABLE, commands: SERVERS },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
@@ -91,6 +99,7 @@ const SETTINGS: &[Setting] = &[
         variable: "RAINSTORM_STATEMENT_TIMEOUT",
         commands: &["sql", "run"],
     },
+    Setting { name: "stderr-format", variable: "RAINSTORM_STDERR_FORMAT", commands: SERVERS },
     Setting { name: "tls-cert-file", variable: "RAINSTORM_TLS_CERT_FILE", commands: MASTERS },
     Setting { name: "tls-key-file", variable: "RAINSTORM_TLS_KEY_FILE", commands: MASTERS },
     Setting { name: TRUST_LOCAL, variable: "RAINSTORM_TRUST_LOCAL", commands: ALL },
@@ -193,21 +202,24 @@ impl ConfigFile {
         // Each command gets its own copy, or it would inherit the value of the section `[sql]`.
         let trust =
             command.get_arguments().find(|arg| arg.get_long() == Some(TRUST_LOCAL)).cloned();
-        let of_prompt = command.mut_args(|arg| self.for_arg(arg, "sql"));
+        let of_prompt = command.mut_args(|arg| self.for_arg(arg, "sql", "sql"));
         of_prompt.mut_subcommands(|command| {
             let name = command.get_name().to_owned();
-            self.for_command(command.args(&trust), &name)
+            self.for_command(command.args(&trust), &name, &name)
         })
     }
 
     /// Applies the settings to a command and its subcommands, such as `jobs remove`.
-    fn for_command(&self, command: Command, name: &str) -> Command {
-        let command = command.mut_args(|arg| self.for_arg(arg, name));
-        command.mut_subcommands(|inner| self.for_command(inner, name))
+    fn for_command(&self, command: Command, name: &str, path: &str) -> Command {
+        let command = command.mut_args(|arg| self.for_arg(arg, name, path));
+        command.mut_subcommands(|inner| {
+            let path = format!("{path}-{}", inner.get_name());
+            self.for_command(inner, name, &path)
+        })
     }
 
-    fn for_arg(&self, arg: Arg, command: &str) -> Arg {
-        let Some(setting) = setting_of(&arg, command) else { return arg };
+    fn for_arg(&self, arg: Arg, command: &str, path: &str) -> Arg {
+        let Some(setting) = setting_of(&arg, command) else { return with_own_variable(arg, path) };
         let arg = arg.env(setting.variable);
         match self.get(command, setting.name) {
             Some(value) => arg.default_value(value.clone()).required(false),
@@ -253,6 +265,19 @@ impl ConfigFile {
             table(&rows).map_err(|error| CliError::failed("cannot show settings", &error))?;
         write_results(&format_batch(&table, format)?)
     }
+}
+
+/// Gives a flag that is not a shared setting the variable of its command, as in
+/// `RAINSTORM_FS_RM_FORCE`. So no variable changes a flag of the same name in another command.
+fn with_own_variable(arg: Arg, path: &str) -> Arg {
+    if arg.is_positional() || arg.is_hide_set() {
+        return arg;
+    }
+    let flag = arg.get_long().unwrap_or(arg.get_id().as_str());
+    let variable = format!("RAINSTORM_{path}_{flag}").replace('-', "_").to_ascii_uppercase();
+    let is_switch = matches!(arg.get_action(), ArgAction::SetTrue);
+    let arg = if is_switch { arg.value_parser(BoolishValueParser::new()) } else { arg };
+    arg.env(variable).hide_env(true)
 }
 
 fn setting_of(arg: &Arg, command: &str) -> Option<&'static Setting> {

@@ -79,10 +79,8 @@ impl CliError {
     pub(crate) fn report(&self) -> ExitCode {
         match self {
             Self::Failed { message, causes } => {
-                write_stderr(&format!("error: {message}\n"));
-                for cause in causes {
-                    write_stderr(&format!("  caused by: {cause}\n"));
-                }
+                let causes = causes.iter().flat_map(|cause| ["  caused by: ", cause, "\n"]);
+                write_stderr(&format!("error: {message}\n{}", causes.collect::<String>()));
                 ExitCode::FAILURE
             }
             Self::Reported => ExitCode::FAILURE,

@@ -48,7 +48,7 @@ use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_node::ClientAccess;
 
-use self::args::{Arguments, Command};
+use self::args::{Arguments, Command, StderrFormat};
 use self::context::Context;
 use self::error::{CliError, Result};
 use self::interrupt::Interrupt;
@@ -61,7 +61,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 /// Runs the program as a part of another executable.
-/// || A child process is started as that executable with `child_prefix` before its arguments. The
+///
+/// A child process is started as that executable with `child_prefix` before its arguments. The
 /// executable must recognise the prefix and call this function again.
 pub fn main_in(
     arguments: impl IntoIterator<Item = OsString>,
@@ -75,7 +76,13 @@ pub fn main_in(
             return ExitCode::from(error.exit_code() as u8);
         }
     };
-    logging::init();
+    let format = match &arguments.command {
+        Some(Command::Master(master)) => master.stderr_format,
+        Some(Command::Worker(worker)) => worker.stderr_format,
+        Some(Command::Local(local) | Command::Demo(local)) => local.stderr_format,
+        _ => StderrFormat::Text,
+    };
+    logging::init(format == StderrFormat::Json);
     rainstorm_node::register_connectors();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -144,7 +151,8 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
         Command::Init(directory) => runtime.block_on(command::init(&directory.data)),
         Command::Master(master) => runtime.block_on(command::master(master, context)),
         Command::Worker(worker) => runtime.block_on(command::worker(worker, context)),
-        Command::Local(local) => runtime.block_on(command::local(local, context)),
+        Command::Local(local) => runtime.block_on(command::local(local, false, context)),
+        Command::Demo(demo) => runtime.block_on(command::local(demo, true, context)),
         Command::Nexmark(nexmark) => runtime.block_on(command::nexmark(nexmark, context)),
     }
 }

@@ -4,6 +4,7 @@
 //! nodes, with different roles. A master without seeds founds a cluster and becomes its leader.
 
 mod admission;
+mod bootstrap;
 mod connectors;
 mod copy_detection;
 mod formats;
@@ -27,23 +28,24 @@ use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_sdfs as fs;
 use rainstorm_sdfs::{Chunks, Sdfs};
-use rainstorm_sql::{HttpServer, Master, PostgresServer};
+use rainstorm_sql::{HttpConfig, HttpServer, Master, PostgresServer};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
+pub use self::bootstrap::bootstrap;
 use self::logging::Logging;
 use self::master_role::MasterRole;
 use self::seeds::contact_seeds;
-use self::server::{Listeners, bind_public, serve};
+use self::server::{Listeners, bind_public, console_url, serve};
 pub use self::storage::found_cluster;
 use self::storage::{leave_raft_group, open_files, open_raft_log, remove_former_ids, store};
 use self::worker_role::WorkerRole;
 use crate::config::{ClientAccess, Config};
 use crate::context::{self, Context};
 use crate::error::StartError;
-use crate::monitor::Monitor;
+use crate::monitor::{self, Monitor};
 use crate::registration::register_connectors;
 
 /// How long a stopping node waits for other nodes to copy its chunks.
@@ -74,6 +76,7 @@ pub struct Node {
 struct PublicServers {
     postgres: Option<PostgresServer>,
     http: Option<HttpServer>,
+    console_url: Option<String>,
 }
 
 impl Node {
@@ -93,16 +96,28 @@ impl Node {
     pub async fn start_with(config: Config, access: ClientAccess) -> Result<Self, StartError> {
         let postgres = bind_public(access.postgres, &access).await?;
         let http = bind_public(access.http, &access).await?;
-        let mut node = Box::pin(Self::start_roles(config, &access)).await?;
-        let (ClientAccess { local, tls, .. }, Context { leader, clock, files, .. }) =
-            (access, node.context.clone());
-        let http =
-            http.map(|it| HttpServer::start(it, tls.as_ref(), leader.clone(), Arc::clone(&clock)));
+        let console_url = http.as_ref().and_then(|listener| console_url(listener, &access));
+        let start = Self::start_roles(config, &access, console_url.clone());
+        let (mut node, parts) = Box::pin(start).await?;
+        let ClientAccess { local, tls, mut allowed_hosts, .. } = access;
+        let Context { leader, clock, files, members, address, .. } = node.context.clone();
+        allowed_hosts.extend(address.rsplit_once(':').map(|(host, _)| host.to_owned()));
+        let config = HttpConfig {
+            tls: tls.clone(),
+            local,
+            allowed_hosts,
+            monitoring: monitor::http::routes(parts).into_axum_router(),
+            leader: leader.clone(),
+            members,
+            files: Arc::clone(&files),
+            clock: Arc::clone(&clock),
+        };
+        let http = http.map(|listener| HttpServer::start(listener, config));
         let masters = (leader, node.master_role.as_ref().map(MasterRole::current));
         let postgres =
             postgres.map(|it| PostgresServer::start(it, local, tls, masters, files, clock));
         match postgres.transpose().and_then(|postgres| Ok((postgres, http.transpose()?))) {
-            Ok((postgres, http)) => node.public = PublicServers { postgres, http },
+            Ok((postgres, http)) => node.public = PublicServers { postgres, http, console_url },
             Err(error) => {
                 node.stop().await;
                 return Err(error.into());
@@ -111,7 +126,11 @@ impl Node {
         Ok(node)
     }
 
-    async fn start_roles(config: Config, access: &ClientAccess) -> Result<Self, StartError> {
+    async fn start_roles(
+        config: Config,
+        access: &ClientAccess,
+        console_url: Option<String>,
+    ) -> Result<(Self, Monitor), StartError> {
         register_connectors();
         formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
@@ -151,16 +170,9 @@ impl Node {
             start_master_role(files.as_ref(), &context, &gossip, config.takes_up).await?;
         let worker = config.slots.map(|slots| WorkerRole::new(&context, slots)).transpose()?;
         log.start_archiving(&context);
-        let parts = Monitor {
-            node: context.clone(),
-            gossip: Arc::clone(&gossip),
-            chunks: chunks.clone(),
-            files: files.clone(),
-            current: master_role.as_ref().map(MasterRole::current),
-            worker: worker.as_ref().map(WorkerRole::worker),
-        };
+        let parts = monitor(&context, &gossip, &chunks, (master_role.as_ref(), worker.as_ref()));
         let stop = CancellationToken::new();
-        let serving = serve(parts, &log, listeners, stop.clone())?;
+        let serving = serve(parts.clone(), &log, listeners, console_url, stop.clone())?;
         let node = Self {
             context,
             master_role,
@@ -179,7 +191,7 @@ impl Node {
         };
         let node = node.published()?;
         let node = if belongs { node } else { node.joined(cluster_id, &first, seeds).await? };
-        Ok(node.contacting_seeds(config.join))
+        Ok((node.contacting_seeds(config.join), parts))
     }
 
     /// Records a master's address in its data directory, where commands with `--data` find it.
@@ -233,10 +245,16 @@ impl Node {
         self.public.postgres.as_ref().map(PostgresServer::address)
     }
 
-    /// Returns the address at which the node serves gRPC to users, if it does.
+    /// Returns the address at which the node serves HTTP to users, if it does.
     #[must_use]
     pub fn http_address(&self) -> Option<SocketAddr> {
         self.public.http.as_ref().map(HttpServer::address)
+    }
+
+    /// Returns the URL of the web console, if the node serves it.
+    #[must_use]
+    pub fn console_url(&self) -> Option<&str> {
+        self.public.console_url.as_deref()
     }
 
     /// Returns the node's name.
@@ -308,6 +326,22 @@ impl Node {
             files.replica().stop().await;
         }
         drop(self.data);
+    }
+}
+
+fn monitor(
+    context: &Context,
+    gossip: &Arc<Gossip>,
+    chunks: &Chunks,
+    (master, worker): (Option<&MasterRole>, Option<&WorkerRole>),
+) -> Monitor {
+    Monitor {
+        node: context.clone(),
+        gossip: Arc::clone(gossip),
+        chunks: chunks.clone(),
+        files: context.records.clone(),
+        current: master.map(MasterRole::current),
+        worker: worker.map(WorkerRole::worker),
     }
 }
 

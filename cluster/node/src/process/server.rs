@@ -2,19 +2,23 @@
 
 use std::net::SocketAddr;
 
+use axum::response::Redirect;
+use axum::routing::get;
+use futures::FutureExt as _;
 use rainstorm_engine::Error;
 use rainstorm_net::accept;
 use rainstorm_net::dial::FRAME_BYTES_MAX;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::local::LocalAccess;
+use rainstorm_net::refusals::Refusals;
 use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql::{
-    alignment_service, client_service, session_service, statement_service, user_service,
-    worker_service,
+    alignment_service, client_service, ingest_service, session_service, statement_service,
+    user_service, worker_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
@@ -22,6 +26,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::service::InterceptorLayer;
+use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::admission::admitted;
@@ -54,15 +59,28 @@ impl Listeners {
 
     /// Answers health checks while the node searches for its cluster.
     pub(super) async fn while_joining<T>(&self, search: impl Future<Output = T>) -> T {
-        let serve = async {
-            if let Some(listener) = &self.metrics {
-                http::serve_joining(listener).await;
+        with_health_checks(self.metrics.as_ref(), search).await
+    }
+
+    /// Serves only `routes` and health checks until `work` is done, and then closes the listeners.
+    pub(super) async fn serve_during<T>(
+        self,
+        routes: Routes,
+        config: &Config,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Error> {
+        let (server, refusals) =
+            (Server::builder().add_routes(routes), Refusals::new(config.clock.clone()));
+        let key = config.key.as_ref().map(ClusterKey::tls_acceptor).transpose();
+        let serve = match key.map_err(|error| Error::Internal(error.to_string()))? {
+            Some(key) => {
+                server.serve_with_incoming(accept::sealed(self.services, key, refusals)).boxed()
             }
-            std::future::pending().await
+            None => server.serve_with_incoming(accept::open(self.services, refusals)).boxed(),
         };
         tokio::select! {
-        found = search => found,
-        never = serve => never,
+            result = with_health_checks(self.metrics.as_ref(), work) => Ok(result),
+            stopped = serve => Err(Error::Internal(format!("the server has stopped: {stopped:?}"))),
         }
     }
 
@@ -70,6 +88,19 @@ impl Listeners {
     pub(super) fn address(&self, config: &Config) -> Result<String, Error> {
         let address = self.services.local_addr().map_err(|error| failed(config.listen, error))?;
         Ok(config.advertise.clone().unwrap_or_else(|| address.to_string()))
+    }
+}
+
+async fn with_health_checks<T>(listener: Option<&TcpListener>, work: impl Future<Output = T>) -> T {
+    let serve = async {
+        if let Some(listener) = listener {
+            http::serve_joining(listener).await;
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        result = work => result,
+        never = serve => never,
     }
 }
 
@@ -87,6 +118,21 @@ pub(super) async fn bind_public(
         )));
     }
     TcpListener::bind(at).await.map(Some).map_err(|error| failed(at, error))
+}
+
+/// Returns the URL at which a browser on this machine reaches a listener.
+pub(super) fn console_url(listener: &TcpListener, access: &ClientAccess) -> Option<String> {
+    let scheme = if access.tls.is_some() { "https" } else { "http" };
+    Some(match listener.local_addr().ok()? {
+        at if at.ip().is_unspecified() => format!("{scheme}://localhost:{}", at.port()),
+        at => format!("{scheme}://{at}"),
+    })
+}
+
+/// Sends a browser that opens the node's own port to the console.
+fn with_redirect(routes: Routes, console_url: Option<String>) -> Routes {
+    let Some(url) = console_url else { return routes };
+    routes.into_axum_router().route("/", get(Redirect::temporary(&url))).into()
 }
 
 fn failed(listen: SocketAddr, error: std::io::Error) -> Error {
@@ -113,6 +159,7 @@ pub(super) fn serve(
     parts: Monitor,
     log: &Logging,
     Listeners { services: listener, metrics, local }: Listeners,
+    console_url: Option<String>,
     stop: CancellationToken,
 ) -> Result<JoinHandle<()>, Error> {
     let (context, gossip) = (&parts.node, &parts.gossip);
@@ -137,7 +184,7 @@ pub(super) fn serve(
         .accept_http1(true)
         .max_frame_size(FRAME_BYTES_MAX)
         .layer(InterceptorLayer::new(move |request| guard.guard(&caller, request)))
-        .add_routes(http::routes(parts.clone()))
+        .add_routes(with_redirect(http::routes(parts.clone()), console_url))
         .add_service(parts.service())
         .add_service(gossip.service())
         .add_service(chunks)
@@ -148,6 +195,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(session_service))
         .add_optional_service(parts.current.clone().map(statement_service))
         .add_optional_service(parts.current.clone().map(user_service))
+        .add_optional_service(parts.current.clone().map(ingest_service))
         .add_optional_service(parts.current.clone().map(worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))

@@ -22,7 +22,7 @@ pub(crate) use self::memory::MemoryFlags;
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
-    PublicListener, Ring, Worker,
+    PublicListener, Ring, StderrFormat, Worker,
 };
 use super::config::ConfigFile;
 use super::output::Format;
@@ -30,6 +30,7 @@ use super::output::Format;
 const EXAMPLES: &str = "\
 Examples:
   rainstorm                       open a SQL prompt on an embedded cluster
+  rainstorm demo                  start a live example and its web console
   rainstorm run flights.sql       run a script and print its results
   rainstorm sql -c 'SHOW TABLES'  run one statement
   rainstorm local --workers 2     start a multi-process cluster on this machine
@@ -112,6 +113,10 @@ Examples:
   rainstorm man | man -l -
   rainstorm man --output ~/.local/share/man/man1";
 
+const DEMO_HELP: &str = "\
+The example makes up the orders of a shop, and keeps materialized views of them. Ctrl-C stops all
+processes. The data directory stays until you delete it.";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run SQL interactively, from -c or from standard input
@@ -135,6 +140,8 @@ pub(crate) enum Command {
     /// List the storage nodes and their shares of the data
     Ring(Ring),
     /// Move a node's data, tasks and vote to other nodes, then stop it
+    // `de` was a unique prefix of this command before `demo` was added.
+    #[command(alias = "de")]
     Decommission(Decommission),
     /// Move all tasks off a node, and schedule none on it until it restarts
     Drain(Drain),
@@ -150,6 +157,11 @@ pub(crate) enum Command {
     Worker(Worker),
     /// Start a cluster of master and worker processes on this machine
     Local(Local),
+    /// Start a local cluster with a live example, to look at in the web console
+    #[command(after_help = DEMO_HELP)]
+    #[command(mut_arg("data", |it| it.default_value("./rainstorm-demo")))]
+    #[command(mut_arg("pg_listen", |it| it.default_value("127.0.0.1:0")))]
+    Demo(Local),
     /// Generate a secret cluster key and print it
     Key,
     /// Show the effective configuration and the source of each value

@@ -1,10 +1,10 @@
 //! Arguments of the commands that start and administer nodes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use super::logs::NodeLogs;
 use super::{MemoryFlags, Target, duration};
@@ -208,6 +208,10 @@ pub(crate) struct Master {
     /// Join the cluster at this address as another master; a comma-separated list is tried in order
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
+    /// Found a cluster with the N masters of --join, this one included, once all answer and none
+    /// has data
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MASTERS_MAX))]
+    pub(crate) bootstrap_expect: Option<u32>,
     /// Node name, unique in the cluster (default: HOST-PORT)
     #[arg(long, value_name = "NAME", value_parser = node_name)]
     pub(crate) name: Option<String>,
@@ -235,6 +239,9 @@ pub(crate) struct Master {
     pub(crate) logs: NodeLogs,
     #[command(flatten)]
     pub(crate) memory: MemoryFlags,
+    /// Format of the log lines and messages on standard error
+    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(crate) stderr_format: StderrFormat,
     /// Exit when standard input closes, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -275,6 +282,9 @@ pub(crate) struct Worker {
     pub(crate) logs: NodeLogs,
     #[command(flatten)]
     pub(crate) memory: MemoryFlags,
+    /// Format of the log lines and messages on standard error
+    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(crate) stderr_format: StderrFormat,
     /// Exit when standard input closes, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -314,6 +324,9 @@ pub(crate) struct Local {
     pub(crate) data: PathBuf,
     #[command(flatten)]
     pub(crate) memory: MemoryFlags,
+    /// Format of the log lines and messages on standard error
+    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(crate) stderr_format: StderrFormat,
 }
 
 /// The listeners for clients that do not have the cluster key.
@@ -323,16 +336,34 @@ pub(crate) struct PublicListener {
     /// addresses require TLS and passwords
     #[arg(long, value_name = "ADDR:PORT")]
     pub(crate) pg_listen: Option<SocketAddr>,
-    /// Also serve the command line of users at this address; port 0 picks a free port. Non-loopback
-    /// addresses require TLS
+    /// Address of the web console, the HTTP API and the command line of users (default: a free
+    /// loopback port). Non-loopback addresses require TLS
     #[arg(long, value_name = "ADDR:PORT")]
     pub(crate) http_listen: Option<SocketAddr>,
+    /// Names by which clients may call --http-listen, beside localhost and the node's own address
+    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host_name)]
+    pub(crate) allowed_hosts: Vec<String>,
     /// PEM file with the TLS certificate of --pg-listen and --http-listen, followed by its chain
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of that certificate
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_key_file: Option<PathBuf>,
+}
+
+/// The format of a node's standard error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum StderrFormat {
+    Text,
+    Json,
+}
+
+/// Parses a host name or an IP address. An empty value, as of a variable, allows no host.
+fn host_name(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    let is_name = text.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+    let is_valid = is_name || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    is_valid.then(|| text.to_owned()).ok_or("expected a host name, without a scheme, a port or '*'")
 }
 
 /// Parses a node or zone name, which must be safe to use in a path.

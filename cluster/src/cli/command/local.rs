@@ -14,8 +14,10 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 
+use super::demo::create_example;
 use super::serve::{access_of, check_listen, num_cores, start_master};
-use crate::cli::args::Local;
+use crate::cli::args::{Local, StderrFormat};
+use crate::cli::config::{BOOTSTRAP_VARIABLE, JOIN_VARIABLE};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::interrupt::Operation;
@@ -33,8 +35,8 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 const WORKER_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Runs a cluster until it is interrupted. A single master runs in this process; several masters
-/// run as child processes.
-pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
+/// run as child processes. A demo also has an example.
+pub(crate) async fn local(local: Local, is_demo: bool, context: &Context) -> Result<()> {
     check_listen(local.listen, None, context)?;
     let access = access_of(&local.public, context)?;
     local.memory.apply(&local.data)?;
@@ -46,8 +48,15 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
         let served = match operation.or_interrupted(started).await {
             Ok(addresses) => {
                 let mut workers = Vec::new();
-                let served =
-                    serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
+                let served = serve(
+                    (&local, is_demo),
+                    context,
+                    &addresses,
+                    &mut workers,
+                    &mut operation,
+                    &stdout,
+                )
+                .await;
                 futures::future::join_all(workers.into_iter().map(stop)).await;
                 served
             }
@@ -61,7 +70,8 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     let node = start_master(config, access).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];
-    let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
+    let result =
+        serve((&local, is_demo), context, &addresses, &mut workers, &mut operation, &stdout).await;
     if let Some(master) = node.master().filter(|_| result.is_err() && workers.is_empty()) {
         // Let the jobs fail from the loss of their workers, which is more informative than
         // "cancelled".
@@ -96,7 +106,7 @@ async fn start_masters(
         if let Some(bytes) = local.memory.memory_limit {
             arguments.extend(["--memory-limit".into(), bytes.to_string().into()]);
         }
-        arguments.extend(local.memory.spill_flags());
+        arguments.extend(shared_flags(local));
         if let Some(first) = addresses.first() {
             arguments.extend(["--join".into(), first.into()]);
         }
@@ -110,6 +120,8 @@ async fn start_masters(
                 address.into_iter().flat_map(|at| [flag.into(), own(at).to_string().into()]),
             );
         }
+        let hosts = local.public.allowed_hosts.iter();
+        arguments.extend(hosts.flat_map(|host| ["--allowed-hosts".into(), host.into()]));
         if let (Some(chain), Some(key)) = (&local.public.tls_cert_file, &local.public.tls_key_file)
         {
             arguments.extend(["--tls-cert-file".into(), chain.into()]);
@@ -125,7 +137,7 @@ async fn start_masters(
 }
 
 async fn serve(
-    local: &Local,
+    (local, is_demo): (&Local, bool),
     context: &Context,
     masters: &[String],
     workers: &mut Vec<Process>,
@@ -145,7 +157,7 @@ async fn serve(
         arguments.extend(["--master".into(), masters.join(",").into()]);
         arguments.extend(["--slots".into(), slots.to_string().into()]);
         arguments.extend(["--memory-limit".into(), memory_limit.to_string().into()]);
-        arguments.extend(local.memory.spill_flags());
+        arguments.extend(shared_flags(local));
         arguments.extend(["--data".into(), local.data.join(&name).into()]);
         let (worker, is_ready) = spawn(context, &arguments, stdout)?;
         workers.push(worker);
@@ -165,6 +177,9 @@ async fn serve(
     drop(first_lines);
     let (workers_text, slots_text) = (count(local.workers, "worker"), count(slots, "slot"));
     write_stderr(&format!("{workers_text} with {slots_text} each; press Ctrl-C to stop\n"));
+    if is_demo {
+        Box::pin(create_example(masters, context)).await?;
+    }
     let mut numbers: Vec<_> = (1..=local.workers).collect();
     loop {
         let mut ends =
@@ -183,6 +198,12 @@ async fn serve(
     }
     write_stderr("stopping\n");
     Ok(())
+}
+
+/// Returns the flags that all child processes have.
+fn shared_flags(local: &Local) -> impl Iterator<Item = OsString> {
+    let json = (local.stderr_format == StderrFormat::Json).then(|| "--stderr-format=json".into());
+    local.memory.spill_flags().chain(json)
 }
 
 /// Formats a count with its singular or plural noun.
@@ -210,6 +231,8 @@ fn spawn(
     let failed = |error| CliError::io("cannot start a process", error);
     let mut command = this_program(context).map_err(failed)?;
     command.args(arguments).arg("--end-with-stdin");
+    // This process says how its masters find each other.
+    command.env_remove(JOIN_VARIABLE).env_remove(BOOTSTRAP_VARIABLE);
     if let Some(key) = &context.key {
         command.arg("--cluster-key-file").arg(key.file());
     }

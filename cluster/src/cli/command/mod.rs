@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod check;
+mod demo;
 pub(crate) mod files;
 mod generate;
 mod jobs;

@@ -1,13 +1,15 @@
 //! `rainstorm master`, `worker` and `key`.
 
+use std::collections::BTreeSet;
 use std::io::Read;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use rainstorm_base::data_directory::IdentityError;
 use rainstorm_net::key::ClusterKey;
+use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
-use rainstorm_node::{ClientAccess, Config, Node, StartError};
+use rainstorm_node::{ClientAccess, Config, Node, StartError, bootstrap};
 use tokio::sync::oneshot;
 
 use crate::cli::args::{Master, PublicListener, Worker};
@@ -24,6 +26,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         data,
         name,
         join,
+        bootstrap_expect,
         listen,
         public,
         advertise,
@@ -33,6 +36,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs,
         memory,
         end_with_stdin,
+        stderr_format: _,
     } = arguments;
     memory.apply(&data)?;
     check_listen(listen, advertise.as_deref(), context)?;
@@ -50,7 +54,15 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..Config::new(data, listen)
     };
-    let node = start_master(config, access_of(&public, context)?).await?;
+    let access = access_of(&public, context)?;
+    let start = async {
+        if let Some(expected) = bootstrap_expect {
+            check_expected(expected, &config.join)?;
+            Box::pin(bootstrap(&config, &access)).await.map_err(|it| CliError::from_error(&it))?;
+        }
+        start_master(config, access).await
+    };
+    let node = operation.or_interrupted(Box::pin(start)).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
@@ -65,6 +77,19 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
     };
     node.stop().await;
     refused.map_or(Ok(()), |refused| Err(CliError::from_error(&refused)))
+}
+
+/// Checks that `--join` names exactly the masters of `--bootstrap-expect`. With more addresses, two
+/// groups could each be complete.
+fn check_expected(expected: u32, join: &[String]) -> Result<()> {
+    let named = join.iter().collect::<BTreeSet<_>>().len();
+    if named == expected as usize {
+        return Ok(());
+    }
+    Err(CliError::new(format!(
+        "--bootstrap-expect {expected} needs the addresses of all {expected} masters in --join, \
+         this one included, but it has {named}"
+    )))
 }
 
 /// Returns how clients without the cluster key reach a master.
@@ -84,6 +109,7 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
         .clone()
         .with_postgres(public.pg_listen)
         .with_http(public.http_listen)
+        .with_allowed_hosts(public.allowed_hosts.clone())
         .with_tls(tls))
 }
 
@@ -91,12 +117,21 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
 ///
 /// # Errors
 /// If the node fails to start.
-pub(crate) async fn start_master(config: Config, access: ClientAccess) -> Result<Node> {
+pub(crate) async fn start_master(config: Config, mut access: ClientAccess) -> Result<Node> {
     let config = Config { takes_up: true, ..config };
     let scheme = if access.tls.is_some() { "https" } else { "http" };
+    let is_named = access.http.is_some();
+    if !is_named && access.postgres.is_none() && config.key.is_some() {
+        // With a key, --trust-local applies only to listeners that the user has asked for.
+        access.local = LocalAccess::Owner;
+    }
+    access.http.get_or_insert(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
     let node = Node::start_with(config, access).await;
     let node = node.map_err(|error| CliError::from_error(&error))?;
-    if let Some(address) = node.http_address() {
+    if let Some(url) = node.console_url() {
+        write_stderr(&format!("console: {url}\n"));
+    }
+    if let Some(address) = node.http_address().filter(|_| is_named) {
         write_stderr(&format!("connect with: rainstorm --master {scheme}://USER@{address}\n"));
     }
     if let Some(address) = node.postgres_address() {

@@ -1,0 +1,37 @@
+-- The tables and views of `rainstorm demo`: a shop whose orders are made up as they arrive.
+
+SET 'table.exec.state.ttl' = '30 d';
+
+CREATE TABLE IF NOT EXISTS orders (
+  product_id INT,
+  city_id INT,
+  quantity INT,
+  ts AS CAST(LOCALTIMESTAMP AS TIMESTAMP(3)),
+  WATERMARK FOR ts AS ts - INTERVAL '1' SECOND
+) COMMENT 'Random orders, 200 per second' WITH (
+  'connector' = 'datagen', 'rows-per-second' = '200',
+  'fields.product_id.min' = '1', 'fields.product_id.max' = '6',
+  'fields.city_id.min' = '1', 'fields.city_id.max' = '5',
+  'fields.quantity.min' = '1', 'fields.quantity.max' = '4'
+);
+
+CREATE VIEW IF NOT EXISTS sales AS
+SELECT ts, quantity,
+  ARRAY['umbrella', 'raincoat', 'boots', 'hat', 'tarp', 'towel'][product_id] AS product,
+  ARRAY['Bergen', 'Glasgow', 'Mumbai', 'Seattle', 'Singapore'][city_id] AS city,
+  quantity * ARRAY[18, 95, 60, 22, 35, 12][product_id] AS amount
+FROM orders;
+
+CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_by_product AS
+SELECT product, COUNT(*) AS orders, SUM(amount) AS revenue FROM sales GROUP BY product;
+
+CREATE MATERIALIZED VIEW IF NOT EXISTS revenue_per_window AS
+SELECT window_start, city, SUM(amount) AS revenue
+FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '5' SECOND))
+GROUP BY window_start, window_end, city;
+
+CREATE TABLE IF NOT EXISTS reviews (product STRING, stars INT)
+COMMENT 'POST rows to /api/v1/tables/reviews/rows' WITH ('connector' = 'http');
+
+CREATE MATERIALIZED VIEW IF NOT EXISTS ratings AS
+SELECT product, COUNT(*) AS reviews, AVG(CAST(stars AS DOUBLE)) AS stars FROM reviews GROUP BY product;
