@@ -21,6 +21,7 @@ class Rainstorm:
             name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
         }
         self.master_flags: list[str] = []
+        self.own_flags: dict[str, list[str]] = {}
         self.addresses: dict[str, str] = {}
         self.nodes: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -75,24 +76,33 @@ class Rainstorm:
         wait_until("all masters vote", lambda: voters() == masters)
 
     def start_node(self, name: str) -> None:
-        """Starts a node, with the data and the port that it had before. It logs to NAME.log."""
+        """Starts a node, with the data and the port that it had before, and waits until it runs."""
+        node = self.spawn_node(name)
+        if node.stdout is None or not node.stdout.readline():
+            raise RuntimeError(f"{name} did not start:\n{self.log(name)[-4000:]}")
+
+    def spawn_node(self, name: str) -> subprocess.Popen[bytes]:
         role = (
             ["master", *self.master_flags] if name.startswith("m") else ["worker", "--slots", "2"]
         )
         place = ["--name", name, "--data", name, "--listen", self.addresses[name]]
-        join = ["--join", self.environment["RAINSTORM_MASTER"], "--end-with-stdin"]
+        join = ["--join", self.environment["RAINSTORM_MASTER"]]
+        return self.spawn(name, [*role, *place, *join, *self.own_flags.get(name, [])], {})
+
+    def spawn(
+        self, name: str, arguments: list[str], variables: dict[str, str]
+    ) -> subprocess.Popen[bytes]:
+        """Starts the process of a node, which logs to NAME.log."""
         with (self.directory / f"{name}.log").open("ab") as log:
-            node = subprocess.Popen(
-                [self.binary, *role, *place, *join],
+            self.nodes[name] = subprocess.Popen(
+                [self.binary, *arguments, "--end-with-stdin"],
                 cwd=self.directory,
-                env=self.environment,
+                env=self.environment | variables,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
             )
-        self.nodes[name] = node
-        if node.stdout is None or not node.stdout.readline():
-            raise RuntimeError(f"{name} did not start:\n{self.log(name)[-4000:]}")
+        return self.nodes[name]
 
     def kill_node(self, name: str) -> None:
         """Ends a node with SIGKILL."""

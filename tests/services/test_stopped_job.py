@@ -1,6 +1,6 @@
-"""The stopped Kafka and PostgreSQL jobs of the compatibility corpus resume.
+"""The stopped Kafka, PostgreSQL and HTTP jobs of the compatibility corpus resume.
 
-stopped_job.py and stopped_postgres_job.py describe them.
+stopped_job.py, stopped_postgres_job.py and stopped_http_job.py describe them.
 """
 
 import json
@@ -8,8 +8,10 @@ import shutil
 import subprocess
 
 import pytest
+from api import Api
 from broker import HERE, Broker, wait_until
 from postgres import postgres_server
+from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
 from stopped_job import create_topics, send_events, send_price, wait_for_total
 from stopped_postgres_job import SETTINGS, wait_for_copy
 
@@ -58,3 +60,18 @@ def test_a_stopped_postgres_job_keeps_its_rows_and_its_slot(rainstorm, entry):
         rainstorm.run("cancel", "copy")
         rainstorm.run("jobs", "remove", "copy")
         assert not postgres.sql("SELECT slot_name FROM pg_replication_slots")
+
+
+@pytest.mark.parametrize("entry", ["0.2.0-http"])
+def test_a_stopped_job_reads_the_rest_of_an_http_table(rainstorm, entry):
+    archive = HERE.parent / "compat" / entry / "http.tar.xz"
+    subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    (rainstorm.directory / "m1" / "original").unlink()
+    rainstorm.start_cluster()
+    api = Api(Api.of(rainstorm).url, (rainstorm.directory / "token").read_text())
+    assert api.get("jobs/copy")["recent_restarts"][0]["time_ms"] > 0
+    # The writer reads the files of keys, although these have expired by now.
+    assert not post(api, REQUESTS)
+    rainstorm.run("submit", "copy.sql", "--restore")
+    rows = ROWS + ROWS_PER_REQUEST
+    wait_until("the job has each row once", lambda: api.sql(COUNT) == [[rows, rows]])

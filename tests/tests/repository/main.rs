@@ -19,7 +19,7 @@ fn files_under(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
     for entry in entries {
         let path = entry.expect("an entry of a folder").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if path.is_dir() && !matches!(name, "target" | ".git" | "rainstorm-data") {
+        if path.is_dir() && !matches!(name, "target" | ".git" | "node_modules" | "rainstorm-data") {
             files_under(&path, extension, found);
         } else if path.extension().is_some_and(|found| found == extension) {
             found.push(path);

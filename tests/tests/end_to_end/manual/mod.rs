@@ -19,7 +19,7 @@ use self::markdown::Page;
 use super::program::trial;
 
 /// Directories that hold no documentation.
-const IGNORED_DIRECTORIES: &[&str] = &[".git", "rainstorm-data", "target"];
+const IGNORED_DIRECTORIES: &[&str] = &[".git", "node_modules", "rainstorm-data", "target"];
 
 pub(crate) fn trials() -> Vec<Trial> {
     let mut trials = vec![

@@ -1,0 +1,245 @@
+"""The web console in headless Chromium. With SCREENSHOTS=DIR, the tests save pictures of it."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+
+import pytest
+from api import Api, result
+from broker import TIMEOUT_SECONDS, wait_until
+from playwright.sync_api import expect, sync_playwright
+
+MARKUP = "<img src=x onerror=alert(1)>"
+COUNT_PER_MINUTE = """CREATE TABLE nowhere (n BIGINT) WITH ('connector' = 'blackhole');
+    INSERT INTO nowhere SELECT COUNT(*)
+    FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE))
+    GROUP BY window_start, window_end;"""
+
+
+@pytest.fixture
+def page():
+    """A page that must raise no error, break no policy, open no alert and ask no other host."""
+    expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
+    with sync_playwright() as playwright:
+        flags = ["--disable-gpu", "--disable-quic"]
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
+        page, problems = browser.new_page(viewport={"width": 1360, "height": 820}), []
+        page.set_default_timeout(TIMEOUT_SECONDS * 1000)
+        page.on("pageerror", lambda error: problems.append(error.stack))
+        page.on("console", lambda it: "Failed to load" in it.text or problems.append(it.text))
+        page.on("dialog", lambda it: it.accept() if it.type == "confirm" else problems.append(it))
+        page.on("request", lambda it: "http://127.0.0.1:" in it.url or problems.append(it.url))
+        yield page
+        browser.close()
+    assert not problems
+
+
+@pytest.fixture
+def demo(rainstorm):
+    """Runs `rainstorm demo`, and returns a client of it."""
+    with (rainstorm.directory / "demo.log").open("wb") as log:
+        command = [rainstorm.binary, "demo"]
+        process = subprocess.Popen(
+            command, cwd=rainstorm.directory, env=rainstorm.environment, stdout=log, stderr=log
+        )
+    try:
+        wait_until(
+            "the demo runs",
+            lambda: "is running" in rainstorm.log("demo") or process.poll() is not None,
+        )
+        assert process.poll() is None, rainstorm.log("demo")
+        rainstorm.environment["RAINSTORM_DATA"] = "rainstorm-demo"
+        yield Api.of(rainstorm, "demo")
+    finally:
+        process.terminate()
+        process.wait()
+
+
+def picture(page, name, after_ms=600):
+    if "SCREENSHOTS" in os.environ:
+        page.wait_for_timeout(after_ms)
+        page.screenshot(path=f"{os.environ['SCREENSHOTS']}/{name}.png")
+
+
+def write(page, sql):
+    page.get_by_role("textbox", name="SQL").fill(sql)
+
+
+def run(page, sql):
+    write(page, sql)
+    page.keyboard.press("Control+Enter")
+
+
+def rows(page, table):
+    return page.get_by_role("table", name=table).locator("tbody tr")
+
+
+def test_the_editor_completes_explains_and_follows_queries(demo, page):
+    page.goto(demo.url)
+    expect(page.get_by_role("link", name="revenue_by_product")).to_be_visible()
+    write(page, "SELECT * FROM ")
+    page.keyboard.type("revenue_by_p")
+    expect(page.get_by_role("option").first).to_have_text("revenue_by_product")
+    picture(page, "completion")
+    run(page, "SELECT '😀',\n  '😀', nope FROM sales")
+    expect(page.locator(".cm-lintRange-error")).to_have_text("nope")
+    expect(page.get_by_role("alert")).to_contain_text("line 2, column 8")
+    picture(page, "error")
+    run(page, f"SELECT 9007199254740993 AS big, '{MARKUP}' AS `{MARKUP}`, NULL AS nothing")
+    expect(rows(page, "Result").locator("td")).to_have_text(["9007199254740993", MARKUP, "NULL"])
+
+    write(
+        page,
+        "SELECT product, COUNT(*) AS orders, SUM(amount) AS revenue\nFROM sales GROUP BY product",
+    )
+    page.get_by_role("button", name="Explain").click()
+    expect(page.get_by_label("Plan")).to_contain_text("Aggregate")
+    picture(page, "plan")
+    page.get_by_role("button", name="Run").click()
+    expect(rows(page, "Result")).to_have_count(6)
+    expect(rows(page, "Result").first).not_to_have_text(rows(page, "Result").first.text_content())
+    expect(rows(page, "Result")).to_have_count(6)
+    picture(page, "result")
+    page.get_by_role("button", name="Chart").click()
+    expect(page.locator("canvas")).to_be_visible()
+    picture(page, "bars")
+    page.get_by_role("button", name="Dark theme").click()
+    expect(page.locator("body")).to_have_css("background-color", "rgb(14, 19, 27)")
+    run(
+        page,
+        """SELECT window_start, city, SUM(amount) AS revenue
+FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' SECOND))
+GROUP BY window_start, window_end, city""",
+    )
+    expect(page.locator(".u-legend")).to_contain_text("Singapore")
+    picture(page, "lines", 8000)
+    page.get_by_role("link", name="Tables").click()
+    wait_until(
+        "the queries end", lambda: sum(not it["ended_ms"] for it in demo.get("jobs")["jobs"]) == 3
+    )
+
+
+def test_every_page_shows_the_demo(rainstorm, demo, page):
+    page.goto(demo.url)
+    expect(page.get_by_role("link", name="Jobs")).to_be_visible()
+    for key in ("Tab", "Tab", "Tab", "Enter"):
+        page.keyboard.press(key)
+    expect(rows(page, "Jobs").filter(has_text="running")).to_have_count(3)
+    picture(page, "jobs", 1500)
+    page.get_by_role("link", name="revenue_per_window").click()
+    expect(rows(page, "Operators of stage").first).to_contain_text(re.compile(r"orders\D\d+"))
+    expect(rows(page, "Checkpoints").filter(has_text="committed").first).to_be_visible()
+    picture(page, "job", 20_000)
+
+    page.get_by_role("link", name="Tables").click()
+    ratings = rows(page, "Tables and views").filter(has_text="ratings")
+    expect(ratings).to_contain_text(re.compile(r"materialized view.*reviews.*running.*\d m?s"))
+    expect(page.get_by_role("group", name="Dependencies").locator("polyline")).to_have_count(4)
+    ratings.get_by_role("link", name="ratings", exact=True).click()
+    expect(rows(page, "Columns")).to_have_count(3)
+    picture(page, "tables")
+
+    page.get_by_role("link", name="Cluster").click()
+    expect(rows(page, "Storage nodes")).to_have_count(3)
+    expect(rows(page, "Masters")).to_contain_text("leader")
+    picture(page, "cluster")
+
+    (rainstorm.directory / "note.html").write_text(MARKUP)
+    rainstorm.run("fs", "put", "note.html", "/in/note.html")
+    demo.sql("COPY (SELECT 'a value' AS v) TO 'sdfs:///in/rows.parquet'")
+    for name in ("Files", "in/", "note.html"):
+        page.get_by_role("link", name=name, exact=True).click()
+    expect(page.locator("pre")).to_have_text(MARKUP)
+    with page.expect_download() as download:
+        page.get_by_role("button", name="Download").click()
+    assert download.value.path().read_text() == MARKUP
+    page.get_by_role("link", name="rows.parquet").click()
+    expect(rows(page, "Result")).to_have_text(["a value"])
+    picture(page, "files")
+
+    page.get_by_role("link", name="Logs").click()
+    picture(page, "logs", 1500)
+    page.get_by_label("Pattern").fill("DDL.*onerror")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("No line matches.")).to_be_visible()
+    demo.sql(f"CREATE VIEW `{MARKUP}` AS SELECT 1")
+    expect(rows(page, "Log lines")).to_contain_text([MARKUP])
+
+
+def test_a_job_shows_its_watermark_a_killed_worker_and_a_lost_connection(rainstorm, page):
+    rainstorm.start_cluster(workers=2)
+    api, files = Api.of(rainstorm), rainstorm.directory / "in"
+    files.mkdir()
+    (files / "ahead.json").write_text('{"ts": "2024-01-01 09:00:00"}\n')
+    (files / "behind.json").write_text('{"ts": "2024-01-01 08:00:00"}\nmalformed\n')
+    rainstorm.submit(
+        "count",
+        f"""SET 'execution.checkpointing.interval' = '500 ms';
+        CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'filesystem',
+          'path' = '{files}', 'format' = 'json', 'source.follow' = 'true', 'on-error' = 'skip');
+        {COUNT_PER_MINUTE}""",
+    )
+    page.goto(f"{api.url}/#jobs?id=count")
+    expect(page.get_by_text("was last advanced by")).to_contain_text(".json")
+    expect(rows(page, "Operators of stage").first.locator("td").last).to_have_text("1")
+    expect(page.get_by_role("group", name="Job graph")).to_contain_text("w2")
+
+    rainstorm.kill_node("w2")
+    expect(rows(page, "Restarts").first).to_contain_text(re.compile(r"^\d{4}-.*w2"))
+    expect(page.get_by_role("group", name="Job graph")).not_to_contain_text("w2")
+    expect(page.locator(".toolbar .badge")).to_have_text("running")
+    picture(page, "restarted", 2000)
+    page.get_by_role("button", name="Take savepoint").click()
+    expect(page.get_by_role("status")).to_contain_text("Savepoint /jobs/count/")
+    page.get_by_role("button", name="Cancel job").click()
+    expect(page.locator(".toolbar .badge")).to_have_text("cancelled")
+    page.get_by_role("link", name="Cluster").click()
+    expect(rows(page, "Members").filter(has_text="w2")).to_contain_text("dead")
+
+    rainstorm.nodes["m1"].send_signal(signal.SIGSTOP)
+    expect(page.get_by_text("Connection lost")).to_be_visible()
+    picture(page, "lost")
+    rainstorm.nodes["m1"].send_signal(signal.SIGCONT)
+    expect(page.get_by_text("Connection lost")).to_be_hidden()
+
+
+def test_a_window_that_does_not_fire_names_its_quiet_partition(rainstorm, broker, page):
+    rainstorm.start_cluster()
+    topic = broker.topic(2)
+    broker.send(topic, ['{"ts": "2024-01-01 09:00:00"}'], partition=0)
+    rainstorm.submit(
+        "count",
+        f"""CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH (
+          'connector' = 'kafka', 'topic' = '{topic}', 'format' = 'json',
+          'properties.bootstrap.servers' = '{broker.address}',
+          'scan.startup.mode' = 'earliest-offset'); {COUNT_PER_MINUTE}""",
+    )
+    page.goto(f"{Api.of(rainstorm).url}/#jobs?id=count")
+    expect(rows(page, "Sources").locator("td").nth(1)).to_have_text("1")
+    expect(page.get_by_text("is held back by")).to_contain_text(f"{topic}-1, which has had no rows")
+    picture(page, "held")
+
+
+def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    result(api.run("CREATE USER rae PASSWORD 'pässword'"))
+    page.goto(api.url)
+    page.get_by_label("User").fill("rae")
+    page.get_by_label("Password").fill("wrong")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("password authentication failed")
+    picture(page, "login")
+    page.get_by_label("Password").fill("pässword")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(
+        ["SQL", "Jobs", "Tables"]
+    )
+    run(page, "CREATE VIEW v AS SELECT 1")
+    expect(page.get_by_role("alert")).to_contain_text("permission denied")
+    assert len(rainstorm.sql("SHOW TOKENS")) == 1
+    page.get_by_role("button", name="Log out").click()
+    expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+    assert rainstorm.sql("SHOW TOKENS") == []
