@@ -111,8 +111,9 @@ impl StatementParser<'_> {
     }
 
     pub(super) fn parse_job_name(&mut self) -> Result<String, SqlError> {
-        Ok(match &self.parser.peek_token_ref().token {
-            Token::SingleQuotedString(_) => self.parse_text(self.end)?.value,
+        let next = self.parser.peek_token_ref();
+        Ok(match &next.token {
+            Token::SingleQuotedString(_) => self.parse_text(next.span.end)?.value,
             _ => self.parse_name()?.value,
         })
     }

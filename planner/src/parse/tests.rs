@@ -276,3 +276,11 @@ fn completeness_is_told_for_the_repl() {
         assert!(!is_complete(text), "{text}");
     }
 }
+
+#[test]
+fn a_quoted_job_name_ends_at_its_quote() {
+    let altered = parse_one("ALTER JOB 'a b' SET PARALLELISM = 2");
+    assert!(matches!(altered, Statement::AlterJob { name, parallelism: 2 } if name == "a b"));
+    let errors = parse_script("STOP JOB 'a' WITH SAVEPOINT").expect_err("is refused");
+    assert!(errors.0[0].to_string().contains("STOP JOB … WITH"), "{errors:?}");
+}
