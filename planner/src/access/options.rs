@@ -63,10 +63,14 @@ const SETTINGS: [&str; 11] = [
 pub(super) fn check_option(key: &str, value: &str, span: Span) -> Checked {
     let key = &key.trim().to_ascii_lowercase();
     let property = key.split_once(PROPERTIES).map(|(_, property)| property);
-    let action = if is_path(key) || key.ends_with("file.name") {
+    let is_certificate_file = key.ends_with("sslrootcert") && !value.contains("-----BEGIN");
+    let action = if is_path(key) || key.ends_with("file.name") || is_certificate_file {
         "name a path"
     } else if key != ROWS && has_reference(value) {
         "refer to a secret, a variable or a file"
+    } else if key == "url" && value.starts_with("jdbc:") {
+        // Its parameters can name a file.
+        "name a database by its URL"
     } else if key.starts_with("s3.") || key.ends_with("url") {
         "make the nodes send HTTP requests"
     } else if property.is_some_and(|it| !PLAIN_PROPERTIES.contains(&it)) {

@@ -118,6 +118,9 @@ async fn only_admins_use_the_credentials_and_files_of_the_nodes() {
         "'avro-confluent.url' = 'http://registry.invalid'",
         "'avro-confluent.ssl.keystore.location' = 'staff.csv'",
         "'s3.instance-credentials' = 'true'",
+        "'sslrootcert' = 'staff.csv'",
+        "'debezium.database.sslrootcert' = 'staff.csv'",
+        "'url' = 'jdbc:postgresql://database.invalid/d'",
         "'dead-letter.table' = 'theirs'",
         "'materialized.query' = 'SELECT 1'",
     ] {
