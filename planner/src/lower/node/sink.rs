@@ -8,7 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::filesystem::OverwriteClause;
-use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode};
+use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode, named};
 use rainstorm_engine::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
 };
@@ -189,9 +189,14 @@ impl Lowering<'_> {
                 "insertions only"
             },
         );
+        let writes_changelogs = named(&table.connector)
+            .is_some_and(|it| it.options().iter().any(|it| it.matches("changelog.column")));
         let help = match mode {
             SinkMode::Upsert => "declare a PRIMARY KEY … NOT ENFORCED",
-            _ => "aggregate per window, or write a changelog with 'changelog.column' = 'op'",
+            _ if writes_changelogs => {
+                "aggregate per window, or write a changelog with 'changelog.column' = 'op'"
+            }
+            _ => "aggregate per window, or write to a table that is updated by its PRIMARY KEY",
         };
         Err(fail(unsupported(self.span, message).with_help(help)))
     }
