@@ -64,7 +64,8 @@ def picture(page, name, after_ms=600):
 
 
 def write(page, sql):
-    page.get_by_role("textbox", name="SQL").fill(sql)
+    page.get_by_role("textbox", name="SQL").press("Control+a")
+    page.keyboard.insert_text(sql)
 
 
 def run(page, sql):

@@ -212,9 +212,8 @@ impl Finder {
 
     /// Returns the head. If the known one has no rows from `wanted` on, it waits for a later one.
     async fn current_head(&mut self, wanted: Option<u64>) -> Result<LogFile> {
-        let (mut head, mut version) = match self.head.take() {
-            None => return Ok(self.head.insert(self.log.head().await?).0.clone()),
-            Some(known) => known,
+        let Some((mut head, mut version)) = self.head.take() else {
+            return Ok(self.head.insert(self.log.head().await?).0.clone());
         };
         while wanted.unwrap_or(head.start) == head.end() {
             self.clock.sleep(POLL_INTERVAL).await;

@@ -180,7 +180,7 @@ impl LogWriter {
         match state.log.delete(state.obsolete.clone()).await {
             Ok(()) => state.obsolete.clear(),
             Err(error) => {
-                tracing::warn!(%error, "cannot delete old rows of an http table; retrying")
+                tracing::warn!(%error, "cannot delete old rows of an http table; retrying");
             }
         }
         self.state = Some(state);

@@ -55,7 +55,7 @@ pub(super) async fn search(
             match merged {
                 Merged::Line(found) => lines.push_back(found),
                 Merged::Trouble(node, cause) | Merged::Damage(node, cause, _) => {
-                    troubles.push((node, cause))
+                    troubles.push((node, cause));
                 }
                 Merged::Count(_) => {}
             }

@@ -240,7 +240,9 @@ pub(super) async fn follow(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
     JsonBody(request): JsonBody<Statements>,
-) -> Response {
+) -> Result<Response> {
+    // A malformed request is refused by its status, not by an event.
+    values_of(&request.parameters)?;
     let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
     let session = api.session(&principal);
     tokio::spawn(async move {
@@ -264,7 +266,8 @@ pub(super) async fn follow(
     });
     let body = Body::from_stream(ReceiverStream::new(receiver).map(Ok::<_, Infallible>));
     // The second header keeps nginx from buffering.
-    ([("content-type", "text/event-stream"), ("x-accel-buffering", "no")], body).into_response()
+    let headers = [("content-type", "text/event-stream"), ("x-accel-buffering", "no")];
+    Ok((headers, body).into_response())
 }
 
 async fn send_answer(

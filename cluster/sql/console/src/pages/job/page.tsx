@@ -134,7 +134,8 @@ function HeldWatermark({ job, source }: { job: JobDetails; source: Source }): JS
         </>
       ) : (
         <>
-          {place}. No split holds it back, so open windows wait for later rows.
+          {at === null ? "has not advanced since the job last started" : place}. No split holds it
+          back, so open windows wait for later rows.
           {split && (
             <>
               {" "}
