@@ -45,8 +45,14 @@ def test_results_come_as_json_csv_or_arrow(api):
 
     empty = {"sql": "SELECT 1 AS a, 2 AS b WHERE FALSE"}
     assert api.request("POST", "statements?format=csv", json=empty).text == "a,b\n"
-    zoned = "SELECT TO_TIMESTAMP_LTZ(0, 3)"
-    assert "09:00:00" in api.sql(zoned, settings={"table.local-time-zone": "Asia/Tokyo"})[0][0]
+    zoned = "SELECT t, ARRAY[t], CAST(t AS TIMESTAMP(3)) FROM (SELECT TO_TIMESTAMP_LTZ(0, 3) AS t)"
+    assert api.sql(zoned, settings={"table.local-time-zone": "Asia/Tokyo"}) == [
+        ["1970-01-01 00:00:00.000Z", ["1970-01-01 00:00:00.000Z"], "1970-01-01 09:00:00.000"]
+    ]
+    as_in_files = {"sql": "SELECT X'4142' AS b, X'' AS e, TO_TIMESTAMP_LTZ(0, 3) AS t"}
+    text = api.request("POST", "statements?format=csv", json=as_in_files).text
+    assert text == 'b,e,t\nQUI=,"",1970-01-01 00:00:00.000Z\n'
+    assert "column 'm' of type MAP<INT" in api.run("SELECT MAP[1, 'a'] AS m").text
 
 
 def test_the_statements_of_a_request_share_a_session(api):

@@ -8,12 +8,11 @@ use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 use rainstorm_engine::Error;
 use rainstorm_engine::format::{CsvStyle, json_text, write_csv};
-use rainstorm_engine::function::{intervals_in_days, shown_in_zone};
-use rainstorm_engine::time::Zone;
+use rainstorm_engine::function::intervals_in_days;
 use rainstorm_engine::wording::type_sql;
 use serde_json::{Value, json};
 
-use crate::http::error::Result;
+use crate::http::error::{ApiError, Code, Result};
 use crate::service::rows::Columns;
 
 /// Describes the columns of a result.
@@ -24,8 +23,9 @@ pub(super) fn json_columns(columns: &Columns) -> Value {
 
 /// Returns an array for each row, separated by commas. With `as_strings`, every value but NULL is
 /// a string.
-pub(super) fn json_rows(rows: &RecordBatch, zone: Zone, as_strings: bool) -> Result<String> {
-    let texts = shown(rows, zone)?.iter().map(json_lines).collect::<Result<Vec<_>, _>>()?;
+pub(super) fn json_rows(rows: &RecordBatch, as_strings: bool) -> Result<String> {
+    let texts = shown(rows)?.into_iter().map(|(name, column)| json_lines(name, &column));
+    let texts = texts.collect::<Result<Vec<_>>>()?;
     let mut columns: Vec<_> = texts.iter().map(|text| json_values(text)).collect();
     let mut text = String::new();
     for row in 0..rows.num_rows() {
@@ -43,20 +43,18 @@ pub(super) fn json_rows(rows: &RecordBatch, zone: Zone, as_strings: bool) -> Res
     Ok(text)
 }
 
-/// Returns rows as CSV, in which nested values are JSON.
-pub(super) fn csv(rows: &RecordBatch, zone: Zone, has_header: bool) -> Result<Vec<u8>> {
-    let flat = |column: ArrayRef| -> Result<ArrayRef, ArrowError> {
-        if !column.data_type().is_nested() {
-            return Ok(column);
+/// Returns rows as CSV, in which nested values are JSON and bytes are base64.
+pub(super) fn csv(rows: &RecordBatch, has_header: bool) -> Result<Vec<u8>> {
+    let flat = |(name, column): (_, ArrayRef)| -> Result<(&str, ArrayRef)> {
+        if !column.data_type().is_nested() && *column.data_type() != DataType::Binary {
+            return Ok((name, column));
         }
-        let text = json_lines(&column)?;
-        let values = json_values(&text).map(|value| Some(value).filter(|it| *it != "null"));
-        Ok(Arc::new(values.collect::<StringArray>()))
+        let text = json_lines(name, &column)?;
+        let values = json_values(&text).map(|it| (it != "null").then(|| it.trim_matches('"')));
+        Ok((name, Arc::new(values.collect::<StringArray>())))
     };
-    let columns = shown(rows, zone)?.into_iter().map(flat).collect::<Result<Vec<_>, _>>()?;
-    let names = rows.schema_ref().fields().iter().map(|field| field.name());
-    let mut text = Vec::new();
-    let rows = RecordBatch::try_from_iter(names.zip(columns))?;
+    let columns = shown(rows)?.into_iter().map(flat).collect::<Result<Vec<_>>>()?;
+    let (rows, mut text) = (RecordBatch::try_from_iter(columns)?, Vec::new());
     write_csv(&rows, &CsvStyle::default(), has_header, &mut text)?;
     Ok(text)
 }
@@ -87,21 +85,28 @@ impl ArrowStream {
     }
 }
 
-/// Returns the columns with instants in a zone, and durations as intervals.
-fn shown(rows: &RecordBatch, zone: Zone) -> Result<Vec<ArrayRef>> {
+/// Returns the named columns, with durations as intervals.
+fn shown(rows: &RecordBatch) -> Result<Vec<(&str, ArrayRef)>> {
     let convert = |column: &ArrayRef| match column.data_type() {
         DataType::Duration(_) => {
-            Ok(intervals_in_days(column).map_err(|it| Error::compute("convert the result", it))?)
+            intervals_in_days(column).map_err(|it| Error::compute("convert the result", it))
         }
         _ => Ok(Arc::clone(column)),
     };
-    shown_in_zone(rows, zone)?.columns().iter().map(convert).collect()
+    let columns = rows.schema_ref().fields().iter().zip(rows.columns());
+    columns.map(|(field, column)| Ok((field.name().as_str(), convert(column)?))).collect()
 }
 
 /// Returns a line `{"":VALUE}` for each value of a column.
-fn json_lines(column: &ArrayRef) -> Result<String, ArrowError> {
+fn json_lines(name: &str, column: &ArrayRef) -> Result<String> {
     let rows = RecordBatch::try_from_iter_with_nullable([("", Arc::clone(column), true)])?;
-    String::from_utf8(json_text(&rows)?).map_err(|error| ArrowError::JsonError(error.to_string()))
+    let text = json_text(&rows).map_err(|error| {
+        let declared = type_sql(column.data_type());
+        let message = format!("column '{name}' of type {declared} cannot be JSON: {error}");
+        ApiError::new(Code::StatementFailed, message)
+            .with_hint("CAST it to STRING, or ask for the format arrow")
+    })?;
+    Ok(String::from_utf8(text).map_err(|error| ArrowError::JsonError(error.to_string()))?)
 }
 
 fn json_values(lines: &str) -> impl Iterator<Item = &str> {

@@ -12,7 +12,6 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use rainstorm_engine::time::Zone;
 use rainstorm_planner::prepared::{StatementText, character_at};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -175,9 +174,9 @@ async fn whole(mut running: Running, format: Format, mut body: Buffer) -> Result
         (Format::Json, _) => write_json(&mut running, columns.as_ref(), &mut body).await?,
         (_, None) => return Ok(StatusCode::NO_CONTENT.into_response()),
         (Format::Csv, Some(columns)) => {
-            body.push(&csv(&RecordBatch::new_empty(columns.schema.clone()), columns.zone, true)?)?;
+            body.push(&csv(&RecordBatch::new_empty(columns.schema.clone()), true)?)?;
             while let Some(rows) = next_rows(&mut running).await? {
-                body.push(&csv(&rows, columns.zone, false)?)?;
+                body.push(&csv(&rows, false)?)?;
             }
             "text/csv; charset=utf-8"
         }
@@ -224,11 +223,11 @@ async fn write_json(
     let described = columns.map_or_else(|| json!([]), json_columns);
     body.push(format!(r#"{{"columns":{described},"rows":["#).as_bytes())?;
     let mut separator = "";
-    while let Some(columns) = columns
+    while columns.is_some()
         && let Some(rows) = next_rows(running).await?
     {
         body.push(std::mem::replace(&mut separator, ",").as_bytes())?;
-        body.push(json_rows(&rows, columns.zone, running.as_strings)?.as_bytes())?;
+        body.push(json_rows(&rows, running.as_strings)?.as_bytes())?;
     }
     let (messages, warnings) = (json!(running.messages), json!(running.warnings));
     body.push(format!("],\"messages\":{messages},\"warnings\":{warnings}}}\n").as_bytes())?;
@@ -276,7 +275,6 @@ async fn send_answer(
     events: &mpsc::Sender<String>,
 ) -> Result<()> {
     let mut running = Running::start(session, request).await?;
-    let mut zone = Zone::UTC;
     loop {
         let output = running.next().await?;
         let notes = [("message", &mut running.messages), ("warning", &mut running.warnings)];
@@ -286,12 +284,10 @@ async fn send_answer(
         let mut text: String = notes.collect();
         match &output {
             Some(Output::Columns(columns)) => {
-                zone = columns.zone;
                 text += &event("columns", &announcement(columns, &running.execution).to_string());
             }
             Some(Output::Rows(rows)) if rows.num_rows() > 0 => {
-                text +=
-                    &event("rows", &format!("[{}]", json_rows(rows, zone, running.as_strings)?));
+                text += &event("rows", &format!("[{}]", json_rows(rows, running.as_strings)?));
             }
             _ => {}
         }
