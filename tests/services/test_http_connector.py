@@ -100,6 +100,47 @@ def test_only_the_catalog_has_such_tables_and_dropping_one_deletes_its_rows(rain
     assert refusal(api.post("t", json_lines(range(4)), "key")) == (422, "key_reused")
 
 
+def test_a_changed_definition_keeps_the_rows_and_must_be_able_to_read_them(api):
+    def replace(columns):
+        return f"CREATE OR REPLACE TABLE r ({columns}) WITH ('connector' = 'http')"
+
+    api.sql(replace("a INT, b STRING NOT NULL"))
+    result(api.post("r", '{"a": 1, "b": "x"}', "key"))
+    for change, problem in [
+        (replace("a INT"), "'b' cannot be removed"),
+        (replace("a SMALLINT, b STRING"), "'a' cannot change from INT to SMALLINT"),
+        (replace("a INT NOT NULL, b STRING"), "'a' cannot be NOT NULL"),
+        ("ALTER TABLE r ADD c INT NOT NULL", "'c' cannot be NOT NULL"),
+        ("CREATE TABLE other (c INT NOT NULL) LIKE r", "'c' cannot be NOT NULL"),
+    ]:
+        assert problem in api.run(change).text
+    api.sql(replace("c INT, b STRING, a BIGINT"))
+    assert result(api.post("r", '{"a": 1, "b": "x"}', "key"))["repeated"]
+    result(api.post("r", '{"a": 5000000000, "c": 2}'))
+    assert api.sql(f"SELECT * FROM r {STORED}") == [[None, "x", 1], [2, None, 5000000000]]
+
+
+def test_readers_follow_a_replaced_table_and_fail_at_the_end_of_a_dropped_one(rainstorm, api):
+    api.sql(table() + table().replace(" t ", " unused ") + "CREATE TABLE copied (n BIGINT)")
+    for name in ("t", "unused"):
+        rainstorm.submit(name, f"{FAST} INSERT INTO copied SELECT * FROM {name};")
+        rainstorm.wait_for_state(name, "running")
+    api.sql(table().replace("CREATE", "CREATE OR REPLACE"))
+    result(api.post("t", json_lines([7])))
+    wait_until("the row arrives", lambda: api.sql("SELECT * FROM copied") == [[7]])
+    api.sql("DROP TABLE t; DROP TABLE unused;" + table())
+    for name in ("t", "unused"):
+        rainstorm.wait_for_state(name, "failed")
+        assert "the table was dropped" in api.get(f"jobs/{name}")["error"]
+
+    result(api.post("t", json_lines([8])))
+    query = api.request("POST", "streams", json={"sql": "SELECT * FROM t"}, stream=True)
+    lines = query.iter_lines(decode_unicode=True)
+    assert "data: [[8]]" in lines
+    api.sql("DROP TABLE t")
+    assert any("the table was dropped" in line for line in lines)
+
+
 def test_a_stopped_job_fills_the_log_and_loses_nothing(rainstorm, api):
     api.sql(
         table(", 'size-limit' = '200 kb'")

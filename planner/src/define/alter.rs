@@ -8,6 +8,7 @@ use rainstorm_engine::connector::{DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_T
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+use super::log::check_reads_log;
 use super::{Definer, is_own, layer, relation_exists};
 use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
@@ -37,6 +38,7 @@ impl Definer<'_> {
             Alteration::Rename(name) => self.renamed(session, table, name)?,
             _ => self.redefined(session, table, alteration, span)?,
         });
+        check_reads_log(&altered, table, span)?;
         let mut after = session.clone();
         layer(&mut after, table.temporary)
             .replace_relation(&table.name, Relation::Table(Arc::clone(&altered)));

@@ -9,6 +9,7 @@ use rainstorm_engine::connector::named;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+use super::log::log_of;
 use super::{Definer, layer};
 use crate::catalog::{Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
@@ -70,8 +71,8 @@ impl Definer<'_> {
         Ok(TableFromQuery { columns, ..created })
     }
 
-    /// Defines a table in a new directory: one with a log, or one that names no connector. With a
-    /// primary key, the latter is an upsert table.
+    /// Defines a table with a log, or one that names no connector. With a primary key, the latter
+    /// is an upsert table. Its directory is new, unless it replaces a table with a log.
     pub(crate) fn create_managed(
         &self,
         session: &mut Session,
@@ -93,12 +94,17 @@ impl Definer<'_> {
         mut create: CreateTable,
         run_id: Option<&str>,
     ) -> Result<TableFromQuery, SqlErrors> {
-        let (chosen_path, span) = (choose_place(&mut create, run_id)?, create.name.span);
-        let (name, temporary) = (&create.name.value, create.mode.temporary);
+        let (Ident { value: name, span, .. }, mode) = (create.name.clone(), create.mode);
         let exact = |session: &mut Session| {
-            layer(session, temporary).relation(name).filter(|it| it.name() == name).cloned()
+            layer(session, mode.temporary).relation(&name).filter(|it| it.name() == name).cloned()
         };
         let replaced = exact(session);
+        if let Some(Relation::Table(earlier)) = &replaced
+            && let Some(log) = log_of(earlier).filter(|_| log_directory(&create).is_some())
+        {
+            add_missing(&mut create, &[("path", log)]);
+        }
+        let chosen_path = choose_place(&mut create, run_id)?;
         self.create_table(session, &create)?;
         let Some(Relation::Table(table)) = exact(session) else {
             let message = format!("table '{name}' was not created");

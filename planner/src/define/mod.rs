@@ -6,6 +6,7 @@ mod file;
 mod from_query;
 mod function;
 mod like;
+mod log;
 mod materialized;
 mod table;
 
@@ -66,6 +67,10 @@ impl Definer<'_> {
             create.options.iter().filter(|it| it.key == DIALECT).cloned().collect();
         let own = self.session_of(session, Pin::of_options(&options)?);
         let table = self.define_table(self.context(&own), create)?;
+        let earlier = [Some(&create.name), create.like.as_ref()].into_iter().flatten();
+        for earlier in earlier.filter(|_| self.checked).filter_map(|it| session.table(&it.value)) {
+            log::check_reads_log(&table, earlier, create.name.span)?;
+        }
         layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));
         Ok(format!("table {} created", create.name.value))
     }

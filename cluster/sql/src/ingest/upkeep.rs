@@ -1,11 +1,12 @@
 //! Applies the retention periods of logs, and deletes the logs of dropped tables.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_engine::connector::PositionStore;
-use rainstorm_engine::connector::http::{DIRECTORY, LogSettings};
+use rainstorm_engine::connector::http::{DIRECTORY, LogSettings, LogWriter};
 use rainstorm_engine::{Error, Result};
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::catalog::{Catalog, Relation};
@@ -33,29 +34,39 @@ impl Ingest {
         let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
         let listed = store.list_with_delimiter(Some(&directory)).await;
         let logs = listed.map_err(|error| Error::storage("list the logs", error))?.common_prefixes;
-        if logs.is_empty() {
+        let positions = PositionStore::open(&self.context)?;
+        // A log has no file before its first rows, but a job may be waiting for them.
+        let awaited = positions.read().await?.into_iter().flat_map(|it| it.offsets.into_keys());
+        let urls: BTreeSet<_> =
+            logs.iter().map(|log| format!("sdfs:///{log}")).chain(awaited).collect();
+        if urls.is_empty() {
             return Ok(());
         }
-        // The catalog is read after the listing, so it has the table of each new log.
+        // The catalog is read last, so it has the table of each new log.
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let positions = PositionStore::open(&self.context)?;
         let is_running = |id: &str| jobs.find(id).is_some_and(|job| !job.state().is_end());
         positions.remove(|it| !it.is_named && !is_running(&it.job)).await?;
         let mut result = Ok(());
-        for log in logs {
-            let url = format!("sdfs:///{log}");
+        for url in urls {
             if let Some(settings) = settings_of(catalog, &url) {
                 result = result.and(self.queue(&url).expire(settings).await);
-            } else if !catalog.unreadable().any(|it| it.sql.contains(&url))
-                && positions.read().await?.iter().all(|it| !it.offsets.contains_key(&url))
-            {
-                self.queues().remove(&url);
-                let files = store.list(Some(&log)).map_ok(|file| file.location).boxed();
-                let deleted = store.delete_stream(files).try_for_each(async |_| Ok(())).await;
-                result = result.and(deleted.map_err(|it| Error::storage("delete a log", it)));
+            } else if !catalog.unreadable().any(|it| it.sql.contains(&url)) {
+                result = result.and(self.retire(&url, &positions).await);
             }
         }
         result
+    }
+
+    /// Deletes the log of a dropped table, or only marks it while a job has a position in it.
+    async fn retire(&self, url: &str, positions: &PositionStore) -> Result<()> {
+        self.queues().remove(url);
+        if positions.read().await?.iter().any(|it| it.offsets.contains_key(url)) {
+            return LogWriter::mark_dropped(&self.context, url).await;
+        }
+        let (store, log) = self.context.storage.resolve(url)?;
+        let files = store.list(Some(&log)).map_ok(|file| file.location).boxed();
+        let deleted = store.delete_stream(files).try_for_each(async |_| Ok(())).await;
+        deleted.map_err(|error| Error::storage("delete a log", error))
     }
 }
 

@@ -55,6 +55,9 @@ pub(super) struct LogFile {
     /// The offset of the first of `rows`.
     pub(super) first: u64,
     pub(super) receipts: Vec<Receipt>,
+    /// In the head, whether no table has the log any longer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_dropped: bool,
     /// `None` if there are none.
     #[serde(skip)]
     pub(super) rows: Option<RecordBatch>,
@@ -159,7 +162,8 @@ impl Log {
         self.path(&format!("keys/{end:020}-{}", time_ms.max(0)))
     }
 
-    /// Reads a file. Returns `None` if it does not exist, or if it still has the version `known`.
+    /// Reads a file. Returns `None` if it has never existed, or if it still has the version `known`.
+    /// If that version has been deleted, the file is that of a dropped log.
     pub(super) async fn read(
         &self,
         path: &Path,
@@ -173,7 +177,11 @@ impl Log {
             Ok((found.bytes().await?, UpdateVersion { e_tag, version }))
         };
         let (bytes, version) = match read.await {
-            Err(NotFound { .. } | NotModified { .. }) => return Ok(None),
+            Err(NotFound { .. }) => {
+                let dropped = LogFile { is_dropped: true, ..LogFile::default() };
+                return Ok(known.map(|version| (dropped, version.clone())));
+            }
+            Err(NotModified { .. }) => return Ok(None),
             read => read.map_err(|error| Error::storage(format!("read /{path}"), error))?,
         };
         let invalid = |reason| Error::Invalid(format!("cannot read /{path}: {reason}"));

@@ -86,7 +86,9 @@ impl LogSource {
     /// Checks that the log still has the rows from an offset on.
     fn check_offset(&self, next: u64, head: &LogFile) -> Result<()> {
         let (table, start) = (&self.table, head.start);
-        let problem = if next < start {
+        let problem = if head.is_dropped && next >= head.end() {
+            "gets no more rows, because the table was dropped".to_owned()
+        } else if next < start {
             format!(
                 "has removed the rows at offsets {next} to {} before they were read; raise \
                  'retention' or 'size-limit'",
@@ -215,7 +217,7 @@ impl Finder {
         let Some((mut head, mut version)) = self.head.take() else {
             return Ok(self.head.insert(self.log.head().await?).0.clone());
         };
-        while wanted.unwrap_or(head.start) == head.end() {
+        while wanted.unwrap_or(head.start) == head.end() && !head.is_dropped {
             self.clock.sleep(POLL_INTERVAL).await;
             if let Some(later) = self.log.read(&self.log.head_path(), version.as_ref()).await? {
                 (head, version) = (later.0, Some(later.1));

@@ -152,6 +152,21 @@ impl LogWriter {
         self.commit(state).await.map(drop)
     }
 
+    /// Marks a log that no table has any longer, so that its readers fail at its end instead of
+    /// waiting. If another writer interferes, the call must be repeated.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub async fn mark_dropped(context: &ConnectorContext, url: &str) -> Result<()> {
+        let log = Log::open(url, &context.storage)?;
+        let (mut head, version) = log.head().await?;
+        if !std::mem::replace(&mut head.is_dropped, true) {
+            let mode = version.map_or(PutMode::Create, PutMode::Update);
+            log.write(&log.head_path(), &head, mode).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the lowest position of a job in the log, with that job's name.
     async fn slowest(&self, settings: &LogSettings) -> Result<Option<(u64, String)>> {
         let all = PositionStore::open(&self.context)?.read().await?;
@@ -190,7 +205,9 @@ impl LogWriter {
 
 impl State {
     async fn read(log: Log) -> Result<Self> {
-        let (head, version) = log.head().await?;
+        let (mut head, version) = log.head().await?;
+        // Only a table has a writer, so a dropped one has come back.
+        let is_changed = std::mem::take(&mut head.is_dropped);
         let (mut segments, key_files) = (log.segments(0).await?, log.key_files().await?);
         let removed = segments.extract_if(.., |segment| segment.end <= head.start);
         let obsolete = removed.map(|segment| log.segment_path(&segment)).collect();
@@ -200,7 +217,7 @@ impl State {
         let files: Vec<_> = stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
         let older = files.into_iter().flatten().flat_map(|(file, _)| file.receipts);
         let receipts = older.chain(head.receipts.iter().copied()).map(|it| (it.key, it)).collect();
-        Ok(Self { log, head, version, segments, receipts, key_files, obsolete, is_changed: false })
+        Ok(Self { log, head, version, segments, receipts, key_files, obsolete, is_changed })
     }
 
     fn bytes(&self) -> u64 {
