@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_engine::Result;
 use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{JobPositions, PositionStore, Split, SplitState};
+use rainstorm_engine::connector::{JobPositions, PositionStore, Split, SplitState, named};
 use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::memory::MemoryBudget;
 
@@ -23,6 +23,8 @@ impl JobRunner {
         let memory = Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes));
         let position = |stage: &Stage| {
             let spec = stage.source.as_ref().filter(|it| it.query.is_none())?;
+            // This runs at every checkpoint, and other sources may have thousands of splits.
+            named(&spec.connector)?.log_directory()?;
             let enumerator = source_of(spec, &self.connectors, &memory).ok()?.enumerator()?;
             let unfinished = splits_of(stage)?.iter().filter(|state| !state.finished);
             let splits: Vec<Split> = unfinished.map(|state| state.split.clone()).collect();
