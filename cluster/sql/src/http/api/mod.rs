@@ -130,7 +130,7 @@ impl IntoResponse for Json {
     }
 }
 
-/// Returns `None` for the empty string, by which the protocol says that there is none.
+/// Returns `None` for the empty string, which stands for a missing value in the protocol.
 fn unless_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
