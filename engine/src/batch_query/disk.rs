@@ -2,11 +2,12 @@
 
 use std::io::{self, Write};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_arrays;
 use bytes::Bytes;
+use datafusion::config::ConfigNonZeroUsize;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::spill_file::{self, SpillWriter, TempFileFactory};
@@ -18,6 +19,11 @@ use crate::memory::{Extent, MemoryBudget, SpillDisk, SpillFile};
 
 /// The size of the blocks in which a file is written and read.
 const BLOCK_BYTES: usize = 128 << 10;
+
+/// How DataFusion describes the files of an exchange.
+const EXCHANGE_DESCRIPTION: &str = "SpillPool";
+/// The batches of exchanges share files of this size. Each is freed when its last batch was read.
+const EXCHANGE_FILE_BYTES: u64 = 128 << 20;
 
 /// A merge reads one file for each such part of a partition's memory. Without a limit it would take
 /// all memory, and leave none for the operators that follow it.
@@ -32,13 +38,19 @@ pub(super) fn configure(config: &mut SessionConfig, memory: &MemoryBudget) -> Di
     let bytes = memory.limit_bytes() / config.target_partitions().max(1);
     let options = &mut config.options_mut().execution;
     options.sort_spill_reservation_bytes = options.sort_spill_reservation_bytes.min(bytes / 16);
+    // An exchange finishes its file after each batch. Otherwise its reader can wait for an open file
+    // while the next batch is in another: https://github.com/apache/datafusion/issues/24883
+    options.max_spill_file_size_bytes = ConfigNonZeroUsize::try_new(1).expect("one is not zero");
     if bytes < SMALL_PARTITION_BYTES {
         *config = config.clone().with_batch_size(SMALL_BATCH_ROWS);
     }
     let files = (bytes / BYTES_PER_MERGED_FILE).clamp(4, 128);
     DiskManagerBuilder::default().with_max_spill_merge_fan_in(files).with_mode(
         match memory.spill_disk() {
-            Some(disk) => DiskManagerMode::Custom(Arc::new(Files(Arc::clone(disk)))),
+            Some(disk) => DiskManagerMode::Custom(Arc::new(Files {
+                disk: Arc::clone(disk),
+                exchanged: Mutex::default(),
+            })),
             None => DiskManagerMode::Disabled,
         },
     )
@@ -64,55 +76,86 @@ fn external(error: crate::Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
-struct Files(Arc<SpillDisk>);
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-impl TempFileFactory for Files {
-    fn create_temp_file(&self, _description: &str) -> Result<Arc<dyn spill_file::SpillFile>> {
-        let file = SpillFile::create(&self.0).map_err(external)?;
-        Ok(Arc::new(SharedFile(Arc::new(Mutex::new((file, Vec::new()))))))
+struct Files {
+    disk: Arc<SpillDisk>,
+    /// Holds the latest batches of exchanges. A descriptor for each batch would be too many.
+    exchanged: Mutex<Weak<Mutex<SpillFile>>>,
+}
+
+impl Files {
+    fn create(&self) -> Result<Arc<Mutex<SpillFile>>> {
+        Ok(Arc::new(Mutex::new(SpillFile::create(&self.disk).map_err(external)?)))
+    }
+
+    fn for_exchange(&self) -> Result<Arc<Mutex<SpillFile>>> {
+        let mut latest = lock(&self.exchanged);
+        let open = latest.upgrade().filter(|file| lock(file).length() < EXCHANGE_FILE_BYTES);
+        let file = open.map_or_else(|| self.create(), Ok)?;
+        *latest = Arc::downgrade(&file);
+        Ok(file)
     }
 }
 
-/// A file and its blocks. It may be read while it is still being written.
-#[derive(Clone)]
-struct SharedFile(Arc<Mutex<(SpillFile, Vec<Extent>)>>);
+impl TempFileFactory for Files {
+    fn create_temp_file(&self, description: &str) -> Result<Arc<dyn spill_file::SpillFile>> {
+        let is_exchange = description == EXCHANGE_DESCRIPTION;
+        let file = if is_exchange { self.for_exchange()? } else { self.create()? };
+        Ok(Arc::new(Blocks { file, extents: Arc::default(), is_exchange }))
+    }
+}
 
-impl SharedFile {
-    fn lock(&self) -> MutexGuard<'_, (SpillFile, Vec<Extent>)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+/// What DataFusion sees as one file. It may be read while it is still being written.
+#[derive(Clone)]
+struct Blocks {
+    file: Arc<Mutex<SpillFile>>,
+    extents: Arc<Mutex<Vec<crate::Result<Extent>>>>,
+    is_exchange: bool,
+}
+
+impl Blocks {
+    fn append(&self, block: &[u8]) -> crate::Result<()> {
+        let extent = lock(&self.file).append(block);
+        lock(&self.extents).push(extent.clone());
+        // An exchange never finishes a file after a failed write, and its reader would wait for
+        // that file forever. So the reader gets the error in place of the block.
+        if self.is_exchange { Ok(()) } else { extent.map(drop) }
     }
 
     fn read(&self, block: usize) -> Option<Result<Bytes>> {
-        let (file, blocks) = &*self.lock();
-        Some(file.read(*blocks.get(block)?).map(Bytes::from).map_err(external))
+        let extent = lock(&self.extents).get(block)?.clone();
+        let bytes = extent.and_then(|extent| lock(&self.file).read(extent));
+        Some(bytes.map(Bytes::from).map_err(external))
     }
 }
 
-impl spill_file::SpillFile for SharedFile {
+impl spill_file::SpillFile for Blocks {
     fn size(&self) -> Option<u64> {
-        Some(self.lock().0.length())
+        Some(lock(&self.extents).iter().flatten().map(Extent::length).sum())
     }
 
     fn read_stream(&self) -> Result<Pin<Box<dyn Stream<Item = Result<Bytes>> + Send>>> {
-        let file = self.clone();
-        Ok(Box::pin(futures::stream::iter((0..).map_while(move |block| file.read(block)))))
+        let blocks = self.clone();
+        Ok(Box::pin(futures::stream::iter((0..).map_while(move |block| blocks.read(block)))))
     }
 
     fn open_writer(&self) -> Result<Box<dyn SpillWriter>> {
-        Ok(Box::new(Writer { file: self.clone(), block: Vec::new() }))
+        Ok(Box::new(Writer { blocks: self.clone(), block: Vec::new() }))
     }
 }
 
 struct Writer {
-    file: SharedFile,
+    blocks: Blocks,
     block: Vec<u8>,
 }
 
 impl Writer {
     fn write_block(&mut self) -> crate::Result<()> {
         if !self.block.is_empty() {
-            let (file, blocks) = &mut *self.file.lock();
-            blocks.push(file.append(&self.block)?);
+            self.blocks.append(&self.block)?;
             self.block.clear();
         }
         Ok(())
@@ -137,5 +180,66 @@ impl Write for Writer {
 impl SpillWriter for Writer {
     fn finish(&mut self) -> Result<()> {
         self.write_block().map_err(external)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use arrow::array::{ArrayRef, AsArray as _, Int64Array};
+    use arrow::datatypes::Int64Type;
+    use datafusion::datasource::memory::MemorySourceConfig;
+    use datafusion::execution::memory_pool::GreedyMemoryPool;
+    use datafusion::execution::runtime_env::RuntimeEnvBuilder;
+    use datafusion::physical_plan::repartition::RepartitionExec;
+    use datafusion::physical_plan::{Partitioning, collect};
+    use datafusion::prelude::SessionContext;
+
+    use super::*;
+
+    const INPUTS: usize = 4;
+    const BATCHES: usize = 50;
+
+    /// Sends ones through an exchange that has to spill every batch, and returns their sum.
+    async fn exchange(disk: &Arc<SpillDisk>) -> Result<usize> {
+        let ones: ArrayRef = Arc::new(Int64Array::from(vec![1; SMALL_BATCH_ROWS]));
+        let batch = RecordBatch::try_from_iter([("n", ones)])?;
+        let inputs = vec![vec![batch.clone(); BATCHES]; INPUTS];
+        let source = MemorySourceConfig::try_new_exec(&inputs, batch.schema(), None)?;
+        let plan = RepartitionExec::try_new(source, Partitioning::RoundRobinBatch(2))?;
+        let mut config = SessionConfig::new();
+        let memory = MemoryBudget::new(1).spilling_early(1, Arc::clone(disk));
+        let runtime = RuntimeEnvBuilder::new()
+            .with_memory_pool(Arc::new(GreedyMemoryPool::new(0)))
+            .with_disk_manager_builder(configure(&mut config, &memory));
+        let session = SessionContext::new_with_config_rt(config, runtime.build_arc()?);
+        let rows = collect(Arc::new(plan), session.task_ctx());
+        let rows = tokio::time::timeout(Duration::from_mins(1), rows).await;
+        let sum = |rows: &RecordBatch| {
+            rows.column(0).as_primitive::<Int64Type>().values().iter().sum::<i64>()
+        };
+        Ok(rows.expect("the exchange is deadlocked")?.iter().map(sum).sum::<i64>() as usize)
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn an_exchange_whose_inputs_spill_at_the_same_time_delivers_every_row() {
+        let disk = Arc::new(SpillDisk::new(std::env::temp_dir()));
+        for _ in 0..20 {
+            assert_eq!(exchange(&disk).await.unwrap(), INPUTS * BATCHES * SMALL_BATCH_ROWS);
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn an_exchange_that_fills_the_disk_fails() {
+        for limit in (1..40).map(|step| step * 5000) {
+            let disk = Arc::new(SpillDisk::new(std::env::temp_dir()));
+            disk.set_limit(limit);
+            match exchange(&disk).await {
+                // Readers that keep up may free the space in time.
+                Ok(sum) if limit > 5000 => assert_eq!(sum, INPUTS * BATCHES * SMALL_BATCH_ROWS),
+                other => assert!(other.unwrap_err().to_string().contains("--spill-limit")),
+            }
+        }
     }
 }

@@ -105,6 +105,13 @@ pub(crate) struct Extent {
     checksum: u32,
 }
 
+impl Extent {
+    /// Returns the size of the block in bytes.
+    pub(crate) fn length(&self) -> u64 {
+        self.length.into()
+    }
+}
+
 impl SpillFile {
     pub(crate) fn create(disk: &Arc<SpillDisk>) -> Result<Self> {
         Ok(Self { disk: Arc::clone(disk), file: create_in(&disk.directory())?.into(), length: 0 })
