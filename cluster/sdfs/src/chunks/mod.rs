@@ -13,6 +13,7 @@ pub(crate) mod endpoint;
 pub(crate) mod id;
 pub(crate) mod index;
 pub(crate) mod list;
+mod lost;
 pub(crate) mod node;
 pub(crate) mod references;
 pub(crate) mod remote_catalog;

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::endpoint::{ChunkEndpoint as _, LocalEndpoint, Nodes};
 use super::id::ChunkId;
+use super::lost::Lost;
 use super::replicas::{Replicas, Topology};
 use super::router::Router;
 use super::single_flight::SingleFlight;
@@ -35,7 +36,7 @@ struct Inner {
     router: Option<(Arc<Router>, AbortOnDropHandle<()>)>,
     /// Reads on behalf of other nodes. They must not wait for this node's own remote reads.
     served: SingleFlight,
-    repair_lock: tokio::sync::Mutex<()>,
+    repair_lock: tokio::sync::Mutex<Lost>,
     dismissed: CancellationToken,
 }
 
@@ -102,7 +103,7 @@ impl Chunks {
     }
 
     /// Returns the lock that each repair pass holds. Holding it suspends repair.
-    pub(super) fn repair_lock(&self) -> &tokio::sync::Mutex<()> {
+    pub(super) fn repair_lock(&self) -> &tokio::sync::Mutex<Lost> {
         &self.inner.repair_lock
     }
 

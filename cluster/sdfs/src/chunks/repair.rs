@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{TryFutureExt as _, join_all};
 use futures::stream::{self, StreamExt as _};
 use rainstorm_net::route::Route;
 use tokio_util::task::AbortOnDropHandle;
@@ -65,8 +65,8 @@ impl Chunks {
         let chunks = Threads::current().blocking(move || Self::open(&config)).await?;
         chunks.request_repair();
         let master = move || Some(Arc::new(RemoteCatalog::new(leader.get().1)) as Arc<dyn Catalog>);
-        let repair_lock = tokio::spawn(chunks.clone().run_repair(master));
-        Ok((chunks, AbortOnDropHandle::new(repair_lock)))
+        let repair = tokio::spawn(chunks.clone().run_repair(master));
+        Ok((chunks, AbortOnDropHandle::new(repair)))
     }
 
     /// Runs repair and scrubbing until `catalog` returns `None`.
@@ -116,15 +116,16 @@ impl Chunks {
     /// # Errors
     /// If the masters do not answer, and `Io`. Progress up to the error is kept.
     pub(crate) async fn repair(&self, catalog: &dyn Catalog) -> Result<usize> {
-        let _one_at_a_time = self.repair_lock().lock().await;
+        let mut lost = self.repair_lock().lock().await;
         self.replicas().set_layout(&catalog.layout().await?);
         let topology = self.topology();
         let owned = &topology.owned;
         let Difference { only_here, only_there } = self.compare(catalog, owned.clone()).await?;
-        self.fetch_missing(
-            only_there.into_iter().map(|(hash, _)| ChunkId::of_hash(hash)).collect(),
-        )
-        .await;
+        let missing = only_there.into_iter().map(|(hash, _)| ChunkId::of_hash(hash)).collect();
+        let failed = lost.confirm(self.fetch_missing(missing).await);
+        if let Some(error) = failed.last() {
+            tracing::warn!(chunks = failed.len(), error = %error, "cannot repair chunks");
+        }
         let mut spare: Vec<(ChunkId, Held)> = {
             let held = self.store().held();
             let surplus = only_here.iter().filter_map(|(hash, _)| Some((hash, held.get(hash)?)));
@@ -156,25 +157,24 @@ impl Chunks {
         }
     }
 
-    /// Fetches missing chunks, starting with those that have the fewest replicas.
-    async fn fetch_missing(&self, mut missing: Vec<ChunkId>) {
+    /// Fetches missing chunks, starting with those that have the fewest replicas. Returns the
+    /// failures.
+    async fn fetch_missing(&self, mut missing: Vec<ChunkId>) -> Vec<(ChunkId, FsError)> {
         let (topology, mut copies) = (self.topology(), BTreeMap::new());
         for some in missing.chunks(ASKED_MAX) {
             let counted = self.count(by_owner(&topology, some), Verification::Listed);
             copies.extend(self.replicas().unless_slow(counted).await.unwrap_or_default());
         }
         missing.sort_by_key(|id| copies.get(id).copied());
-        let mut brought =
-            stream::iter(missing).map(|id| self.fetch_one(id)).buffer_unordered(CONCURRENT);
+        let fetch = |id| self.fetch_one(id).map_err(move |error| (id, error));
+        let mut brought = stream::iter(missing).map(fetch).buffer_unordered(CONCURRENT);
         let mut failed = Vec::new();
-        while !matches!(failed.last(), Some(FsError::Full { .. }))
+        while !matches!(failed.last(), Some((_, FsError::Full { .. })))
             && let Some(outcome) = brought.next().await
         {
             failed.extend(outcome.err());
         }
-        if let Some(error) = failed.last() {
-            tracing::warn!(chunks = failed.len(), error = %error, "cannot repair chunks");
-        }
+        failed
     }
 
     /// Copies a chunk to this disk, bypassing the cache.
