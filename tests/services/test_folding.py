@@ -32,8 +32,10 @@ def test_a_paused_follower_sees_deletions_or_is_refused(rainstorm: Rainstorm, ki
     create = upserts("t", path, kind=kind)
     followed = upserts("t", path, ", 'source.monitor-interval' = '50 ms'", kind)
     follower = f"{FAST} {followed} {upserts('c', copy)} INSERT INTO c SELECT * FROM t;"
+    # A short grace period makes the idle writer release its old checkpoints within a second.
+    quick = ", 'compaction.grace-period' = '0 s', 'auto-compaction' = 'false'"
     rainstorm.start_cluster(workers=2)
-    rainstorm.submit("w", f"{FAST} {create} {numbers(source)} {COUNTS};")
+    rainstorm.submit("w", f"{FAST} {upserts('t', path, quick, kind)} {numbers(source)} {COUNTS};")
     feed(source, range(14))
     wait_for_counts(rainstorm, path, 14, kind)
     rainstorm.submit("f", follower)
