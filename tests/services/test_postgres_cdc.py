@@ -83,6 +83,23 @@ def test_a_view_follows_every_kind_of_change(rainstorm, postgres, identity):
     wait_until("the slot is dropped", lambda: not slots(postgres))
 
 
+def test_a_new_key_that_changes_in_its_first_transaction_counts_once(rainstorm, postgres):
+    create_items(postgres)
+    rainstorm.start_cluster()
+    totals = "SELECT COUNT(*) AS c, SUM(n) AS n FROM items"
+    rainstorm.sql(
+        f"{FAST} CREATE TABLE items ({ITEMS}) {postgres.cdc('items')};"
+        f"CREATE MATERIALIZED VIEW totals AS {totals}"
+    )
+    for change in [
+        "INSERT INTO items VALUES (4, 1, ''); UPDATE items SET n = 2 WHERE id = 4",
+        "INSERT INTO items VALUES (5, 1, ''), (6, 1, '')",
+        "UPDATE items SET n = 7 WHERE id = 5",
+    ]:
+        postgres.sql(change)
+        wait_for_same(rainstorm, postgres, "SELECT * FROM totals", totals)
+
+
 def test_the_slot_advances_while_quiet_and_refuses_what_it_has_passed(rainstorm, postgres):
     create_items(postgres)
     rainstorm.start_cluster()

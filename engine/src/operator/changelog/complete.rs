@@ -119,10 +119,24 @@ impl ChangelogComplete {
         self.codecs[1].encode(&columns, None).map_err(failed)
     }
 
-    fn apply(&mut self, rows: &RecordBatch, actions: &[i8]) -> Result<Changes> {
+    /// Applies actions, and emits their changes.
+    fn apply(&mut self, rows: &RecordBatch, actions: &[i8], out: &mut Output) -> Result<()> {
         let width = self.schema.fields().len();
         let columns = [&rows.columns()[..self.stored], &rows.columns()[width + 1..][..1]].concat();
         let (ids, unchanged) = (self.stage(&columns)?, rows.column(width + 2).as_binary::<i32>());
+        let are_whole_rows = unchanged.null_count() == unchanged.len()
+            && actions.iter().all(|action| *action == RowAction::Put as i8);
+        // Rows whose keys are all new, as in a snapshot, pass without being decoded. Ascending ids
+        // prove that no key is repeated.
+        if are_whole_rows
+            && ids.is_sorted_by(|a, b| a < b)
+            && ids.iter().all(|id| self.rows[*id as usize].is_empty())
+        {
+            for (index, id) in ids.iter().enumerate() {
+                self.replace(*id, self.codecs[0].row(index).into());
+            }
+            return self.push(rows.columns()[..width].to_vec(), vec![1; ids.len()].into(), out);
+        }
         let (mut changes, mut deleted) = (Changes::default(), Box::default());
         for (index, (id, action)) in ids.iter().zip(actions).enumerate() {
             let old = self.replace(*id, Box::default());
@@ -150,7 +164,7 @@ impl ChangelogComplete {
         for id in ids.into_iter().filter(|id| self.rows[*id as usize].is_empty()) {
             self.table.free(id);
         }
-        Ok(changes)
+        self.emit(changes, rows, out)
     }
 
     fn emit(&self, changes: Changes, actions: &RecordBatch, out: &mut Output) -> Result<()> {
@@ -191,8 +205,7 @@ impl Operator for ChangelogComplete {
         // The exchange may have put further rows behind a truncation.
         let truncates = |action: &i8| *action == RowAction::Truncate as i8;
         let end = actions.values().iter().position(truncates).map_or(actions.len(), |it| it + 1);
-        let changes = self.apply(&batch.rows().slice(0, end), &actions.values()[..end])?;
-        self.emit(changes, batch.rows(), out)?;
+        self.apply(&batch.rows().slice(0, end), &actions.values()[..end], out)?;
         if let Some((action, _)) = &mut self.truncation {
             *action = batch.rows().slice(end - 1, actions.len() - end + 1);
             out.pause();
