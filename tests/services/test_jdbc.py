@@ -122,3 +122,41 @@ def test_rejected_rows_fail_the_job_with_the_cause(rainstorm, postgres, key, val
     )
     assert all(word in error for word in ["table 'target'", *words]), error
     assert not postgres.sql("SELECT * FROM t")
+
+
+def overlapping_upserts(postgres, value, user="postgres"):
+    """Returns a script of 40 transactions, each of which changes the keys of the one before."""
+    postgres.sql("CREATE TABLE t (id bigint PRIMARY KEY, n bigint CHECK (n >= 0))")
+    postgres.sql("CREATE TABLE seen (number serial, n bigint, session int)")
+    postgres.sql("""CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        INSERT INTO seen (n, session) SELECT max(n), pg_backend_pid() FROM t;
+        PERFORM pg_sleep(0.05); RETURN NULL; END $$;
+        CREATE TRIGGER slow AFTER INSERT ON t EXECUTE FUNCTION note()""")
+    target = postgres.jdbc("t", "'sink.buffer-flush.max-rows' = '1'", user)
+    return f"""SET 'parallelism.default' = '1';
+        CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
+          'rows-per-second' = '100000000', 'fields.n.kind' = 'sequence',
+          'fields.n.start' = '0', 'fields.n.end' = '327679');
+        CREATE TABLE target (id BIGINT, n BIGINT, PRIMARY KEY (id) NOT ENFORCED) {target};
+        INSERT INTO target SELECT n % 10, {value} FROM numbers"""
+
+
+@pytest.mark.parametrize("connections", [2, 1])
+def test_overlapping_transactions_are_applied_in_order(rainstorm, postgres, connections):
+    user = f"limited_to_{connections}"
+    script = overlapping_upserts(postgres, "n", user)
+    postgres.sql(f"CREATE ROLE {user} LOGIN CONNECTION LIMIT {connections}")
+    postgres.sql(f"GRANT ALL ON t, seen, seen_number_seq TO {user}")
+    rainstorm.sql(script)
+    assert postgres.sql("SELECT * FROM t ORDER BY id") == [(id, 327670 + id) for id in range(10)]
+    seen = postgres.sql("SELECT n, session FROM seen ORDER BY number")
+    assert len(seen) > 10
+    assert seen == sorted(seen)
+    assert len({session for _, session in seen}) == connections
+
+
+def test_nothing_is_applied_after_a_rejected_transaction(rainstorm, postgres):
+    value = "CASE WHEN n BETWEEN 100000 AND 120000 THEN -1 ELSE n END"
+    assert "t_n_check" in rainstorm.error(overlapping_upserts(postgres, value))
+    [(highest,)] = postgres.sql("SELECT max(n) FROM t")
+    assert 0 < highest < 100000

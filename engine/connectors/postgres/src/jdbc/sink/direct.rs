@@ -10,8 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::SinkTable;
-use super::transaction::Transactions;
-use crate::error::{Context, is_transient};
+use super::pipeline::Pipeline;
+use crate::error::Context;
 use crate::jdbc::options::{FLUSH_INTERVAL, FLUSH_ROWS, SINK_RETRIES};
 
 /// A transaction is written once its records have this size.
@@ -99,22 +99,27 @@ impl Direct {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.unflushed_bytes.min(TRANSACTION_BYTES + RECORDS_AHEAD * self.record_bytes)
+        self.unflushed_bytes.min(2 * TRANSACTION_BYTES + RECORDS_AHEAD * self.record_bytes)
     }
 }
 
 async fn serve(
-    table: &SinkTable,
+    table: &Arc<SinkTable>,
     buffering: Buffering,
     mut requests: mpsc::Receiver<Request>,
 ) -> Result<()> {
     let clock = &table.jdbc.server.context.clock;
-    let (mut open, mut records, mut rows, mut deadline) = (None, Vec::new(), 0, None::<Instant>);
+    let mut pipeline = Pipeline::new(Arc::clone(table), buffering.retries);
+    let (mut records, mut rows, mut deadline) = (Vec::new(), 0, None::<Instant>);
     loop {
         let request = tokio::select! {
             biased;
             () = async { clock.sleep_until(deadline.unwrap_or(Instant::MIN)).await }, if deadline.is_some() => None,
             request = requests.recv() => Some(request.ok_or(Error::Cancelled)?),
+            finished = pipeline.finish(), if pipeline.is_running() => {
+                finished?;
+                continue;
+            }
         };
         if let Some(Request::Write(record, count)) = &request {
             records.extend_from_slice(record);
@@ -124,33 +129,13 @@ async fn serve(
                 continue;
             }
         }
-        let mut retries = 0..buffering.retries;
-        while !records.is_empty() {
-            match commit(table, &mut open, &records).await {
-                Ok(()) => records.clear(),
-                Err(error) if is_transient(&error) && retries.next().is_some() => {
-                    tracing::warn!(%error, table = table.jdbc.declared, "a transaction has failed; retrying");
-                }
-                Err(error) => return Err(error),
-            }
+        if !records.is_empty() {
+            pipeline.start(std::mem::take(&mut records)).await?;
         }
         (rows, deadline) = (0, None);
         if let Some(Request::Flush(done)) = request {
+            pipeline.finish().await?;
             let _ = done.send(());
         }
     }
-}
-
-/// Writes records in one transaction. The connection in `open` is kept only if that succeeds.
-async fn commit(table: &SinkTable, open: &mut Option<Transactions>, records: &[u8]) -> Result<()> {
-    let jdbc = &table.jdbc;
-    let mut transactions = match open.take() {
-        Some(open) => open,
-        None => Transactions::open(jdbc.server.connect_within(jdbc.patience).await?, jdbc).await?,
-    };
-    transactions.send(records).await?;
-    transactions.apply().await?;
-    transactions.commit().await?;
-    *open = Some(transactions);
-    Ok(())
 }

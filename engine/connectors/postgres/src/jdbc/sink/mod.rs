@@ -5,6 +5,7 @@
 //! `target` writes them once their checkpoint is committed. Both use a `transaction`.
 
 mod direct;
+mod pipeline;
 mod record;
 mod target;
 mod transaction;
