@@ -1,5 +1,8 @@
 """The connector `jdbc`."""
 
+import time
+
+import psycopg
 import pytest
 from broker import wait_until
 
@@ -160,3 +163,25 @@ def test_nothing_is_applied_after_a_rejected_transaction(rainstorm, postgres):
     assert "t_n_check" in rainstorm.error(overlapping_upserts(postgres, value))
     [(highest,)] = postgres.sql("SELECT max(n) FROM t")
     assert 0 < highest < 100000
+
+
+def test_a_task_that_stays_behind_gives_up_its_second_connection(rainstorm, postgres):
+    script = overlapping_upserts(postgres, "n", "shared").replace("327679", "9" * 12)
+    postgres.sql("CREATE ROLE shared LOGIN CONNECTION LIMIT 2")
+    postgres.sql("GRANT ALL ON t, seen, seen_number_seq TO shared")
+    rainstorm.start_cluster()
+    rainstorm.submit("behind", f"SET 'execution.checkpointing.interval' = '1 h'; {script}")
+    sessions = "SELECT count(DISTINCT session) > 1 FROM seen"
+    wait_until("two sessions have written", lambda: postgres.sql(sessions) == [(True,)])
+
+    def connects():
+        time.sleep(1)
+        try:
+            psycopg.connect(postgres.address, user="shared").close()
+        except psycopg.OperationalError:
+            return False
+        return True
+
+    wait_until("another client of the role connects", connects)
+    job = rainstorm.job("behind")
+    assert (job["state"], job["restarts"]) == ("running", 0)

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -16,6 +17,12 @@ use crate::error::is_transient;
 /// How long the second connection waits for its turn before it is closed. The first transaction may
 /// be waiting for its locks, or for its place among the server's connections.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
+/// Another writer may need the place of the second connection for its first, and asks for it once a
+/// second. So after each such period, the second connection is closed for a short pause.
+const OVERLAP_PERIOD: Duration = Duration::from_secs(10);
+const SHORT_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a second connection has failed, or has waited in vain.
+const LONG_PAUSE: Duration = Duration::from_mins(1);
 
 pub(super) struct Pipeline {
     table: Arc<SinkTable>,
@@ -23,14 +30,15 @@ pub(super) struct Pipeline {
     /// The task that commits the latest transaction, and then returns its connection.
     running: Option<AbortOnDropHandle<Result<Transactions>>>,
     idle: Vec<Transactions>,
-    /// It is false for a table without a key, and once the server has refused a second connection.
-    may_overlap: bool,
+    /// When the current period of overlap ends.
+    period_end: Option<Instant>,
+    paused_until: Instant,
 }
 
 impl Pipeline {
     pub(super) fn new(table: Arc<SinkTable>, retries: u32) -> Self {
-        let may_overlap = !table.layout.key.is_empty();
-        Self { table, retries, running: None, idle: Vec::new(), may_overlap }
+        let (period_end, paused_until) = (None, Instant::MIN);
+        Self { table, retries, running: None, idle: Vec::new(), period_end, paused_until }
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -39,19 +47,25 @@ impl Pipeline {
 
     /// Waits for the previous transaction, and starts one for `records`.
     pub(super) async fn start(&mut self, records: Vec<u8>) -> Result<()> {
-        let overlaps = self.may_overlap && self.is_running();
-        let mut sent = if overlaps { self.send_early(&records).await } else { None };
+        let overlaps = self.may_overlap();
+        let mut sent = if overlaps { self.send_early(&records).await.ok() } else { None };
         let clock = self.table.jdbc.server.context.clock.clone();
         tokio::select! {
             biased;
             finished = self.join() => finished?,
-            () = clock.sleep(TURN_TIMEOUT), if sent.is_some() => {
-                sent = None;
-                self.join().await?;
+            () = clock.sleep(TURN_TIMEOUT), if sent.is_some() => sent = None,
+        }
+        let mut idle = None;
+        if sent.is_none() {
+            self.finish().await?;
+            idle = self.idle.pop();
+            if overlaps || self.period_end.is_some_and(|end| end <= clock.instant()) {
+                self.period_end = None;
+                self.paused_until =
+                    clock.instant() + if overlaps { LONG_PAUSE } else { SHORT_PAUSE };
             }
         }
         let (table, retries) = (Arc::clone(&self.table), self.retries);
-        let idle = if sent.is_none() { self.idle.pop() } else { None };
         let task = tokio::spawn(async move {
             if let Some(sent) = sent {
                 match commit(sent).await {
@@ -83,19 +97,25 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Sends records over another connection. After an error they are sent again in their turn,
+    /// Returns whether the next transaction may be sent ahead.
+    fn may_overlap(&mut self) -> bool {
+        let now = self.table.jdbc.server.context.clock.instant();
+        !self.table.layout.key.is_empty()
+            && self.is_running()
+            && now >= self.paused_until
+            && now < *self.period_end.get_or_insert(now + OVERLAP_PERIOD)
+    }
+
+    /// Sends records over the second connection. After an error they are sent again in their turn,
     /// which reports the error if it recurs.
-    async fn send_early(&mut self, records: &[u8]) -> Option<Transactions> {
+    async fn send_early(&mut self, records: &[u8]) -> Result<Transactions> {
         let jdbc = &self.table.jdbc;
-        let mut transactions = if let Some(idle) = self.idle.pop() {
-            idle
-        } else {
-            let connection = jdbc.server.connect().await;
-            self.may_overlap = connection.is_ok();
-            Transactions::open(connection.ok()?, jdbc).await.ok()?
+        let mut transactions = match self.idle.pop() {
+            Some(idle) => idle,
+            None => Transactions::open(jdbc.server.connect().await?, jdbc).await?,
         };
-        transactions.send(records).await.ok()?;
-        Some(transactions)
+        transactions.send(records).await?;
+        Ok(transactions)
     }
 }
 
