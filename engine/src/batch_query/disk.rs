@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_arrays;
@@ -15,14 +15,14 @@ use datafusion::prelude::SessionConfig;
 use futures::Stream;
 
 use crate::batch::views;
-use crate::memory::{Extent, MemoryBudget, SpillDisk, SpillFile};
+use crate::memory::{Extent, MemoryBudget, SpillDisk, SpillFile, lock};
 
 /// The size of the blocks in which a file is written and read.
 const BLOCK_BYTES: usize = 128 << 10;
 
 /// How DataFusion describes the files of an exchange.
 const EXCHANGE_DESCRIPTION: &str = "SpillPool";
-/// The batches of exchanges share files of this size. Each is freed when its last batch was read.
+/// The batches of exchanges share files of this size. A file is freed with the last of its batches.
 const EXCHANGE_FILE_BYTES: u64 = 128 << 20;
 
 /// A merge reads one file for each such part of a partition's memory. Without a limit it would take
@@ -74,10 +74,6 @@ pub(super) fn pieces(rows: RecordBatch, rows_max: usize) -> Vec<Result<RecordBat
 
 fn external(error: crate::Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Files {

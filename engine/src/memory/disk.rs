@@ -85,7 +85,8 @@ fn failed(action: &str, directory: &Path, error: &io::Error) -> Error {
     Error::External { message, is_transient: true }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Locks a mutex around spill files, whose data stays consistent if it is poisoned.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use self::disk::SpillDisk;
-pub(crate) use self::disk::{Extent, SpillFile};
+pub(crate) use self::disk::{Extent, SpillFile, lock};
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
 pub(crate) use self::spiller::Spiller;
