@@ -1,8 +1,9 @@
 //! The sink of `jdbc`.
 //!
 //! A writer turns each batch into a `record`. With at-least-once, it passes the records to a task
-//! that writes them `direct`ly. With exactly-once, it stages them in the engine's outbox, and the
-//! `target` writes them once their checkpoint is committed. Both use a `transaction`.
+//! that writes them `direct`ly, through a `pipeline`. With exactly-once, it stages them in the
+//! engine's outbox, and the `target` writes them once their checkpoint is committed. Both use a
+//! `transaction`.
 
 mod direct;
 mod pipeline;

@@ -1,7 +1,7 @@
 //! Commits the transactions of an at-least-once writer in order, and retries them.
 //!
 //! While one transaction applies its changes by key, a second connection copies those of the next
-//! into its own temporary table. It touches the target only after the first has committed.
+//! into its own temporary table. It changes the target only after the first has committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,10 +50,12 @@ impl Pipeline {
         let overlaps = self.may_overlap();
         let mut sent = if overlaps { self.send_early(&records).await.ok() } else { None };
         let clock = self.table.jdbc.server.context.clock.clone();
-        tokio::select! {
-            biased;
-            finished = self.join() => finished?,
-            () = clock.sleep(TURN_TIMEOUT), if sent.is_some() => sent = None,
+        if sent.is_some() {
+            tokio::select! {
+                biased;
+                finished = self.join() => finished?,
+                () = clock.sleep(TURN_TIMEOUT) => sent = None,
+            }
         }
         let mut idle = None;
         if sent.is_none() {
