@@ -59,6 +59,8 @@ pub struct Settings {
     fixed_parallelism: Option<usize>,
     /// Older than the current version only for a restored job.
     semantics_version: SemanticsVersion,
+    /// Whether the session plans the job of a materialized view.
+    is_view: bool,
 }
 
 /// The error for an unknown setting or an invalid value.
@@ -278,6 +280,7 @@ impl Settings {
             key_groups: self.number(MAX_PARALLELISM) as u16,
             restarts: self.restart_strategy(),
             failed_checkpoints_max: self.value(FAILED_CHECKPOINTS).parse().ok(),
+            is_view: self.is_view,
         }
     }
 

@@ -8,6 +8,12 @@ use super::keys::{
 };
 
 impl Settings {
+    /// Declares that the session plans the job of a materialized view.
+    #[doc(hidden)]
+    pub fn mark_as_view(&mut self) {
+        self.is_view = true;
+    }
+
     /// Returns the settings of a view that this session creates. With them, the view always has the
     /// rows that its query would return.
     pub(crate) fn for_view(&self, checkpoint_interval_ms: u64) -> BTreeMap<String, String> {

@@ -23,7 +23,7 @@ use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
 use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::{Change, Namespace};
+use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
@@ -45,6 +45,8 @@ const PARALLELISM: &str = "parallelism.default";
 pub(crate) const JOB_NAME: &str = "pipeline.name";
 /// The setting that limits how long a statement may take.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
+/// The variable that marks a submitted script as the job of a view. Its value is the view's name.
+pub(crate) const VIEW_VARIABLE: &str = "materialized view";
 
 /// A planned script.
 pub(crate) struct Planned {
@@ -202,6 +204,17 @@ impl ScriptPlanner {
         Ok(Planned { base: Some((shared, own)), ..planned })
     }
 
+    /// Plans a script that uses only the given definitions.
+    pub(crate) async fn plan_with(
+        &self,
+        definitions: &Catalog,
+        request: &ExecuteRequest,
+    ) -> Result<Planned, Stop> {
+        let mut session = Session::default();
+        session.catalog.inherit(definitions);
+        self.plan_in(session, request, &BTreeMap::new(), InferredTables::default(), false).await
+    }
+
     /// Infers the types of the parameters of a session's statement.
     pub(crate) async fn parameter_types(
         &self,
@@ -269,6 +282,9 @@ impl ScriptPlanner {
     ) -> Result<Planned, Stop> {
         let before = session.clone();
         apply_settings(&mut session, request)?;
+        if request.variables.contains_key(VIEW_VARIABLE) {
+            session.settings.mark_as_view();
+        }
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             // A setting that this release no longer knows is ignored.

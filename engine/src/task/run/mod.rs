@@ -1,6 +1,7 @@
 //! The event loop of a task.
 
 mod accounting;
+mod deferred;
 mod flush_timer;
 mod lookups;
 
@@ -143,7 +144,7 @@ struct Running {
     memory: Arc<MemoryBudget>,
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
-
+    is_view: bool,
     flush_timer: FlushTimer,
     watermark: Watermark,
     last_epoch: Epoch,
@@ -204,7 +205,7 @@ impl Running {
             memory: task.memory,
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
-
+            is_view: graph.settings.is_view,
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
             announced: Epoch::default(),
@@ -308,16 +309,7 @@ impl Running {
     /// Flushes and signals idleness. A chain with a processing-time watermark is never idle: its
     /// watermark still advances, and its non-empty windows hold it back until they fire.
     async fn idle(&mut self, now: Now) -> Result<()> {
-        loop {
-            while self.chain.next_timer() == Some(AT_ONCE) {
-                self.step(Step::Timers, now).await?;
-            }
-            // With spilled state, a flush leaves its watermark to a timer.
-            self.step(Step::Flush, now).await?;
-            if self.chain.next_timer() != Some(AT_ONCE) {
-                break;
-            }
-        }
+        self.finish_deferred(now).await?;
         if self.chain.follows_clock() { Ok(()) } else { self.output.idle().await }
     }
 
@@ -433,6 +425,9 @@ impl Running {
         let now = self.now();
         self.last_epoch = epoch;
         self.flush_timer.clear();
+        if self.is_view {
+            self.finish_deferred(now).await?;
+        }
         self.step(Step::Barrier, now).await?;
         let flushed = self.clock.instant();
         let mut snapshot = self.snapshot(epoch)?;

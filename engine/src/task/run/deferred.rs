@@ -1,0 +1,22 @@
+//! Completes the work that operators have deferred.
+
+use super::{Now, Running};
+use crate::Result;
+use crate::operator::AT_ONCE;
+use crate::task::chain::Step;
+
+impl Running {
+    /// Emits the whole result of the rows that the task has received.
+    pub(super) async fn finish_deferred(&mut self, now: Now) -> Result<()> {
+        loop {
+            while self.chain.next_timer() == Some(AT_ONCE) {
+                self.step(Step::Timers, now).await?;
+            }
+            // A flush may feed a join. With spilled state, it also leaves its watermark to a timer.
+            self.step(Step::Flush, now).await?;
+            if self.chain.next_timer() != Some(AT_ONCE) {
+                return Ok(());
+            }
+        }
+    }
+}
