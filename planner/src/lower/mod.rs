@@ -74,6 +74,10 @@ pub(crate) struct Lowering<'a> {
     warnings: Vec<String>,
 }
 
+/// What a state TTL does to an operator that computes results from the earlier rows of each key.
+const EXPIRED_KEYS: &str =
+    "idle keys, but an expired key starts again from nothing, so its results omit earlier rows";
+
 /// Which bounded queries the streaming engine accepts, given that the batch engine could run them
 /// too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,6 +166,16 @@ impl<'a> Lowering<'a> {
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
+    }
+
+    /// Warns that state grows without a bound. `ttl` says what a TTL would expire, and at what cost.
+    /// A view gets no such advice, because its rows must equal the result of its query.
+    fn warn_of_growth(&mut self, state: &str, ttl: &str) {
+        self.warn(if self.settings.is_view {
+            format!("{state} indefinitely, so the state of the view grows with its input")
+        } else {
+            format!("{state} indefinitely; set 'table.exec.state.ttl' to expire {ttl}")
+        });
     }
 
     /// Lowers a whole query. `first_rows` limits the output if it is append-only.

@@ -22,7 +22,7 @@ use rainstorm_engine::wording::with_sql_types;
 use crate::lower::expr::{columns_of, renumber};
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::{Layout, Relation, Slot, field_of, operator_fields};
-use crate::lower::{Coverage, Lowering};
+use crate::lower::{Coverage, EXPIRED_KEYS, Lowering};
 use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
 use crate::subquery::scalar::collects_scalar_subquery;
@@ -252,11 +252,8 @@ impl Lowering<'_> {
             let schema = input.schema(&self.flow)?;
             let names: Vec<&str> =
                 keys.iter().map(|key| schema.field(*key).name().as_str()).collect();
-            self.warn(format!(
-                "GroupAggregate by {} keeps every key indefinitely; set \
-                 'table.exec.state.ttl' to expire idle keys",
-                with_sql_types(&names.join(", "))
-            ));
+            let by = with_sql_types(&names.join(", "));
+            self.warn_of_growth(&format!("GroupAggregate by {by} keeps every key"), EXPIRED_KEYS);
         }
         let spec = OperatorSpec::GroupAggregate(GroupAggregateSpec {
             keys: keys.clone(),

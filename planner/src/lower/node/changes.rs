@@ -40,10 +40,10 @@ impl Lowering<'_> {
             } else {
                 "every row, for its metadata columns,"
             };
-            self.warn(format!(
-                "ChangelogNormalize keeps {what} indefinitely; set 'table.exec.state.ttl' to \
-                 expire idle keys"
-            ));
+            self.warn_of_growth(
+                &format!("ChangelogNormalize keeps {what}"),
+                "idle keys, but a change of an expired key then no longer retracts its old row",
+            );
         }
         let partition_by = spec.partition_by.clone();
         let spec = OperatorSpec::ChangelogNormalize(spec);

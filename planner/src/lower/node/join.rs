@@ -276,11 +276,10 @@ impl Lowering<'_> {
         } else {
             format!("on {}", equal.collect::<Vec<_>>().join(" AND "))
         };
-        self.warn(format!(
-            "ChangelogJoin {} keeps every row of {which} indefinitely; set \
-             'table.exec.state.ttl' to expire old rows",
-            with_sql_types(&on)
-        ));
+        self.warn_of_growth(
+            &format!("ChangelogJoin {} keeps every row of {which}", with_sql_types(&on)),
+            "old rows, but later rows then miss their matches with them",
+        );
         Ok(())
     }
 

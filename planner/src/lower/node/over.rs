@@ -16,7 +16,7 @@ use rainstorm_engine::wording::with_sql_types;
 
 use super::keyed::Ordered;
 use crate::lower::relation::Relation;
-use crate::lower::{Coverage, Lowering};
+use crate::lower::{Coverage, EXPIRED_KEYS, Lowering};
 use crate::stream::{Derived, RunningCalls, column_of, goes_by_arrival, unaliased};
 
 impl Lowering<'_> {
@@ -73,9 +73,7 @@ impl Lowering<'_> {
         below: &Derived<'_>,
     ) -> Result<Relation> {
         if !below.properties.bounded && !keys.is_empty() && self.settings.state_ttl.is_none() {
-            let warning = "RunningAggregate keeps every key indefinitely; set \
-                'table.exec.state.ttl' to expire idle keys";
-            self.warn(warning.to_owned());
+            self.warn_of_growth("RunningAggregate keeps every key", EXPIRED_KEYS);
         }
         let time = running.order_by.first().and_then(|it| column_of(&it.expr, below.plan.schema()));
         let zone = time.map_or(Zone::UTC, |time| below.properties.zone_of(time));
@@ -109,11 +107,8 @@ impl Lowering<'_> {
             self.warn(warning.to_owned());
         } else if self.settings.state_ttl.is_none() {
             let names = keys.iter().map(|key| fields[*key].name().as_str()).collect::<Vec<_>>();
-            self.warn(format!(
-                "OverAggregate by {} keeps every row indefinitely; set \
-                 'table.exec.state.ttl' to expire idle keys",
-                with_sql_types(&names.join(", "))
-            ));
+            let by = with_sql_types(&names.join(", "));
+            self.warn_of_growth(&format!("OverAggregate by {by} keeps every row"), EXPIRED_KEYS);
         }
     }
 

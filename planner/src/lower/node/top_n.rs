@@ -11,8 +11,8 @@ use rainstorm_engine::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
 use rainstorm_engine::wording::with_sql_types;
 
 use super::keyed::Ordered;
-use crate::lower::Lowering;
 use crate::lower::relation::{Relation, field_of};
+use crate::lower::{EXPIRED_KEYS, Lowering};
 use crate::stream::{Derived, State, TopN, unaliased};
 
 impl Lowering<'_> {
@@ -93,10 +93,7 @@ impl Lowering<'_> {
             );
             return Ok(());
         }
-        self.warn(format!(
-            "TopN{} keeps {what} indefinitely; set 'table.exec.state.ttl' to expire idle keys",
-            with_sql_types(&by)
-        ));
+        self.warn_of_growth(&format!("TopN{} keeps {what}", with_sql_types(&by)), EXPIRED_KEYS);
         Ok(())
     }
 }
