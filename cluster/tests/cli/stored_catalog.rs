@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::clusters::serving;
 use crate::{Ran, run};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
@@ -179,4 +180,27 @@ async fn quotes_in_stored_expressions_read_back() {
     .await;
     let rows = data.sql("SELECT c, d, e, f('!') AS f FROM t").await;
     assert_eq!(rows, "c,d,e,f\na\\'b,c''d\\',a\\'b\\',a\\'b!\n");
+}
+
+#[tokio::test]
+async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
+    let data = Data::new();
+    let create = "CREATE MATERIALIZED VIEW IF NOT EXISTS v AS SELECT SUM(n) AS s FROM t";
+    data.sql(&format!("CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2); {create}")).await;
+    data.put(&data.text().await.replace("is_suspended", r#"later\":1,\"is_suspended"#)).await;
+    for refused in ["SELECT * FROM v", create, "CREATE OR REPLACE TABLE v (n INT)"] {
+        let ran = data.attempt(refused).await;
+        assert!(ran.code == Some(1) && ran.stderr.contains("`later`"), "{refused}: {}", ran.stderr);
+    }
+    let state = "SELECT state FROM rainstorm.materialized_views WHERE error LIKE '%newer release%'";
+    assert_eq!(data.sql(state).await, "state\nfailed\n");
+    // A master looks for the jobs of dropped views when it starts.
+    let (mut master, address) = serving(data.0.path(), &["local", "--listen", "127.0.0.1:0"]).await;
+    let other = "CREATE MATERIALIZED VIEW w AS SELECT n FROM t; DROP MATERIALIZED VIEW w";
+    let ran = run(data.0.path(), &["sql", "--master", &address, "-c", other]).await;
+    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    master.kill().await.unwrap();
+
+    data.put(&data.text().await.replace(r#"later\":1,\""#, "")).await;
+    assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
 }

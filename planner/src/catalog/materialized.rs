@@ -12,7 +12,8 @@ use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, MONITOR_INTERVAL};
 use rainstorm_engine::connector::{LAST_REMOVAL, TableOptions};
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Relation, TableDefinition, undeclared};
+use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};
+use crate::statement::CreateTable;
 use crate::types::identifier_sql;
 
 /// The options of a view's table that hold its query, and the rest of its record as JSON.
@@ -122,7 +123,8 @@ impl TableDefinition {
         self.options.get(QUERY).map(String::as_str)
     }
 
-    /// Returns its record, if it is a materialized view.
+    /// Returns its record, if it is a materialized view. A stored view whose record cannot be read
+    /// is not loaded, and is kept as [`Unreadable`].
     #[must_use]
     pub fn materialization(&self) -> Option<Materialization> {
         serde_json::from_str(self.options.get(RECORD)?).ok()
@@ -165,6 +167,30 @@ impl TableDefinition {
         lines.primary_key = stored.primary_key;
         lines.options.remove(CHANGELOG_MODE);
         lines.connector_options()
+    }
+}
+
+/// Returns why the record in the stored definition of a view cannot be read, if it cannot.
+pub(crate) fn check_record(create: &CreateTable) -> Result<(), String> {
+    let option = |key: &str| create.options.iter().find(|option| option.key == key);
+    if option(QUERY).or(option(RECORD)).is_none() {
+        return Ok(());
+    }
+    let record = option(RECORD).map_or("", |option| &option.value);
+    serde_json::from_str::<Materialization>(record).map(drop).map_err(|error| {
+        format!(
+            "the record of the materialized view is damaged or belongs to a newer release \
+             ({error}); its rows are kept for that release"
+        )
+    })
+}
+
+impl Unreadable {
+    /// Returns whether it defines a materialized view.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_materialized_view(&self) -> bool {
+        self.sql.contains(&format!("'{QUERY}'"))
     }
 }
 

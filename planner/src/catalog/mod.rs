@@ -24,7 +24,7 @@ use rainstorm_engine::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::materialized::Materialization;
-pub(crate) use self::materialized::ROW_ID;
+pub(crate) use self::materialized::{ROW_ID, check_record};
 pub use self::objects::{Catalog, Unreadable};
 pub use self::owners::{Change, Namespace};
 pub use self::source::CatalogTable;

@@ -1,12 +1,15 @@
 //! Keeps the definitions that materialized views use from being dropped or changed.
 
+use rainstorm_engine::connector::http;
+use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use crate::catalog::{Catalog, Materialization, Relation};
+use crate::catalog::{Catalog, Materialization, Relation, Unreadable};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::query;
 use crate::session::Session;
+use crate::statement::ObjectKind;
 
 /// An object that a view may use, by its exact name.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +50,16 @@ impl Definer<'_> {
         };
         session.catalog.relations().filter(depends).cloned().collect()
     }
+}
+
+/// Refuses to replace a definition that could not be loaded, if that would delete its rows.
+pub(crate) fn check_not_unreadable(catalog: &Catalog, name: &Ident) -> Result<(), SqlError> {
+    let has_rows = |it: &&Unreadable| it.is_materialized_view() || it.sql.contains(http::DIRECTORY);
+    let mut named = catalog.unreadable().filter(|it| it.is_named(ObjectKind::Table, &name.value));
+    let Some(Unreadable { name: known, reason, .. }) = named.find(has_rows) else { return Ok(()) };
+    let message = format!("'{known}' already exists, but its definition cannot be read: {reason}");
+    let help = "use the release that created it, or discard it and its rows with DROP TABLE";
+    Err(SqlError::at(SqlErrorCode::Exists, name.span, message).with_help(help))
 }
 
 /// Refuses a statement that has changed a materialized view or one of its definitions.

@@ -251,6 +251,7 @@ pub(crate) fn relation_exists(
     kind: &str,
 ) -> Result<Option<String>, SqlErrors> {
     let layer = if mode.temporary { &session.temporary } else { &session.catalog };
+    dependents::check_not_unreadable(layer, name)?;
     let Some(known) = layer.relation(&name.value).filter(|known| known.name() == name.value) else {
         return Ok(None);
     };

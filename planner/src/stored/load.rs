@@ -7,7 +7,7 @@ use rainstorm_engine::function::Registry;
 use rainstorm_engine::semantics::SemanticsVersion;
 
 use super::invalid;
-use crate::catalog::Namespace;
+use crate::catalog::{Namespace, check_record};
 use crate::define::Definer;
 use crate::error::SqlErrors;
 use crate::session::Session;
@@ -36,6 +36,7 @@ fn create<'a>(
 ) -> Result<(Namespace, &'a str), SqlErrors> {
     let (created, namespace, name) = match statement {
         Statement::CreateTable(it) => {
+            check_record(it).map_err(invalid)?;
             (definer.create_table(session, it), Namespace::Relation, &it.name)
         }
         Statement::CreateView(it) => {

@@ -151,10 +151,13 @@ impl Archiver {
         let Some(node) = segment.node() else { return Ok(()) };
         let Some(place) = Archived::new(&node, self.node, first, 0) else { return Ok(()) };
         // An existing copy predates the damage, so keep it.
-        if segment.damaged_bytes == 0 || self.files.head(&place.path).await.is_err() {
-            self.files.put(&place.path, bytes.into()).await?;
+        if segment.damaged_bytes > 0 {
+            match self.files.head(&place.path).await {
+                Err(object_store::Error::NotFound { .. }) => {}
+                found => return found.map(drop),
+            }
         }
-        Ok(())
+        self.files.put(&place.path, bytes.into()).await.map(drop)
     }
 
     /// Returns whether an eighth of the size limit has been uploaded since this last returned true.

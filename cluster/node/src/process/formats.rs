@@ -3,6 +3,7 @@
 //! Their readers skip lines that they do not understand, and their writers replace them. So a node
 //! checks all of them before it starts. Version 1 of each is written without a header.
 
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::Path;
 
 use rainstorm_base::format::Format;
@@ -21,10 +22,13 @@ const FILES: [(&str, Format); 6] = [
 pub(super) fn check(directory: &Path) -> Result<(), Error> {
     for (name, format) in FILES {
         let path = directory.join(name);
-        // All of them are optional.
-        let bytes = std::fs::read(&path).unwrap_or_default();
-        let refuse = |newer| Error::Invalid(format!("cannot read {}: {newer}", path.display()));
-        format.check_header(&bytes).map_err(refuse)?;
+        let refuse = |why: String| Error::Invalid(format!("cannot read {}: {why}", path.display()));
+        let bytes = match std::fs::read(&path) {
+            // All of them are optional.
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => continue,
+            read => read.map_err(|error| refuse(error.to_string()))?,
+        };
+        format.check_header(&bytes).map_err(|newer| refuse(newer.to_string()))?;
     }
     Ok(())
 }

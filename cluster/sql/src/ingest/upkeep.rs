@@ -43,14 +43,15 @@ impl Ingest {
             return Ok(());
         }
         // The catalog is read last, so it has the table of each new log.
-        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let snapshot = self.planner.catalog.snapshot().await?;
+        let catalog = &snapshot.catalog;
         let is_running = |id: &str| jobs.find(id).is_some_and(|job| !job.state().is_end());
         positions.remove(|it| !it.is_named && !is_running(&it.job)).await?;
         let mut result = Ok(());
         for url in urls {
             if let Some(settings) = settings_of(catalog, &url) {
                 result = result.and(self.queue(&url).expire(settings).await);
-            } else if !catalog.unreadable().any(|it| it.sql.contains(&url)) {
+            } else if !snapshot.may_have_lost(&url) && !has_table(catalog, &url) {
                 result = result.and(self.retire(&url, &positions).await);
             }
         }
@@ -77,4 +78,12 @@ fn settings_of(catalog: &Catalog, url: &str) -> Option<LogSettings> {
         Relation::View(_) => None,
     });
     of_tables.filter(|settings| settings.url == url).max_by_key(|settings| settings.retention)
+}
+
+/// Returns whether a table has a log, even if this release cannot read its settings.
+fn has_table(catalog: &Catalog, url: &str) -> bool {
+    catalog.relations().any(|relation| match relation {
+        Relation::Table(table) => table.options.get("path").is_some_and(|path| path == url),
+        Relation::View(_) => false,
+    })
 }

@@ -36,10 +36,14 @@ pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
 async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
     let (mut pause, mut last_error) = (PAUSE, String::new());
     let start = || async {
-        if scripts.adopt_view_job(name).await.unwrap_or(false) {
-            Ok(())
-        } else {
-            resume(scripts, name).await
+        match scripts.adopt_view_job(name).await {
+            Ok(true) => Ok(()),
+            Ok(false) => resume(scripts, name).await,
+            // Resuming waits for the record, which may then turn out to be a view's.
+            Err(_) => {
+                resume(scripts, name).await?;
+                scripts.adopt_view_job(name).await.map(drop)
+            }
         }
     };
     while let Err(error) = start().await {

@@ -26,6 +26,15 @@ pub(crate) struct Snapshot {
     version: Option<UpdateVersion>,
 }
 
+impl Snapshot {
+    /// Returns whether the files or the job with this name may belong to a definition that this
+    /// version lacks only because it could not be read. A DROP leaves a stored catalog, so a missing
+    /// one has dropped nothing.
+    pub(crate) fn may_have_lost(&self, name: &str) -> bool {
+        self.version.is_none() || self.catalog.unreadable().any(|it| it.sql.contains(name))
+    }
+}
+
 /// Reads and writes the catalog.
 #[derive(Debug)]
 pub(crate) struct SharedCatalog {
