@@ -118,12 +118,22 @@ impl TableProvider for QueryTable {
 /// Returns whether a query scans the table of this name.
 #[must_use]
 pub fn reads_table(query: &BatchQuery, name: &str) -> bool {
-    let found = query.plan.apply_with_subqueries(|node| {
-        let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
-        let is_it = QueryTable::spec_of(&scan.source).is_some_and(|spec| spec.table == name);
-        Ok(if is_it { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    tables_of(query).iter().any(|spec| spec.table == name)
+}
+
+/// Returns the tables that a query scans.
+#[doc(hidden)]
+#[must_use]
+pub fn tables_of(query: &BatchQuery) -> Vec<SourceSpec> {
+    let mut tables = Vec::new();
+    // The visitor cannot fail.
+    let _ = query.plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node {
+            tables.extend(QueryTable::spec_of(&scan.source).cloned());
+        }
+        Ok(TreeNodeRecursion::Continue)
     });
-    matches!(found, Ok(TreeNodeRecursion::Stop))
+    tables
 }
 
 /// Runs a query. Skipped malformed rows are added to `skipped_rows`, and its memory counts against

@@ -1,6 +1,8 @@
 //! Sources whose splits are discovered over time and read side by side, such as Kafka partitions.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,6 +50,24 @@ pub trait SplitEnumerator: Debug + Send + Sync {
     /// Returns the URL of the table's log and the offset of the first row that these splits have yet
     /// to read, if Rainstorm keeps that log. See [`PositionStore`](super::PositionStore).
     fn position_in_log(&self, _splits: &[Split]) -> Option<(String, u64)> {
+        None
+    }
+
+    /// Returns the offsets from the one at which a new job would start to the present end of the
+    /// log, by the id of each split. It changes nothing in the other system. The default, for a
+    /// table that is not such a log, is empty.
+    ///
+    /// # Errors
+    /// `External`, `Storage` or `Invalid`.
+    #[doc(hidden)]
+    async fn offsets(&self) -> Result<BTreeMap<String, Range<u64>>> {
+        Ok(BTreeMap::new())
+    }
+
+    /// Returns the [offset](Self::offsets) of a split's next row, or `None` if the reader is not
+    /// expected to reach the end of its log.
+    #[doc(hidden)]
+    fn next_offset(&self, _split: &Split) -> Option<u64> {
         None
     }
 

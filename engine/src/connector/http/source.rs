@@ -1,6 +1,7 @@
 //! Reads a log, which is one split.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -140,8 +141,18 @@ impl SplitEnumerator for LogSource {
     }
 
     fn position_in_log(&self, splits: &[Split]) -> Option<(String, u64)> {
-        let next = |split| Position::parse(split).ok().and_then(|it| it.next).unwrap_or(0);
-        Some((self.url.clone(), splits.iter().map(next).min().unwrap_or(u64::MAX)))
+        let next = splits.iter().filter_map(|split| self.next_offset(split)).min();
+        Some((self.url.clone(), next.unwrap_or(u64::MAX)))
+    }
+
+    async fn offsets(&self) -> Result<BTreeMap<String, Range<u64>>> {
+        let (head, _) = self.log()?.head().await?;
+        let start = if self.starts_at_latest { head.end() } else { head.start };
+        Ok([(self.table.clone(), start..head.end())].into())
+    }
+
+    fn next_offset(&self, split: &Split) -> Option<u64> {
+        Some(Position::parse(split).ok().and_then(|it| it.next).unwrap_or(0))
     }
 
     async fn check_restore(&self, splits: &[Split]) -> Result<()> {

@@ -1,5 +1,7 @@
 //! Lists the partitions of a table.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -112,6 +114,19 @@ impl SplitEnumerator for KafkaEnumerator {
             Error::External { message, .. } => Error::External { message, is_transient: true },
             other => other,
         })
+    }
+
+    async fn offsets(&self) -> Result<BTreeMap<String, Range<u64>>> {
+        let scan = Scan { end: Some(Bound::Latest), ..self.scan.clone() };
+        let range = |split: Split| {
+            let Position { offset, end, .. } = Position::parse(&split)?;
+            Ok((split.id, offset as u64..end.unwrap_or(offset) as u64))
+        };
+        self.splits(scan).await?.into_iter().map(range).collect()
+    }
+
+    fn next_offset(&self, split: &Split) -> Option<u64> {
+        Position::parse(split).ok().filter(|it| !it.is_deleted).map(|it| it.offset as u64)
     }
 
     async fn reader(&self) -> Result<Box<dyn SourceReader>> {

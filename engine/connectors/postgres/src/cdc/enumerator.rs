@@ -1,6 +1,7 @@
 //! Prepares the server for a job, and lists the source's one split.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -15,6 +16,9 @@ use super::slot::{Slot, check_position, check_server, identify, new_name};
 use crate::catalog::quoted;
 use crate::connection::replication::Replication;
 use crate::error::{Context, transient};
+
+/// The id of the one split.
+const SPLIT: &str = "log";
 
 #[derive(Debug)]
 pub(super) struct LogEnumerator(pub(super) Arc<Database>);
@@ -53,7 +57,7 @@ impl SplitEnumerator for LogEnumerator {
 
     async fn initial_splits(&self) -> Result<Vec<Split>> {
         let position = self.beginning().await.during(&self.0.action)?;
-        Ok(vec![Split { id: "log".to_owned(), position: position.encode() }])
+        Ok(vec![Split { id: SPLIT.to_owned(), position: position.encode() }])
     }
 
     fn lease(&self, splits: &[Split]) -> Option<Lease> {
@@ -63,6 +67,17 @@ impl SplitEnumerator for LogEnumerator {
         let mut options = self.0.server_options.clone();
         options.insert(SLOT.key.to_owned(), slot);
         (!self.0.is_temporary).then_some(Lease { name, options, is_new: is_own })
+    }
+
+    /// A snapshot has all rows, and precedes the first checkpoint. Without one, a job starts at the
+    /// end of the log.
+    async fn offsets(&self) -> Result<BTreeMap<String, Range<u64>>> {
+        if self.0.tables.iter().all(|table| table.has_snapshot) {
+            return Ok(BTreeMap::new());
+        }
+        let identified = async { identify(&mut Replication::connect(&self.0.server).await?).await };
+        let (_, end) = identified.await.during(&self.0.action)?;
+        Ok([(SPLIT.to_owned(), end.0..end.0)].into())
     }
 
     async fn check_restore(&self, splits: &[Split]) -> Result<()> {
