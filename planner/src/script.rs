@@ -110,6 +110,8 @@ pub struct ViewStep {
     pub id: String,
     /// The change.
     pub action: ViewAction,
+    /// Whether a build may start although the inputs have lost rows that the view has read.
+    pub is_forced: bool,
 }
 
 /// What a [`ViewStep`] does.

@@ -105,6 +105,7 @@ impl StatementParser<'_> {
             ("REFRESH", ViewAlteration::Refresh),
         ];
         match alterations.into_iter().find(|(word, _)| self.accept(word)) {
+            Some((_, ViewAlteration::Refresh)) => Ok(self.parse_force(view)),
             Some((_, alteration)) => Ok(statement(ViewCommand::Alter(view, alteration))),
             None => {
                 Ok(self.parser.expected("SUSPEND, RESUME or REFRESH", self.parser.peek_token())?)
@@ -118,7 +119,15 @@ impl StatementParser<'_> {
         // Readers are never blocked.
         self.accept("CONCURRENTLY");
         let view = TableName { name: self.parse_name()?, if_exists: false };
-        Ok(statement(ViewCommand::Alter(view, ViewAlteration::Refresh)))
+        Ok(self.parse_force(view))
+    }
+
+    /// Parses the optional FORCE that ends a REFRESH.
+    fn parse_force(&mut self, view: TableName) -> Statement {
+        let is_forced = self.accept("FORCE");
+        let refresh =
+            if is_forced { ViewAlteration::ForcedRefresh } else { ViewAlteration::Refresh };
+        statement(ViewCommand::Alter(view, refresh))
     }
 
     pub(super) fn parse_show_materialized(&mut self) -> Result<Statement, SqlError> {

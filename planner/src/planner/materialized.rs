@@ -21,6 +21,10 @@ use crate::{parse, show};
 
 type View = (Arc<TableDefinition>, Materialization);
 
+fn view_step((table, record): &View, action: ViewAction) -> ViewStep {
+    ViewStep { name: table.name.clone(), id: record.id.clone(), action, is_forced: false }
+}
+
 impl ScriptPlanner<'_> {
     pub(super) fn view_command(
         &mut self,
@@ -67,13 +71,13 @@ impl ScriptPlanner<'_> {
         Ok(view)
     }
 
-    fn push_view_step(&mut self, (table, record): &View, action: ViewAction) {
-        self.push(Step::View(ViewStep { name: table.name.clone(), id: record.id.clone(), action }));
+    fn push_view_step(&mut self, view: &View, action: ViewAction) {
+        self.push(Step::View(view_step(view, action)));
     }
 
     /// Adds the step that waits for a build, and lets the later statements read that build.
-    fn build(&mut self, view: &View, build: u64) {
-        self.push_view_step(view, ViewAction::Build(build));
+    fn build(&mut self, view: &View, build: u64, is_forced: bool) {
+        self.push(Step::View(ViewStep { is_forced, ..view_step(view, ViewAction::Build(build)) }));
         let (table, record) = view;
         self.unbuilt.entry(record.id.clone()).or_insert_with(|| Arc::clone(table));
         let record = Materialization { build, served: Some(build), ..record.clone() };
@@ -117,7 +121,7 @@ impl ScriptPlanner<'_> {
             }
             errors
         })?;
-        self.build(&view, 1);
+        self.build(&view, 1, false);
         let message = format!("{kind} {} created", table.name);
         self.push(Step::Created(CreatedTable {
             table: Arc::clone(&table),
@@ -127,7 +131,15 @@ impl ScriptPlanner<'_> {
         let complete = job.bounded.then(|| {
             format!("{kind} {} is complete and will not change: its input is bounded", table.name)
         });
-        for message in complete.into_iter().chain(job.warnings) {
+        let ttl = job.graph.settings.state_ttl.filter(|_| !job.bounded).map(|ttl| {
+            format!(
+                "{kind} {} has a state TTL of {}: it forgets keys that are idle for longer, and \
+                 its rows may then differ from the result of its query",
+                table.name,
+                describe_ms(ttl.as_millis() as i64)
+            )
+        });
+        for message in complete.into_iter().chain(ttl).chain(job.warnings) {
             self.push(Step::Warning { message });
         }
         Ok(())
@@ -141,6 +153,7 @@ impl ScriptPlanner<'_> {
         for (key, value) in &record.settings {
             session.settings.set(key, value).map_err(SqlError::from)?;
         }
+        session.settings.mark_as_view();
         let mut planner = ScriptPlanner::new(self.planner, session, "/");
         for statement in &parse::parse_script(&insert)? {
             planner.statement(statement)?;
@@ -167,8 +180,8 @@ impl ScriptPlanner<'_> {
                 self.push_view_step(&view, ViewAction::Resume);
                 "resumed"
             }
-            ViewAlteration::Refresh => {
-                self.build(&view, view.1.build + 1);
+            ViewAlteration::Refresh | ViewAlteration::ForcedRefresh => {
+                self.build(&view, view.1.build + 1, alteration == ViewAlteration::ForcedRefresh);
                 "refreshed"
             }
         };

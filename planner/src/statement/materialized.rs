@@ -39,4 +39,6 @@ pub enum ViewAlteration {
     Resume,
     /// REFRESH, which computes the view again from the beginning.
     Refresh,
+    /// REFRESH with FORCE, which accepts that the inputs have lost rows that the view has read.
+    ForcedRefresh,
 }

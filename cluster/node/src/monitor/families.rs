@@ -142,6 +142,14 @@ families! {
         SOURCE_RETAINED_BYTES = "source_retained_bytes":
             "Write-ahead log that the replication slot of the job retains",
     }
+    Leader ["view", "state"] {
+        MATERIALIZED_VIEW_STATE = "materialized_view_state":
+            "1 if the materialized view is in this state, otherwise 0",
+    }
+    Leader ["view"] {
+        MATERIALIZED_VIEW_LAG_SECONDS = "materialized_view_lag_seconds":
+            "Time since the rows of the materialized view were last current",
+    }
     Worker ["job_id", "stage", "subtask"] {
         TASK_BUSY_SECONDS = "task_busy_seconds_total": "Time that the task spent computing",
         TASK_IDLE_SECONDS = "task_idle_seconds_total": "Time that the task spent waiting for input",

@@ -187,15 +187,11 @@ fn ms(ns: u64) -> f64 {
 }
 
 pub(super) fn materialized_views(views: &[ViewStatus], now_ms: TimestampMs) -> Rows {
-    let lag = |view: &ViewStatus| match view.state {
-        "complete" => Some(0),
-        _ => view.refreshed_ms.map(|refreshed| (now_ms - refreshed).max(0)),
-    };
     Columns::of(views)
         .text("name", |view| &view.name)
         .text("state", |view| view.state)
         .count("freshness_ms", |view| view.freshness_ms)
-        .number("lag_ms", &lag)
+        .number("lag_ms", &|view| view.lag_ms(now_ms))
         .number("refreshed", &|view| view.refreshed_ms)
         .number("checkpoint", &|view| view.checkpoint.map(|number| number as i64))
         .text("job_id", |view| &view.job_id)

@@ -1,13 +1,21 @@
 //! Collects the current values of a node's metrics.
 
+use std::time::Duration;
+
+use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
+use rainstorm_sql::ViewStatus;
 use rainstorm_worker::Worker;
+use tokio::time::timeout;
 
 use super::Monitor;
 use super::families::{self, MetricFamily};
+
+/// How long a scrape waits for the states of the views.
+const VIEWS_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -52,6 +60,10 @@ impl Monitor {
         self.sample_storage(all).await;
         if let Some(master) = self.leader() {
             sample_jobs(&master.jobs(), all);
+            // The other metrics must not depend on the catalog.
+            if let Ok(Ok(views)) = timeout(VIEWS_TIMEOUT, master.materialized_views()).await {
+                sample_views(&views, self.node.clock.now_ms(), all);
+            }
         }
         for (job, task) in self.worker.iter().flat_map(Worker::measures) {
             let TaskMeasures { stage, subtask, .. } = &task;
@@ -134,6 +146,19 @@ fn sample_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
         own.add(&families::CHECKPOINT_DURATION_SECONDS, took);
         own.add(&families::CHECKPOINT_ALIGNMENT_SECONDS, aligned);
         own.count(&families::CHECKPOINT_SIZE_BYTES, last.state_bytes);
+    }
+}
+
+fn sample_views(views: &[ViewStatus], now_ms: TimestampMs, all: &mut Labelled<'_>) {
+    for view in views {
+        let own = &mut all.with(&[("view", &view.name)]);
+        for state in ViewStatus::STATES {
+            let is_in = u64::from(view.state == state);
+            own.with(&[("state", &state)]).count(&families::MATERIALIZED_VIEW_STATE, is_in);
+        }
+        if let Some(lag_ms) = view.lag_ms(now_ms) {
+            own.add(&families::MATERIALIZED_VIEW_LAG_SECONDS, lag_ms as f64 / 1e3);
+        }
     }
 }
 

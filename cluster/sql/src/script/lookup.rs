@@ -24,6 +24,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
 
 use super::Scripts;
+use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::planning::session_of;
 use crate::session::catalog::Snapshot;
@@ -54,6 +55,7 @@ struct LookupPlan {
     catalog: Weak<Snapshot>,
     session: Weak<SessionState>,
     target: Target,
+    lineage: Lineage,
     schema: SchemaRef,
     zone: Zone,
     timeout: Option<Duration>,
@@ -90,6 +92,7 @@ impl Scripts {
             () = events.closed() => return Err(Stop::Disconnected),
         };
         let Some((rows, zone)) = found else { return Ok(false) };
+        self.warn_if_stale(&plan, events).await?;
         show(events, Arc::new(with_shown_zone(&rows.schema(), zone)), vec![rows]).await?;
         Ok(true)
     }
@@ -102,6 +105,7 @@ impl Scripts {
         events: &Events,
     ) -> Result<bool, Stop> {
         let Some(mut export) = self.indexes.export(&plan.target).await else { return Ok(false) };
+        self.warn_if_stale(plan, events).await?;
         send(events, rows_started(&with_shown_zone(&plan.schema, plan.zone), None, true)?).await?;
         while let Some(columns) = export.next().await? {
             let rows =
@@ -112,7 +116,14 @@ impl Scripts {
         send(events, Event::RowsFinished(RowsFinished {})).await.map(|()| true)
     }
 
-    /// Answers a lookup by key if its session has run one of the same shape.
+    async fn warn_if_stale(&self, plan: &LookupPlan, events: &Events) -> Result<(), Stop> {
+        match self.staleness(&plan.lineage).await {
+            Some(warning) => send(events, Event::Warning(warning)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Answers a lookup by key if its session has run one of the same shape, and it needs no warning.
     pub(crate) async fn repeat_lookup(
         &self,
         session: &str,
@@ -121,6 +132,9 @@ impl Scripts {
     ) -> Result<Option<Found>, Stop> {
         let plan = self.cached_plan(session, user, lookup.shape).await;
         let Some(plan) = plan.filter(|_| !lookup.values.is_empty()) else { return Ok(None) };
+        if self.staleness(&plan.lineage).await.is_some() {
+            return Ok(None);
+        }
         self.find(&plan, &lookup.values).await
     }
 
@@ -162,6 +176,7 @@ impl Scripts {
         let plan = Arc::new(LookupPlan {
             catalog: Arc::downgrade(&catalog),
             session: Arc::downgrade(&session),
+            lineage: Lineage::of(&catalog.catalog, &target.view.name),
             target,
             schema: Arc::new(Schema::new(fields.to_vec())),
             zone: *planned.zones.first()?,

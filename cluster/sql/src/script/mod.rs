@@ -58,12 +58,13 @@ use self::background::with_background;
 use self::location::Location;
 use self::lookup::LookupPlans;
 use self::stop::CancelledWithScript;
-use self::views::{VIEW_VARIABLE, Views};
+use self::views::Views;
+use self::views::warnings::ViewWarnings;
 use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, rows_started, send};
 use crate::index::Indexes;
 use crate::job_names;
-use crate::planning::{Planned, ReplanInputs, ScriptPlanner, is_durable};
+use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::rescale::Rescaler;
 use crate::show::analyze;
 use crate::statements::Statements;
@@ -314,8 +315,10 @@ impl ScriptRun {
         for (index, step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
             let timeout = self.timeouts.get(index).copied().flatten();
+            let warnings = ViewWarnings::of(&step);
             if let Some(file) = file.take() {
-                self.copy(file, (number, step), timeout, events).boxed().await?;
+                let copy = self.copy(file, (number, step), timeout, events).boxed();
+                self.warning_of_views(warnings, copy, events).boxed().await?;
                 continue;
             }
             if self.is_skipped(&step) {
@@ -331,13 +334,15 @@ impl ScriptRun {
                 Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
                     let running = self.begin(number, *plan, zone, events);
                     let running = with_background(&mut background, running).await?;
-                    background.push(self.finish(running, events));
+                    let finish = self.finish(running, events).boxed();
+                    background.push(self.warning_of_views(warnings, finish, events).boxed());
                     continue;
                 }
                 step => step,
             };
-            with_background(&mut background, self.step(number, step, timeout, zone, events))
-                .await?;
+            let step = self.step(number, step, timeout, zone, events).boxed();
+            let step = self.warning_of_views(warnings, step, events).boxed();
+            with_background(&mut background, step).await?;
         }
         while background.try_next().await?.is_some() {}
         self.record_finished().await

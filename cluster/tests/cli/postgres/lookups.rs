@@ -147,3 +147,18 @@ async fn a_checkpoint_becomes_visible_at_once() {
     };
     tokio::join!(write, read);
 }
+
+#[tokio::test]
+async fn every_lookup_in_a_suspended_view_has_a_warning() {
+    let server = Server::start().await;
+    let mut raw = with_view(&server).await;
+    for (change, warnings) in [("SUSPEND", 1), ("RESUME", 0)] {
+        raw.rows(&format!("ALTER MATERIALIZED VIEW v {change}")).await;
+        let by_key = "SELECT total FROM v WHERE id = 1 AND name = 'a'";
+        for query in [by_key, by_key, "SELECT * FROM v"] {
+            let replies = raw.query(query).await;
+            let is_warning = |it: &&String| it.starts_with("warning") && it.ends_with("suspended");
+            assert_eq!(replies.iter().filter(is_warning).count(), warnings, "{replies:?}");
+        }
+    }
+}

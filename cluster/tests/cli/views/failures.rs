@@ -2,7 +2,8 @@
 
 use super::{Cluster, FRESH};
 use crate::masters::{Masters, roles};
-use crate::run;
+use crate::monitor::get;
+use crate::{Ran, run};
 
 #[tokio::test]
 async fn views_on_views_are_exact_after_the_loss_of_a_worker_and_the_leader() {
@@ -68,15 +69,75 @@ async fn a_failing_view_shows_its_error_and_its_last_rows() {
     let cluster = Cluster::start().await;
     let definitions = format!(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (2);
-         CREATE MATERIALIZED VIEW v {FRESH} AS SELECT 10 / n AS q FROM t; INSERT INTO t VALUES (0)"
+         CREATE MATERIALIZED VIEW v {FRESH} AS SELECT 10 / n AS q FROM t;
+         CREATE MATERIALIZED VIEW w {FRESH} AS SELECT SUM(q) AS s FROM v;
+         CREATE VIEW plain AS SELECT * FROM w; CREATE TABLE copied (s BIGINT); INSERT INTO t VALUES (0)"
     );
     cluster.sql(&definitions).await;
-    let status = "SELECT state, error ILIKE '%zero%' FROM rainstorm.materialized_views";
+    let status =
+        "SELECT state, error ILIKE '%zero%' FROM rainstorm.materialized_views WHERE name = 'v'";
     cluster.shows(status, &["failed,true"]).await;
     assert_eq!(cluster.sql("SELECT * FROM v").await, ["5"]);
+    let inherited = "s old: it depends on view 'v', which has failed";
+    for (read, warning) in [
+        ("SELECT * FROM v", "s old: it has failed"),
+        ("SELECT * FROM w", inherited),
+        ("SELECT (SELECT MAX(s) FROM plain)", inherited),
+        ("INSERT INTO copied SELECT s FROM w", inherited),
+    ] {
+        let Ran { stderr, .. } = cluster.attempt(read).await;
+        assert!(stderr.contains(warning) && stderr.contains("zero"), "{read}: {stderr}");
+    }
+    let metrics = get(&cluster.address, "/metrics").await;
+    for sample in [
+        r#"rainstorm_materialized_view_state{view="v",state="failed"} 1"#,
+        r#"rainstorm_materialized_view_state{view="v",state="running"} 0"#,
+        r#"rainstorm_materialized_view_lag_seconds{view="v"}"#,
+    ] {
+        assert!(metrics.contains(sample), "{sample}: {metrics}");
+    }
     cluster.sql("INSERT OVERWRITE t VALUES (5)").await;
     cluster.shows("SELECT * FROM v", &["2"]).await;
     cluster.shows(status, &["running,"]).await;
+    assert!(!cluster.attempt("SELECT * FROM v").await.stderr.contains("warning"));
+}
+
+#[tokio::test]
+async fn a_view_of_slow_bounded_input_is_created_with_its_whole_result() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = format!(
+        "CREATE TABLE g (n BIGINT)
+         WITH ('connector' = 'datagen', 'number-of-rows' = '20', 'rows-per-second' = '20');
+         CREATE MATERIALIZED VIEW v {FRESH} AS SELECT COUNT(*) AS c FROM g; SELECT * FROM v"
+    );
+    let ran = run(directory.path(), &["sql", "--format", "csv", "-c", &text]).await;
+    assert_eq!(super::rows_of(&ran), ["20"], "{}", ran.stderr);
+}
+
+#[tokio::test]
+async fn a_view_never_shows_a_part_of_a_large_join() {
+    let cluster = Cluster::start().await;
+    let rows = "SELECT 1, i FROM UNNEST(GENERATE_SERIES(1, 2000)) AS u (i)";
+    let create = format!(
+        "CREATE TABLE a (k INT, id BIGINT); CREATE TABLE b (k INT, id BIGINT);
+         INSERT INTO a {rows}; INSERT INTO b {rows};
+         CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '0.1' SECOND AS
+         SELECT COUNT(*) AS pairs, SUM(a.id - b.id) AS zero FROM a JOIN b ON a.k = b.k;
+         SELECT * FROM v"
+    );
+    let ran = cluster.attempt(&create).await;
+    assert_eq!(super::rows_of(&ran), ["4000000,0"], "{}", ran.stderr);
+    assert!(
+        ran.stderr.contains("keeps every row") && !ran.stderr.contains("ttl"),
+        "{}",
+        ran.stderr
+    );
+    cluster.sql(&format!("INSERT INTO b {rows}")).await;
+    while let [row] = cluster.sql("SELECT * FROM v").await.as_slice()
+        && row != "8000000,0"
+    {
+        assert_eq!(row, "4000000,0");
+    }
 }
 
 #[tokio::test]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::feed::{History, has_read};
+use rainstorm_engine::connector::filesystem::feed::History;
 use rainstorm_engine::connector::{ConnectorContext, LAST_REMOVAL};
-use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::Manifest;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 
@@ -13,9 +13,6 @@ use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
 pub(super) struct Inputs {
     /// Their definitions in the build's job.
     tables: Vec<Arc<TableDefinition>>,
-    /// For each source, the number of commits that it found at first. It must read those before the
-    /// build is served.
-    goals: BTreeMap<OperatorId, u64>,
 }
 
 /// Returns the followed tables of a view as a catalog defines them.
@@ -43,7 +40,7 @@ pub(super) async fn removals(
 
 impl Inputs {
     pub(super) fn new(tables: Vec<Arc<TableDefinition>>) -> Self {
-        Self { tables, goals: BTreeMap::new() }
+        Self { tables }
     }
 
     /// Returns a table that is now in another directory, as a view is after it has been rebuilt.
@@ -70,25 +67,5 @@ impl Inputs {
             }
         }
         Ok(None)
-    }
-
-    /// Returns whether a checkpoint includes the rows that the tables had when the job first looked.
-    pub(super) async fn are_read_by(
-        &mut self,
-        checkpoint: &Manifest,
-        context: &ConnectorContext,
-    ) -> Result<bool> {
-        let mut are_read = true;
-        for (id, source) in &checkpoint.sources {
-            let Some(table) = self.tables.iter().find(|it| it.name == source.table) else {
-                continue;
-            };
-            if !self.goals.contains_key(&id.0) {
-                let history = History::read(&table.options, context).await?;
-                self.goals.extend(history.discovered_by(&source.splits).map(|goal| (id.0, goal)));
-            }
-            are_read &= self.goals.get(&id.0).is_some_and(|goal| has_read(&source.splits, *goal));
-        }
-        Ok(are_read)
     }
 }

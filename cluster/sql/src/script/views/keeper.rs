@@ -10,15 +10,16 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_base::time::Instant;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::record::{Definitions, DesiredState, JobRecord, Submission};
-use rainstorm_jobs::{CheckpointStore, Failure, JobState, Manifest, Message};
+use rainstorm_jobs::{Failure, JobState, Manifest, Message};
 use rainstorm_master::registry::job::Job;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
-use rainstorm_planner::prepared::literal_variables;
-use rainstorm_proto::client::ExecuteRequest;
 use tokio::sync::watch;
 
-use super::VIEW_VARIABLE;
+use super::backlog::Backlog;
 use super::inputs::{Inputs, followed, removals};
+use super::origins::not_rebuilt;
+use super::request_of;
+use crate::planning::VIEW_VARIABLE;
 use crate::script::Scripts;
 use crate::script::resume::resume;
 use crate::session::catalog::Snapshot;
@@ -43,6 +44,8 @@ pub(super) enum Report {
     Complete,
     /// The job is started again after a pause.
     Failed(String),
+    /// The build cannot continue, and a new one would lose rows. It waits for a forced REFRESH.
+    Stale(String),
 }
 
 /// What the catalog says about a build.
@@ -65,6 +68,7 @@ pub(super) struct Keeper {
     role: Option<(Arc<Snapshot>, Role)>,
     /// `None` until the job has been started under this leader.
     inputs: Option<Inputs>,
+    backlog: Backlog,
     /// The last checkpoint that had not caught up.
     checked: u64,
     /// When the job may be started again, and the pause after that.
@@ -81,6 +85,7 @@ impl Keeper {
             report,
             role: None,
             inputs: None,
+            backlog: Backlog::default(),
             checked: 0,
             retry,
             replaced_at: None,
@@ -103,7 +108,7 @@ impl Keeper {
             };
             self.scripts.node.clock.sleep(pause).await;
         }
-        self.scripts.views.keepers().remove(&self.name);
+        self.scripts.views.forget(&self.name);
     }
 
     fn fail(&self, error: &str) {
@@ -116,7 +121,7 @@ impl Keeper {
     async fn step(&mut self) -> Result<ControlFlow<()>> {
         let snapshot = self.scripts.planner.catalog.snapshot().await?;
         let known = self.role.take().filter(|(seen, _)| Arc::ptr_eq(seen, &snapshot));
-        let role = known.map_or_else(|| self.role_in(&snapshot.catalog), |(_, role)| role);
+        let role = known.map_or_else(|| self.role_in(&snapshot), |(_, role)| role);
         self.role = Some((Arc::clone(&snapshot), role.clone()));
         self.scripts.keep_views(&snapshot);
         let now = self.scripts.node.clock.instant();
@@ -133,9 +138,9 @@ impl Keeper {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn role_in(&self, catalog: &Catalog) -> Role {
+    fn role_in(&self, snapshot: &Snapshot) -> Role {
         let id = self.name.rsplit_once('-').map_or(&*self.name, |(id, _)| id);
-        match catalog.materialized_views().find(|(_, record)| record.id == id) {
+        match snapshot.catalog.materialized_views().find(|(_, record)| record.id == id) {
             Some((view, record)) if record.build_name(record.build) == self.name => {
                 Role::Newest(Arc::clone(view), Arc::new(record))
             }
@@ -143,7 +148,7 @@ impl Keeper {
                 Role::Kept
             }
             Some(_) => Role::Replaced,
-            None if catalog.unreadable().any(|it| it.sql.contains(id)) => Role::Kept,
+            None if snapshot.may_have_lost(id) => Role::Kept,
             None => Role::Dropped,
         }
     }
@@ -154,9 +159,12 @@ impl Keeper {
         record: &Materialization,
         catalog: &Catalog,
     ) -> Result<()> {
+        if matches!(*self.report.borrow(), Report::Stale(_)) {
+            return Ok(());
+        }
         let tables = followed(record, catalog)?;
-        if let Some(table) = self.inputs.as_ref().and_then(|inputs| inputs.moved(&tables)) {
-            return self.rebuild(view, record, &format!("'{table}' has been rebuilt")).await;
+        if let Some(cause) = self.moved(&tables) {
+            return self.rebuild(view, record, catalog, &cause).await;
         }
         let job = self.scripts.jobs.find(&self.name);
         if let Some(job) = job.as_ref().filter(|job| !job.state().is_end() && self.inputs.is_some())
@@ -177,8 +185,9 @@ impl Keeper {
             return Ok(());
         }
         let stored = self.scripts.node.job_records().read(&self.name).await?;
-        if let Some(cause) = self.cause_of_rebuild(record, &stored).await? {
-            return self.rebuild(view, record, &cause).await;
+        let cause = self.cause_of_rebuild(record, &stored).await?;
+        if let Some(cause) = self.moved(&tables).or(cause) {
+            return self.rebuild(view, record, catalog, &cause).await;
         }
         if stored.last_run.as_ref().is_some_and(|run| !run.finished.is_empty()) {
             self.report.send_replace(Report::Complete);
@@ -187,20 +196,27 @@ impl Keeper {
         let failure = job.filter(|_| is_new).map(|job| job.describe().error);
         match failure.filter(|error| !error.is_empty() && *self.report.borrow() == Report::Active) {
             Some(error) => self.fail(&error),
-            None => return self.start(view, record, catalog).await,
+            None => return self.start(view, record, catalog, stored.submission.is_none()).await,
         }
         Ok(())
     }
 
-    /// Serves the build once a published checkpoint has caught up with the followed tables.
+    /// Returns the cause for a rebuild if a followed view has been rebuilt.
+    fn moved(&self, tables: &[Arc<TableDefinition>]) -> Option<String> {
+        self.inputs.as_ref()?.moved(tables).map(|table| format!("'{table}' has been rebuilt"))
+    }
+
+    /// Serves the build once a published checkpoint includes the backlog of its inputs.
     async fn watch(
         &mut self,
         job: &Job,
         view: &TableDefinition,
         record: &Materialization,
     ) -> Result<()> {
-        let published = job.freshness().checkpoint;
-        if job.freshness().as_of_ms.is_some() {
+        let freshness = job.freshness();
+        let published = freshness.checkpoint;
+        if freshness.as_of_ms.is_some() {
+            self.scripts.views.note_refreshed(&self.name, freshness.as_of_ms);
             self.retry.1 = RETRY.0;
             self.report.send_replace(Report::Active);
         }
@@ -208,8 +224,9 @@ impl Keeper {
             return Ok(());
         }
         let manifest = self.checkpoint(published).await?;
-        let (Some(manifest), Some(inputs)) = (manifest, &mut self.inputs) else { return Ok(()) };
-        if inputs.are_read_by(&manifest, &self.scripts.node.connectors).await? {
+        let (Some(manifest), Some(graph)) = (manifest, job.graph()) else { return Ok(()) };
+        let context = &self.scripts.node.connectors;
+        if self.backlog.is_read_by(&manifest, &graph, &record.followed, context).await? {
             return self.serve(view, record).await;
         }
         self.checked = published;
@@ -218,9 +235,7 @@ impl Keeper {
 
     /// Returns the last checkpoint whose number is at most `max`.
     async fn checkpoint(&self, max: u64) -> Result<Option<Manifest>> {
-        let node = &self.scripts.node;
-        let directory = Path::from_iter(["jobs", &self.name, "steps", "1"]);
-        let store = CheckpointStore::new(Arc::clone(&node.files), directory, &node.writer);
+        let store = self.scripts.checkpoints_of(&self.name);
         let kept = store.head().await?.map(|held| held.head.checkpoints).unwrap_or_default();
         let Some(checkpoint) = kept.iter().rfind(|it| it.epoch <= max) else { return Ok(None) };
         store.manifest(checkpoint).await.map(Some)
@@ -234,12 +249,21 @@ impl Keeper {
         Ok(())
     }
 
+    /// Hands over to the next build, unless that would lose rows.
     async fn rebuild(
         &self,
         view: &TableDefinition,
         record: &Materialization,
+        catalog: &Catalog,
         cause: &str,
     ) -> Result<()> {
+        if let Some(lost) = Box::pin(self.scripts.lost_history(view, record, catalog)).await? {
+            let why = not_rebuilt(&view.name, cause, &lost);
+            self.stop_job().await?;
+            tracing::warn!(view = view.name, cause = why, "a materialized view is stale");
+            self.report.send_replace(Report::Stale(why));
+            return Ok(());
+        }
         tracing::info!(view = view.name, cause, "rebuilding a materialized view");
         let advance = |it: &mut Materialization| it.build = it.build.max(record.build + 1);
         self.scripts.change_view((&view.name, &record.id), advance).await.map(drop)
@@ -269,19 +293,28 @@ impl Keeper {
         Ok(lost.map(|table| format!("the changes of '{table}' cannot be followed")))
     }
 
-    /// Starts the job from its latest checkpoint, or submits it.
+    /// Starts the job from its latest checkpoint, or submits it if it `is_new`.
     async fn start(
         &mut self,
         view: &TableDefinition,
         record: &Materialization,
         catalog: &Catalog,
+        is_new: bool,
     ) -> Result<()> {
         let scripts = Arc::clone(&self.scripts);
         let (clock, records) = (&scripts.node.clock, scripts.node.job_records());
         self.retry = (clock.instant() + self.retry.1, (2 * self.retry.1).min(RETRY.1));
         let removals = removals(&followed(record, catalog)?, &scripts.node.connectors).await?;
         let (definitions, insert) = record.job(view, catalog, &removals);
-        let new = self.submission(view, record, insert);
+        let mut request = request_of(view, record, insert);
+        if is_new {
+            // The job reports a log that cannot be reached. Without origins, a rebuild is refused
+            // more often than necessary.
+            let origins = Box::pin(scripts.origins(view, record, catalog)).await;
+            origins.unwrap_or_default().record_in(&mut request);
+        }
+        let (id, desired_state) = (unique_id().to_string(), DesiredState::Running);
+        let new = Submission { id, desired_state, request, abandoned_checkpoints: [].into() };
         let submit = |stored: &mut JobRecord| match &mut stored.submission {
             // Its tasks may still run.
             Some(it) if it.desired_state == DesiredState::Running => {}
@@ -315,38 +348,22 @@ impl Keeper {
         Ok(())
     }
 
-    fn submission(
-        &self,
-        view: &TableDefinition,
-        record: &Materialization,
-        text: String,
-    ) -> Submission {
-        let marker = (VIEW_VARIABLE.to_owned(), view.name.clone());
-        let request = ExecuteRequest {
-            variables: literal_variables(&text).into_iter().chain([marker]).collect(),
-            text,
-            settings: record.settings.clone().into_iter().collect(),
-            job_name: self.name.clone(),
-            base_directory: "/".to_owned(),
-            detached: true,
-            ..ExecuteRequest::default()
-        };
-        let (id, desired_state) = (unique_id().to_string(), DesiredState::Running);
-        Submission { id, desired_state, request, abandoned_checkpoints: [].into() }
+    async fn suspend(&mut self) -> Result<()> {
+        let is_running = !self.scripts.jobs.running_inserts(&self.name).is_empty();
+        if is_running || *self.report.borrow() != Report::Suspended {
+            self.stop_job().await?;
+            self.report.send_replace(Report::Suspended);
+        }
+        Ok(())
     }
 
-    async fn suspend(&mut self) -> Result<()> {
-        let running = self.scripts.jobs.running_inserts(&self.name);
-        if running.is_empty() && *self.report.borrow() == Report::Suspended {
-            return Ok(());
-        }
-        for job in running {
+    async fn stop_job(&self) -> Result<()> {
+        for job in self.scripts.jobs.running_inserts(&self.name) {
             job.send(Message::Cancel);
             job.ended().await;
         }
         self.scripts.jobs.fail_inherited(&self.name, "its materialized view has stopped it");
         self.scripts.node.job_records().stop(&self.name, None).await?;
-        self.report.send_replace(Report::Suspended);
         Ok(())
     }
 

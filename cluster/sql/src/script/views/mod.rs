@@ -4,35 +4,49 @@
 //! which starts, stops and removes its job. So an interrupted statement leaves nothing half done.
 //!
 //! - `steps`: the statements, which wait for the keepers
+//! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
 //! - `keeper`: the task of one build
-//! - `inputs`: whether a build has caught up with its tables, and whether it can continue
+//! - `backlog`: whether a build has caught up with its inputs
+//! - `inputs`: whether it can continue to follow its tables
+//! - `origins`: whether a new build would lose rows
 
+mod backlog;
 mod inputs;
 mod keeper;
+mod origins;
 pub(crate) mod status;
 mod steps;
+pub(super) mod warnings;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use object_store::path::Path;
+use rainstorm_base::time::TimestampMs;
+use rainstorm_engine::batch_query::tables_of;
+use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::catalog::{Materialization, Relation};
+use rainstorm_jobs::CheckpointStore;
+use rainstorm_planner::catalog::{Materialization, Relation, TableDefinition};
+use rainstorm_planner::prepared::literal_variables;
+use rainstorm_planner::script::Step;
+use rainstorm_proto::client::ExecuteRequest;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::keeper::{Keeper, Report};
 use super::Scripts;
+use crate::planning::VIEW_VARIABLE;
 use crate::session::catalog::Snapshot;
-
-/// The variable that marks a submitted script as the job of a view. Its value is the view's name.
-pub(super) const VIEW_VARIABLE: &str = "materialized view";
 
 /// The keepers of one leader.
 #[derive(Default)]
 pub(crate) struct Views {
     /// The report of each keeper, by the name of its build.
     keepers: Mutex<BTreeMap<String, watch::Receiver<Report>>>,
+    /// The time as of which the rows of each build are current. It outlives the runs of the job.
+    refreshed: Mutex<BTreeMap<String, TimestampMs>>,
     /// The version of the catalog whose views all have keepers.
     seen: Mutex<Weak<Snapshot>>,
     /// Cancelled when the master stops leading.
@@ -42,6 +56,24 @@ pub(crate) struct Views {
 impl Views {
     fn keepers(&self) -> MutexGuard<'_, BTreeMap<String, watch::Receiver<Report>>> {
         self.keepers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn report_of(&self, build: &str) -> Option<Report> {
+        self.keepers().get(build).map(|reports| reports.borrow().clone())
+    }
+
+    /// Records a time as of which a build is current, and returns the latest one that is known.
+    fn note_refreshed(&self, build: &str, time: Option<TimestampMs>) -> Option<TimestampMs> {
+        let mut all = self.refreshed.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = all.get(build).copied();
+        all.extend(time.filter(|_| time > known).map(|time| (build.to_owned(), time)));
+        time.max(known)
+    }
+
+    /// Forgets a build that has been removed.
+    fn forget(&self, build: &str) {
+        self.keepers().remove(build);
+        self.refreshed.lock().unwrap_or_else(PoisonError::into_inner).remove(build);
     }
 
     /// Returns whether a job belongs to a view.
@@ -61,6 +93,11 @@ impl Scripts {
             receiver
         };
         self.views.keepers().entry(build.to_owned()).or_insert_with(start).clone()
+    }
+
+    fn checkpoints_of(&self, build: &str) -> CheckpointStore {
+        let directory = Path::from_iter(["jobs", build, "steps", "1"]);
+        CheckpointStore::new(Arc::clone(&self.node.files), directory, &self.node.writer)
     }
 
     /// Starts the keepers of the views in a catalog.
@@ -108,6 +145,33 @@ impl Scripts {
                 return Ok(record);
             }
         }
+    }
+}
+
+/// Returns the request that runs the INSERT of a view's newest build.
+fn request_of(view: &TableDefinition, record: &Materialization, text: String) -> ExecuteRequest {
+    let marker = (VIEW_VARIABLE.to_owned(), view.name.clone());
+    ExecuteRequest {
+        variables: literal_variables(&text).into_iter().chain([marker]).collect(),
+        text,
+        settings: record.settings.clone().into_iter().collect(),
+        job_name: record.build_name(record.build),
+        base_directory: "/".to_owned(),
+        detached: true,
+        ..ExecuteRequest::default()
+    }
+}
+
+/// Returns the tables that a step scans.
+fn sources_of(step: &Step) -> Vec<SourceSpec> {
+    let tables =
+        |spec: &SourceSpec| spec.query.as_deref().map_or_else(|| vec![spec.clone()], tables_of);
+    match step {
+        Step::Batch { query, .. } => tables_of(query),
+        Step::Job(job) => {
+            job.graph.stages.iter().filter_map(|it| it.source.as_ref()).flat_map(tables).collect()
+        }
+        _ => Vec::new(),
     }
 }
 

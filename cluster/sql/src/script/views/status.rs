@@ -1,9 +1,10 @@
-//! The state of each materialized view, for `rainstorm.materialized_views`.
+//! The state of each materialized view, for `rainstorm.materialized_views` and the metrics.
 
+use object_store::ObjectStoreExt as _;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::Result;
 use rainstorm_jobs::JobState;
-use rainstorm_planner::catalog::Materialization;
+use rainstorm_planner::catalog::{Materialization, Unreadable};
 
 use super::keeper::Report;
 use crate::script::Scripts;
@@ -14,11 +15,12 @@ use crate::script::Scripts;
 pub struct ViewStatus {
     /// The view's name.
     pub name: String,
-    /// `building`, `running`, `restarting`, `rebuilding`, `complete`, `suspended` or `failed`.
+    /// `building`, `running`, `restarting`, `rebuilding`, `complete`, `suspended`, `stale` or
+    /// `failed`.
     pub state: &'static str,
     /// How far it may lag behind its input.
     pub freshness_ms: u64,
-    /// The time as of which it is current, if this leader knows it.
+    /// The time as of which it is current, if that is known.
     pub refreshed_ms: Option<TimestampMs>,
     /// The last checkpoint that has been published, if this leader knows it.
     pub checkpoint: Option<u64>,
@@ -26,41 +28,128 @@ pub struct ViewStatus {
     pub job_id: String,
     /// Why that job is not running.
     pub error: Option<String>,
+    is_complete: bool,
+}
+
+impl ViewStatus {
+    /// The values of [`state`](Self::state).
+    #[doc(hidden)]
+    pub const STATES: [&str; 8] = [
+        "building",
+        "running",
+        "restarting",
+        "rebuilding",
+        "complete",
+        "suspended",
+        "stale",
+        "failed",
+    ];
+
+    /// Returns the age of its rows, if that is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lag_ms(&self, now_ms: TimestampMs) -> Option<i64> {
+        if self.is_complete { Some(0) } else { self.refreshed_ms.map(|it| (now_ms - it).max(0)) }
+    }
+
+    fn of_unreadable(view: &Unreadable) -> Self {
+        Self {
+            name: view.name.clone(),
+            state: "failed",
+            freshness_ms: 0,
+            refreshed_ms: None,
+            checkpoint: None,
+            job_id: String::new(),
+            error: Some(view.reason.clone()),
+            is_complete: false,
+        }
+    }
+}
+
+/// Why a view does not follow its input.
+pub(super) enum Fault {
+    Suspended,
+    /// It needs a rebuild, which would lose rows.
+    Stale(String),
+    Failed(String),
 }
 
 impl Scripts {
     /// Describes the materialized views, sorted by name.
     pub(crate) async fn view_statuses(&self) -> Result<Vec<ViewStatus>> {
-        let snapshot = self.planner.catalog.snapshot().await?;
-        let views = snapshot.catalog.materialized_views();
-        Ok(views.map(|(view, record)| self.status_of(&view.name, &record)).collect())
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let unreadable = catalog.unreadable().filter(|it| it.is_materialized_view());
+        let mut statuses: Vec<_> = unreadable.map(ViewStatus::of_unreadable).collect();
+        let views: Vec<_> = catalog.materialized_views().collect();
+        for (view, record) in views {
+            statuses.push(self.status_of(&view.name, &record).await);
+        }
+        statuses.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(statuses)
     }
 
-    fn status_of(&self, name: &str, record: &Materialization) -> ViewStatus {
+    pub(super) fn fault_of(&self, record: &Materialization) -> Option<Fault> {
+        if record.is_suspended {
+            return Some(Fault::Suspended);
+        }
+        let build = record.build_name(record.build);
+        let failure = || {
+            let failed = self.jobs.find(&build).filter(|job| job.state() == JobState::Failed);
+            failed.map(|job| job.describe().error).filter(|error| !error.is_empty())
+        };
+        match self.views.report_of(&build) {
+            Some(Report::Stale(why)) => Some(Fault::Stale(why)),
+            Some(Report::Failed(error)) => Some(Fault::Failed(failure().unwrap_or(error))),
+            // The keeper of a new leader may have yet to see the failure.
+            _ => failure().map(Fault::Failed),
+        }
+    }
+
+    async fn status_of(&self, name: &str, record: &Materialization) -> ViewStatus {
         let job_id = record.build_name(record.build);
-        let report = self.views.keepers().get(&job_id).map(|it| it.borrow().clone());
-        let job = self.jobs.find(&job_id);
-        let state = match (&report, record.served) {
-            _ if record.is_suspended => "suspended",
-            (Some(Report::Failed(_)), _) => "failed",
+        let (job, fault) = (self.jobs.find(&job_id), self.fault_of(record));
+        let is_complete = fault.is_none()
+            && record.served == Some(record.build)
+            && self.views.report_of(&job_id) == Some(Report::Complete);
+        let state = match (&fault, record.served) {
+            (Some(Fault::Suspended), _) => "suspended",
+            (Some(Fault::Stale(_)), _) => "stale",
+            (Some(Fault::Failed(_)), _) => "failed",
             (_, None) => "building",
             (_, Some(served)) if served != record.build => "rebuilding",
-            (Some(Report::Complete), _) => "complete",
+            _ if is_complete => "complete",
             _ if job.as_ref().is_some_and(|job| job.state() == JobState::Running) => "running",
             _ => "restarting",
         };
-        let reported = if let Some(Report::Failed(error)) = report { Some(error) } else { None };
-        let error = job.map(|job| job.describe().error).filter(|error| !error.is_empty());
+        let error = match fault {
+            Some(Fault::Stale(error) | Fault::Failed(error)) => Some(error),
+            _ => job.map(|job| job.describe().error).filter(|error| !error.is_empty()),
+        };
         let served = record.served.and_then(|build| self.jobs.find(&record.build_name(build)));
-        let freshness = served.map(|job| job.freshness()).unwrap_or_default();
+        let checkpoint = served.map(|job| job.freshness().checkpoint).filter(|number| *number > 0);
         ViewStatus {
             name: name.to_owned(),
             state,
             freshness_ms: record.freshness_ms,
-            refreshed_ms: freshness.as_of_ms,
-            checkpoint: Some(freshness.checkpoint).filter(|number| *number > 0),
+            refreshed_ms: self.refreshed_ms(record).await,
+            checkpoint,
             job_id,
-            error: error.or(reported),
+            error,
+            is_complete,
         }
+    }
+
+    /// Returns the time as of which the served rows of a view are current. If its job has not run
+    /// under this leader, that is the time of its last stored checkpoint.
+    pub(super) async fn refreshed_ms(&self, record: &Materialization) -> Option<TimestampMs> {
+        let build = record.build_name(record.served?);
+        let reported = self.jobs.find(&build).and_then(|job| job.freshness().as_of_ms);
+        if let Some(known) = self.views.note_refreshed(&build, reported) {
+            return Some(known);
+        }
+        let store = self.checkpoints_of(&build);
+        let last = *store.head().await.ok()??.head.checkpoints.last()?;
+        let manifest = self.node.files.head(&store.path_of(&last)).await.ok()?;
+        self.views.note_refreshed(&build, Some(manifest.last_modified.timestamp_millis()))
     }
 }

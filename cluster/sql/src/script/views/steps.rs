@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::dropped;
 use super::keeper::{Report, TICK};
+use super::origins::advice;
 use crate::events::{Events, Stop};
 use crate::script::{ScriptRun, Scripts};
 use crate::statements::Listing;
@@ -52,12 +53,30 @@ impl Scripts {
         if step.action == ViewAction::Remove {
             return self.await_removal(&step.id).await;
         }
+        if matches!(step.action, ViewAction::Build(_)) && !step.is_forced {
+            Box::pin(self.check_history(&step.name)).await?;
+        }
         let record = self.change_view((&step.name, &step.id), change).await?;
         let reports = self.keep(&record.build_name(record.build));
         while !self.has_acted(step, record.build, &reports).await? {
             self.node.clock.sleep(TICK / 2).await;
         }
         Ok(())
+    }
+
+    /// Refuses a REFRESH that would lose rows.
+    async fn check_history(&self, name: &str) -> Result<()> {
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let view = catalog.exact_table(name).ok_or_else(|| dropped(name))?;
+        let record = view.materialization().ok_or_else(|| dropped(name))?;
+        let lost = self.lost_history(view, &record, catalog).await;
+        match lost.unwrap_or_else(|error| Some(error.to_string())) {
+            None => Ok(()),
+            Some(lost) => Err(Error::Invalid(format!(
+                "cannot refresh materialized view '{name}': {lost}; {}",
+                advice(name)
+            ))),
+        }
     }
 
     async fn has_acted(
@@ -79,7 +98,7 @@ impl Scripts {
             (ViewAction::Build(wanted), _) if is_overtaken || wanted != build => failed(
                 "it was suspended, or rows were removed from one of its tables, in the meantime",
             ),
-            (ViewAction::Build(_), Report::Failed(error)) => failed(error),
+            (ViewAction::Build(_), Report::Failed(error) | Report::Stale(error)) => failed(error),
             (ViewAction::Build(_), _) => Ok(false),
             (_, report) => {
                 Ok(is_overtaken || (*report == Report::Suspended) == record.is_suspended)

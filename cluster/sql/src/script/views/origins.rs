@@ -1,0 +1,292 @@
+//! Prevents a rebuild that would lose the history of a view.
+//!
+//! A build records its *origins*: the offsets at which it starts to read its logs, such as http
+//! tables and Kafka topics. If a new build would start later, it would miss rows that this one has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rainstorm_engine::connector::filesystem::feed::History;
+use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_engine::graph::{SinkSpec, SinkTarget};
+use rainstorm_engine::{Error, Result, connector};
+use rainstorm_planner::catalog::{Catalog, Materialization, Relation, TableDefinition};
+use rainstorm_planner::script::{Step, ViewAction};
+use rainstorm_proto::client::ExecuteRequest;
+use serde::{Deserialize, Serialize};
+
+use super::{request_of, sources_of};
+use crate::events::Stop;
+use crate::script::Scripts;
+
+/// The variable of a build's submission that holds its origins, as JSON.
+const VARIABLE: &str = "origins of the view";
+const VERSION: u64 = 1;
+/// How long the systems that have the logs may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The offset of a build's first row, by table and split.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Origins(BTreeMap<String, BTreeMap<String, u64>>);
+
+impl Origins {
+    /// Reads the origins of a submitted build. If they are unknown, as for a build of release 0.2.0,
+    /// it counts as having read each log from offset 0.
+    fn of(request: &ExecuteRequest) -> Self {
+        #[derive(Deserialize)]
+        struct Stored {
+            version: u64,
+            offsets: Origins,
+        }
+        let stored = request.variables.get(VARIABLE).and_then(|it| serde_json::from_str(it).ok());
+        stored.filter(|it: &Stored| it.version == VERSION).map(|it| it.offsets).unwrap_or_default()
+    }
+
+    pub(super) fn record_in(&self, request: &mut ExecuteRequest) {
+        if !self.0.is_empty() {
+            let stored = serde_json::json!({ "version": VERSION, "offsets": self });
+            request.variables.insert(VARIABLE.to_owned(), stored.to_string());
+        }
+    }
+
+    fn offset(&self, table: &str, split: &str) -> Option<u64> {
+        self.0.get(table)?.get(split).copied()
+    }
+
+    fn splits(&self) -> impl Iterator<Item = (&str, &str, u64)> {
+        self.0.iter().flat_map(|(table, splits)| {
+            splits.iter().map(move |(split, offset)| (&**table, &**split, *offset))
+        })
+    }
+
+    /// Describes the rows that a build with these origins has, and a `later` one would miss.
+    fn missed_by(&self, later: &Self) -> Option<String> {
+        let skipped = later.splits().find_map(|(table, split, now)| {
+            let then = self.offset(table, split).unwrap_or(0);
+            let place = if split == table { String::new() } else { format!(" of {split}") };
+            (now > then).then(|| {
+                format!(
+                    "a rebuild would read table '{table}' from offset {now}{place} instead of \
+                     {then}, because retention has removed the earlier rows or the startup mode \
+                     skips them, so the view would lose their history"
+                )
+            })
+        });
+        skipped.or_else(|| {
+            let (table, split, _) = self.splits().find(|it| later.offset(it.0, it.1).is_none())?;
+            Some(format!(
+                "{split} has been removed from table '{table}', so a rebuild would lose its history"
+            ))
+        })
+    }
+}
+
+/// The relations whose followers a step may cause to be rebuilt.
+#[derive(Default)]
+pub(in crate::script) struct Removal {
+    /// The directory of a table that loses rows.
+    paths: Vec<String>,
+    /// A view that is refreshed.
+    view: Option<String>,
+    /// The followed tables in those directories, each with its last removal before the step.
+    tables: Vec<(String, u64)>,
+}
+
+impl Removal {
+    pub(in crate::script) fn by(step: &Step) -> Self {
+        let path = |sink: &SinkSpec, only_overwritten: bool| match &sink.target {
+            SinkTarget::Connector { options, overwrite, .. } if *overwrite || !only_overwritten => {
+                options.get("path").cloned()
+            }
+            _ => None,
+        };
+        let mut removal = Self::default();
+        match step {
+            Step::Job(job) => {
+                let sinks = job.graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
+                removal.paths.extend(sinks.filter_map(|sink| path(sink, true)));
+            }
+            Step::Maintain(sink, operation)
+                if !matches!(operation, Maintenance::ShowPartitions(_) | Maintenance::Compact) =>
+            {
+                removal.paths.extend(path(sink, false));
+            }
+            Step::View(step) if matches!(step.action, ViewAction::Build(2..)) => {
+                removal.view = Some(step.name.clone());
+            }
+            _ => {}
+        }
+        removal
+    }
+}
+
+impl Scripts {
+    /// Returns the origins that a new build of a view would have.
+    pub(super) async fn origins(
+        &self,
+        view: &TableDefinition,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<Origins> {
+        let (definitions, insert) = record.job(view, catalog, &BTreeMap::new());
+        let has_no_files =
+            |it: &Relation| matches!(it, Relation::Table(it) if it.connector != view.connector);
+        let mut origins = Origins::default();
+        if !definitions.relations().any(has_no_files) {
+            return Ok(origins);
+        }
+        let request = request_of(view, record, insert);
+        let planned = match Box::pin(self.planner.plan_with(&definitions, &request)).await {
+            Ok(planned) => planned,
+            Err(Stop::Failed(failed)) => return Err(Error::Invalid(failed.message)),
+            Err(Stop::Cancelled(_) | Stop::Disconnected) => return Err(Error::Cancelled),
+        };
+        let sources: Vec<_> = planned.steps.iter().flat_map(sources_of).collect();
+        for spec in sources {
+            let Some(log) = connector::source(&spec, &self.node.connectors)?.enumerator() else {
+                continue;
+            };
+            let offsets = tokio::select! {
+                offsets = log.offsets() => offsets?,
+                () = self.node.clock.sleep(TIMEOUT) => {
+                    return Err(Error::Invalid(format!("table '{}' does not answer", spec.table)));
+                }
+            };
+            for (split, range) in offsets {
+                let known =
+                    origins.0.entry(spec.table.clone()).or_default().entry(split).or_default();
+                *known = range.start.max(*known);
+            }
+        }
+        Ok(origins)
+    }
+
+    /// Returns which rows of a view a rebuild would lose, if any.
+    ///
+    /// # Errors
+    /// `Invalid` if that cannot be determined now.
+    pub(super) async fn lost_history(
+        &self,
+        view: &TableDefinition,
+        record: &Materialization,
+        catalog: &Catalog,
+    ) -> Result<Option<String>> {
+        let Some(served) = record.served else { return Ok(None) };
+        let compare = async {
+            let mut submission = None;
+            // FORCE has accepted any loss between the served build and the newest.
+            for build in [record.build, served] {
+                if submission.is_none() {
+                    let name = record.build_name(build);
+                    submission = self.node.job_records().read(&name).await?.submission;
+                }
+            }
+            let recorded = submission.map(|it| Origins::of(&it.request)).unwrap_or_default();
+            Ok(recorded.missed_by(&self.origins(view, record, catalog).await?))
+        };
+        compare.await.map_err(|error: Error| {
+            Error::Invalid(format!("cannot tell whether a rebuild would lose rows: {error}"))
+        })
+    }
+
+    /// Notes the state of the followed tables from which a step is about to remove rows.
+    pub(in crate::script) async fn before_removal(&self, removal: &mut Removal) -> Result<()> {
+        if removal.paths.is_empty() {
+            return Ok(());
+        }
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let followed: BTreeSet<_> =
+            catalog.materialized_views().flat_map(|(_, record)| record.followed).collect();
+        for name in followed {
+            let Some(table) = catalog.exact_table(&name) else { continue };
+            if table.options.get("path").is_some_and(|path| removal.paths.contains(path)) {
+                let history = History::read(&table.options, &self.node.connectors).await?;
+                removal.tables.push((name, history.last_removal));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a warning for each view that needs a rebuild after a step, and cannot have one.
+    pub(in crate::script) async fn after_removal(&self, removal: Removal) -> Result<Vec<String>> {
+        let (mut changed, mut warnings) = (Vec::from_iter(removal.view), Vec::new());
+        if changed.is_empty() && removal.tables.is_empty() {
+            return Ok(warnings);
+        }
+        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        for (name, before) in removal.tables {
+            let Some(table) = catalog.exact_table(&name) else { continue };
+            if History::read(&table.options, &self.node.connectors).await?.last_removal != before {
+                changed.push(name);
+            }
+        }
+        let mut views: Vec<_> = catalog.materialized_views().collect();
+        while let Some(input) = changed.pop() {
+            let followers: Vec<_> =
+                views.extract_if(.., |it| it.1.followed.contains(&input)).collect();
+            for (view, record) in followers {
+                let lost = self.lost_history(view, &record, catalog).await;
+                match lost.unwrap_or_else(|error| Some(error.to_string())) {
+                    None => changed.push(view.name.clone()),
+                    Some(lost) => warnings.push(format!(
+                        "materialized view '{}' is now stale: {}",
+                        view.name,
+                        not_rebuilt(
+                            &view.name,
+                            &format!("rows were removed from '{input}'"),
+                            &lost
+                        )
+                    )),
+                }
+            }
+        }
+        Ok(warnings)
+    }
+}
+
+/// Explains why a view is not rebuilt although there is a `cause` for it.
+pub(super) fn not_rebuilt(view: &str, cause: &str, lost: &str) -> String {
+    format!("{cause}, but {lost}; {}", advice(view))
+}
+
+/// Says how to rebuild a view although that loses rows.
+pub(super) fn advice(view: &str) -> String {
+    format!("it keeps its rows until REFRESH MATERIALIZED VIEW {view} FORCE accepts that loss")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn origins(offsets: &[(&str, u64)]) -> Origins {
+        let splits = offsets.iter().map(|(split, offset)| ((*split).to_owned(), *offset));
+        Origins([("t".to_owned(), splits.collect())].into())
+    }
+
+    #[test]
+    fn only_a_later_start_or_a_missing_split_loses_rows() {
+        let recorded = origins(&[("a-0", 5), ("b-0", 0)]);
+        assert_eq!(recorded.missed_by(&origins(&[("a-0", 5), ("a-1", 0), ("b-0", 0)])), None);
+        for (later, part) in [
+            (origins(&[("a-0", 6), ("b-0", 0)]), "from offset 6 of a-0 instead of 5"),
+            (origins(&[("a-0", 5), ("a-1", 2), ("b-0", 0)]), "from offset 2 of a-1 instead of 0"),
+            (origins(&[("a-0", 5)]), "b-0 has been removed"),
+        ] {
+            let missed = recorded.missed_by(&later).unwrap();
+            assert!(missed.contains(part), "{missed}");
+        }
+    }
+
+    #[test]
+    fn origins_that_cannot_be_read_count_as_the_beginning() {
+        let (mut request, recorded) = (ExecuteRequest::default(), origins(&[("t", 7)]));
+        assert_eq!(Origins::of(&request), Origins::default());
+        recorded.record_in(&mut request);
+        assert_eq!(Origins::of(&request), recorded);
+        for (version, expected) in [(1, recorded), (2, Origins::default())] {
+            let stored = format!(r#"{{"version":{version},"offsets":{{"t":{{"t":7}}}}}}"#);
+            request.variables.insert(VARIABLE.to_owned(), stored);
+            assert_eq!(Origins::of(&request), expected);
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Warns a statement that reads a view whose rows are out of date, or that makes a view stale.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use rainstorm_engine::time::TimestampMs;
+use rainstorm_jobs::JobState;
+use rainstorm_planner::catalog::{Catalog, Materialization};
+use rainstorm_planner::script::{Step, ViewAction};
+use rainstorm_proto::client::execute_event::Event;
+
+use super::keeper::Report;
+use super::origins::Removal;
+use super::sources_of;
+use super::status::Fault;
+use crate::events::{Events, Stop, send};
+use crate::script::{ScriptRun, Scripts};
+
+/// How long beyond its freshness the job of a view may be restarting before readers are warned.
+const RESTART_MS_MAX: i64 = 30_000;
+/// How often the views of a running statement are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A view, followed by the views that it depends on, with their records.
+pub(in crate::script) struct Lineage(Vec<(String, Materialization)>);
+
+impl Lineage {
+    /// Returns an empty lineage if the name is not that of a materialized view.
+    pub(in crate::script) fn of(catalog: &Catalog, name: &str) -> Self {
+        let (mut views, mut next) =
+            (Vec::<(String, Materialization)>::new(), vec![name.to_owned()]);
+        while let Some(name) = next.pop() {
+            if views.iter().all(|(known, _)| *known != name)
+                && let Some(record) = catalog.exact_table(&name).and_then(|it| it.materialization())
+            {
+                next.extend(record.followed.iter().cloned());
+                views.push((name, record));
+            }
+        }
+        Self(views)
+    }
+}
+
+/// The tables that a step reads.
+enum Reads {
+    /// By name, each with its directory. A script's own table may have the name of a view.
+    Tables(BTreeMap<String, Option<String>>),
+    /// Those of this view, which is being built.
+    InputsOf(String),
+}
+
+impl Reads {
+    fn of(step: &Step) -> Option<Self> {
+        let tables: BTreeMap<_, _> = match step {
+            Step::View(step) if matches!(step.action, ViewAction::Build(_)) => {
+                return Some(Self::InputsOf(step.name.clone()));
+            }
+            Step::Subscribe(it) => {
+                [(it.view.name.clone(), it.view.options.get("path").cloned())].into()
+            }
+            _ => sources_of(step)
+                .into_iter()
+                .map(|mut it| (it.table, it.options.remove("path")))
+                .collect(),
+        };
+        (!tables.is_empty()).then_some(Self::Tables(tables))
+    }
+
+    fn names(self, catalog: &Catalog) -> Vec<String> {
+        match self {
+            Self::Tables(mut tables) => {
+                tables.retain(|name, path| {
+                    let view = catalog.exact_table(name).filter(|it| it.is_materialized_view());
+                    view.is_some_and(|it| it.options.get("path") == path.as_ref())
+                });
+                tables.into_keys().collect()
+            }
+            Self::InputsOf(view) => {
+                let record = catalog.exact_table(&view).and_then(|it| it.materialization());
+                record.map(|it| it.followed).unwrap_or_default()
+            }
+        }
+    }
+}
+
+impl Scripts {
+    /// Returns the warning for a reader of a view whose rows are out of date.
+    pub(in crate::script) async fn staleness(&self, Lineage(views): &Lineage) -> Option<String> {
+        let (read, _) = views.first()?;
+        for (name, record) in views {
+            let fault = self.fault_of(record);
+            if fault.is_none() && !self.is_restarting(record) {
+                continue;
+            }
+            let age_ms = self.refreshed_ms(record).boxed().await;
+            let age_ms = age_ms.map(|it| self.node.clock.now_ms() - it);
+            let cause = match fault {
+                Some(Fault::Suspended) => "is suspended".to_owned(),
+                Some(Fault::Stale(why)) => format!("is stale: {why}"),
+                Some(Fault::Failed(error)) => format!("has failed: {error}"),
+                None if age_ms > Some(record.freshness_ms as i64 + RESTART_MS_MAX) => {
+                    "is restarting".to_owned()
+                }
+                None => continue,
+            };
+            let age = age_ms.map_or_else(|| "of unknown age".to_owned(), describe_age);
+            let subject = if name == read {
+                "it".to_owned()
+            } else {
+                format!("it depends on view '{name}', which")
+            };
+            return Some(format!(
+                "the rows of materialized view '{read}' are {age}: {subject} {cause}"
+            ));
+        }
+        None
+    }
+
+    fn is_restarting(&self, record: &Materialization) -> bool {
+        let build = record.build_name(record.build);
+        let is_interrupted = |state| !matches!(state, JobState::Running | JobState::Finished);
+        self.jobs.find(&build).is_some_and(|job| is_interrupted(job.state()))
+            && self.views.report_of(&build) != Some(Report::Complete)
+    }
+}
+
+/// The warnings about views that a step may cause.
+pub(in crate::script) struct ViewWarnings {
+    reads: Option<Reads>,
+    removal: Removal,
+    /// Whether the step keeps reading, so that it must learn of later faults.
+    is_unbounded: bool,
+}
+
+impl ViewWarnings {
+    pub(in crate::script) fn of(step: &Step) -> Self {
+        let is_unbounded = match step {
+            Step::Job(job) => !job.bounded,
+            step => matches!(step, Step::Subscribe(_)),
+        };
+        Self { reads: Reads::of(step), removal: Removal::by(step), is_unbounded }
+    }
+}
+
+impl ScriptRun {
+    /// Runs a step, and sends its warnings about views. If those cannot be determined, the step still
+    /// runs: a script needs no catalog.
+    pub(in crate::script) async fn warning_of_views(
+        &self,
+        ViewWarnings { reads, mut removal, is_unbounded }: ViewWarnings,
+        step: BoxFuture<'_, Result<(), Stop>>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        if self.is_view || self.is_resumed {
+            return step.await;
+        }
+        let mut views = BTreeMap::new();
+        if let Some(reads) = reads
+            && let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await
+        {
+            views.extend(reads.names(&snapshot.catalog).into_iter().map(|name| (name, false)));
+        }
+        self.warn_of_stale(&mut views, events).await?;
+        if let Err(error) = self.scripts.before_removal(&mut removal).await {
+            tracing::warn!(%error, "cannot find the views that follow a table");
+        }
+        tokio::select! {
+            done = step => done?,
+            Err(stop) = self.keep_warning(&mut views, events), if is_unbounded => return Err(stop),
+        }
+        let stale = self.scripts.after_removal(removal).await;
+        for warning in stale.unwrap_or_else(|it| vec![format!("cannot check the views: {it}")]) {
+            send(events, Event::Warning(warning)).await?;
+        }
+        Ok(())
+    }
+
+    /// Warns of each view that is out of date, unless its flag says that it was at the last call.
+    async fn warn_of_stale(
+        &self,
+        views: &mut BTreeMap<String, bool>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        for (name, was_stale) in views {
+            let Ok(snapshot) = self.scripts.planner.catalog.snapshot().await else { break };
+            let warning = self.scripts.staleness(&Lineage::of(&snapshot.catalog, name)).await;
+            let is_news = !std::mem::replace(was_stale, warning.is_some());
+            if let Some(warning) = warning.filter(|_| is_news) {
+                send(events, Event::Warning(warning)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn keep_warning(
+        &self,
+        views: &mut BTreeMap<String, bool>,
+        events: &Events,
+    ) -> Result<Infallible, Stop> {
+        if views.is_empty() {
+            return std::future::pending().await;
+        }
+        loop {
+            self.scripts.node.clock.sleep(CHECK_INTERVAL).await;
+            self.warn_of_stale(views, events).await?;
+        }
+    }
+}
+
+fn describe_age(age_ms: TimestampMs) -> String {
+    let seconds = age_ms.max(0) / 1000;
+    match seconds {
+        ..120 => format!("{seconds} s old"),
+        120..7200 => format!("{} min old", seconds / 60),
+        _ => format!("{} h old", seconds / 3600),
+    }
+}
