@@ -6,9 +6,63 @@ use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_proto::files::StageRequest;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::remote::{RemoteStore, request_id};
+use crate::chunks::id::ChunkId;
+use crate::error::Result;
 use crate::fs::staging::RENEW_INTERVAL;
+
+/// The maximum number of chunks in one call.
+const CHUNKS_PER_CALL: usize = 50_000;
+
+/// A lease that the leader has confirmed. If it is dropped without being released, it expires.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    store: RemoteStore,
+    request_id: Bytes,
+    renewals: AbortOnDropHandle<()>,
+}
+
+impl Lease {
+    /// Leases all chunks of the cluster, which suspends garbage collection.
+    pub(crate) async fn of_all(store: &RemoteStore) -> Result<Self> {
+        Self::take(store, vec![StageRequest { pins_all: true, ..Default::default() }]).await
+    }
+
+    /// Leases any number of chunks.
+    pub(crate) async fn of(store: &RemoteStore, chunks: &[ChunkId]) -> Result<Self> {
+        let call = |some: &[ChunkId]| StageRequest {
+            stored: some.iter().map(|id| id.to_wire()).collect(),
+            ..Default::default()
+        };
+        Self::take(store, chunks.chunks(CHUNKS_PER_CALL).map(call).collect()).await
+    }
+
+    async fn take(store: &RemoteStore, mut calls: Vec<StageRequest>) -> Result<Self> {
+        let request_id = request_id();
+        for call in &mut calls {
+            call.request_id = request_id.clone();
+            store.stage(call.clone()).await?;
+        }
+        let client = store.clone();
+        let renewals = tokio::spawn(async move {
+            loop {
+                SystemClock.sleep(RENEW_INTERVAL).await;
+                for call in &calls {
+                    // A lost lease is detected when the chunks are read.
+                    let _ = client.stage(call.clone()).await;
+                }
+            }
+        });
+        Ok(Self { store: store.clone(), request_id, renewals: AbortOnDropHandle::new(renewals) })
+    }
+
+    pub(crate) async fn release(self) {
+        drop(self.renewals);
+        self.store.abandon(self.request_id).await;
+    }
+}
 
 impl RemoteStore {
     /// Renews the lease `request_id` on `hashes` periodically.

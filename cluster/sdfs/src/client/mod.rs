@@ -3,7 +3,7 @@
 pub(crate) mod attributes;
 mod changes;
 mod direct;
-mod lease;
+pub(crate) mod lease;
 mod listing;
 pub(crate) mod multipart;
 pub(crate) mod puts;

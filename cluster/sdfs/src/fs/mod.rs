@@ -322,6 +322,11 @@ impl Catalog for Sdfs {
                 return Ok(Vec::new());
             }
             self.read_indexes().await;
+            // Under this lock, a backup has either pinned all chunks or named those that it needs.
+            let drafts = self.drafts();
+            if drafts.pins_all(self.clock().instant()) {
+                return Ok(Vec::new());
+            }
             return Ok(self.inner.references.unneeded(chunks));
         }
         let (leader, network) =

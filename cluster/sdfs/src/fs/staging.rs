@@ -54,6 +54,11 @@ impl Drafts {
     pub(crate) fn expire(&mut self, now: Instant) {
         self.open.retain(|_, (heard, _)| now.since(*heard) <= DRAFT_LIFETIME);
     }
+
+    /// Returns whether a client has recently [pinned all chunks](Sdfs::pin_all).
+    pub(crate) fn pins_all(&self, now: Instant) -> bool {
+        self.open.values().any(|(heard, draft)| draft.pins_all && now.since(*heard) <= GRACE)
+    }
 }
 
 /// The pinned chunks of a request that has not been submitted yet.
@@ -62,6 +67,7 @@ pub(crate) struct Draft {
     /// The leader's term and the layout number before the first chunk was stored, if known.
     since: Option<(Term, u64)>,
     pins: BTreeMap<ChunkId, Pins>,
+    pins_all: bool,
 }
 
 /// A chunk that is stored and pinned.
@@ -91,7 +97,7 @@ impl Draft {
 
 impl Sdfs {
     pub(crate) fn draft(&self) -> Draft {
-        Draft { since: self.term_and_layout().ok(), pins: BTreeMap::new() }
+        Draft { since: self.term_and_layout().ok(), ..Draft::default() }
     }
 
     /// Returns the term in which this node is the leader, and the layout number.
@@ -127,6 +133,14 @@ impl Sdfs {
     /// `NotLeading`.
     pub(crate) fn renew(&self, request: Uuid, stored: Vec<ChunkId>) -> Result<()> {
         self.update_draft(request, |draft| draft.pin_stored(self.references(), stored))
+    }
+
+    /// Suspends garbage collection until the draft is removed, or is not renewed for [`GRACE`].
+    ///
+    /// # Errors
+    /// `NotLeading`.
+    pub(crate) fn pin_all(&self, request: Uuid) -> Result<()> {
+        self.update_draft(request, |draft| draft.pins_all = true)
     }
 
     fn update_draft<T>(&self, request: Uuid, change: impl FnOnce(&mut Draft) -> T) -> Result<T> {

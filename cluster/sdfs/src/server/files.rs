@@ -140,6 +140,9 @@ impl Files for FilesServer {
             self.fs.drafts().remove(write);
             return Ok(Response::new(proto::StageReply::default()));
         }
+        if request.pins_all {
+            self.fs.pin_all(write).map_err(fs_status)?;
+        }
         let Some(chunk) = request.chunk else {
             let stored = request.stored.iter().map(chunk_id).collect::<Result<_, _>>()?;
             self.fs.renew(write, stored).map_err(fs_status)?;
