@@ -19,7 +19,10 @@
 //! - `fs`: [`Sdfs`], the file operations of a master
 //! - `client`: [`SdfsStore`] and [`RemoteStore`], the local and the gRPC `object_store`
 //! - `server`: [`FilesServer`], [`ChunksServer`] and [`MastersServer`], the gRPC services
+//! - `backup`: copies the files of a cluster, and makes a new cluster of the copy
 
+#[doc(hidden)]
+pub mod backup;
 mod chunks;
 mod client;
 mod config;

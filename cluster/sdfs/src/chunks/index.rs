@@ -28,7 +28,8 @@ pub(crate) fn encode(chunks: &[ChunkRef]) -> Vec<Bytes> {
         .collect()
 }
 
-fn decode(id: ChunkId, bytes: &[u8]) -> Result<Vec<ChunkRef>> {
+/// Returns the entries of an index chunk with this content.
+pub(crate) fn decode(id: ChunkId, bytes: &[u8]) -> Result<Vec<ChunkRef>> {
     let what = format!("chunk {id}");
     FORMAT.check_header(bytes).map_err(|newer| FsError::unsupported(&what, newer))?;
     let entry = |entry: &[u8]| {

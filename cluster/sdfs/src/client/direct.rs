@@ -142,7 +142,8 @@ impl RemoteStore {
             .chain(stream::iter((!tail.is_empty()).then_some(Ok(tail)))))
     }
 
-    async fn fetch(&self, id: ChunkId, layout: u64) -> Result<Bytes> {
+    /// Reads a chunk from its owners in a layout of at least that number, or through the master.
+    pub(crate) async fn fetch(&self, id: ChunkId, layout: u64) -> Result<Bytes> {
         let replicas = self.replicas(layout).await?;
         if let Ok(content) = replicas.fetch(id).await {
             return Ok(content);

@@ -158,9 +158,14 @@ impl RemoteStore {
         Ok(info_from_proto(info))
     }
 
+    /// Returns a connection to the node that was last known to lead.
+    pub(crate) fn connection(&self) -> Connection {
+        self.route.get().1
+    }
+
     #[cfg(test)]
     pub(crate) fn client(&self) -> FilesClient<Connection> {
-        FilesClient::new(self.route.get().1)
+        FilesClient::new(self.connection())
     }
 
     async fn copy_or_move(&self, request: proto::CopyRequest, remove: bool) -> Result<()> {

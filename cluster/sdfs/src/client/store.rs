@@ -39,6 +39,10 @@ impl SdfsStore {
         Self { fs }
     }
 
+    pub(crate) fn fs(&self) -> &Sdfs {
+        &self.fs
+    }
+
     /// Appends to a file, like [`RemoteStore::append`](crate::RemoteStore::append).
     ///
     /// # Errors

@@ -9,7 +9,10 @@
 //! sequence and payload. A frame is written only after the previous one is synced, so a crash can
 //! tear only the last frame. Any other bad frame is corruption.
 
+use std::io::{self, Read};
 use std::ops::Range;
+
+use bytes::Bytes;
 
 use crate::error::{FsError, Result};
 
@@ -127,6 +130,21 @@ pub(crate) fn scan(bytes: &[u8], salt: u64, sequence: u64, file: &str) -> Result
         return Err(FsError::corrupt(file, reason));
     }
     Ok(frames)
+}
+
+/// Reads the payload of the next frame. Returns `None` unless that is intact and has the number
+/// `sequence`.
+pub(crate) fn read_frame(
+    reader: &mut impl Read,
+    salt: u64,
+    sequence: u64,
+) -> io::Result<Option<Bytes>> {
+    let mut bytes = Vec::new();
+    if reader.by_ref().take(FRAME_BYTES as u64).read_to_end(&mut bytes)? == FRAME_BYTES {
+        reader.by_ref().take(read_u32(&bytes, 4).into()).read_to_end(&mut bytes)?;
+    }
+    let frame = decode_frame(&bytes, 0, salt).filter(|(found, _)| *found == sequence);
+    Ok(frame.map(|(_, payload)| Bytes::from(bytes).slice(payload)))
 }
 
 fn decode_frame(bytes: &[u8], at: usize, salt: u64) -> Option<(u64, Range<usize>)> {

@@ -28,11 +28,20 @@ pub(crate) struct Image {
 impl Image {
     /// Returns the frames of a snapshot: the records, and then one frame with everything else.
     pub(crate) fn into_frames(self) -> impl Iterator<Item = proto::Frame> {
+        self.into_frames_ending(|_, frame_bytes| frame_bytes >= FRAME_BYTES)
+    }
+
+    /// Returns the same content in other frames. `is_last` gets each record and the size of its
+    /// frame so far, and says whether the frame ends there.
+    pub(crate) fn into_frames_ending(
+        self,
+        is_last: fn(&proto::Mutation, usize) -> bool,
+    ) -> impl Iterator<Item = proto::Frame> {
         let end = self.end();
         let mut records = self.state.records.files();
         let next = move || {
             let (mut frame, mut bytes) = (proto::Frame::default(), 0);
-            while bytes < FRAME_BYTES
+            while !frame.mutations.last().is_some_and(|last| is_last(last, bytes))
                 && let Some((path, record)) = records.next()
             {
                 let record = Some(record.as_ref().into());
@@ -76,8 +85,6 @@ impl Image {
 
 /// Rebuilds an [`Image`] from the frames of a snapshot and of the log after it.
 pub(crate) struct Replay {
-    /// The cluster id, if the frames are a backup.
-    pub(super) cluster_id: Option<Uuid>,
     image: Image,
     entries: VecDeque<Entry>,
     /// The number of records that the snapshot's last frame declares.
@@ -92,13 +99,7 @@ impl Replay {
         let (hard_state, base) = (HardState::default(), Position::default());
         let saved = PersistentState { hard_state, base, group, entries: Vec::new() };
         let image = Image { state: State::default(), saved };
-        Self {
-            cluster_id: None,
-            image,
-            entries: VecDeque::new(),
-            total: None,
-            is_replicated: false,
-        }
+        Self { image, entries: VecDeque::new(), total: None, is_replicated: false }
     }
 
     /// Applies the next frame.
@@ -113,12 +114,11 @@ impl Replay {
             ballot: hard_state,
             entries,
             base,
-            cluster_id,
+            cluster_id: _,
             version,
         } = frame;
         let supported = FORMAT.check(version).and_then(|()| wire::check_entries(&entries));
         supported.map_err(|newer| FsError::unsupported(file, newer))?;
-        self.cluster_id = self.cluster_id.or(Uuid::from_slice(&cluster_id).ok());
         let Image { state, saved } = &mut self.image;
         self.total = total;
         self.is_replicated |= base.is_some() || hard_state.is_some() || !entries.is_empty();

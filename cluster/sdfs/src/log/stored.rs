@@ -117,13 +117,24 @@ impl StoredLog {
         term > 0 && term.is_multiple_of(TIMELINE_TERMS)
     }
 
-    /// Replaces the log's state with a backup, and [forces](Self::force) it.
+    /// Replaces the log's state with a backup, and [forces](Self::force) it. The caller has
+    /// [stored the backup's chunks](Backup::store_chunks).
     ///
     /// # Errors
     /// `Io`.
     pub fn restore(&mut self, backup: Backup, node: Uuid, now_ms: i64) -> Result<()> {
         self.image = backup.image;
         self.force(node, now_ms)
+    }
+
+    /// Creates the log of a new cluster that has the files of `image`. It starts a new timeline, so
+    /// that its jobs roll back what they wrote after the image was taken.
+    pub(crate) fn found_from(config: &Config, image: Image) -> Result<Self> {
+        let mut log = Self { image, ..Self::open_or_join(config)? };
+        log.force(config.node, config.clock.now_ms())?;
+        // No master was abandoned, so the first start does not warn of a recovery.
+        log.image.saved.hard_state.term += 1;
+        Ok(log)
     }
 
     /// Moves the remains of a node's log aside. The node thereby forgets its votes, so it must get

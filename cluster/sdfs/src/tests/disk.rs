@@ -15,16 +15,16 @@ use crate::fs::Sdfs;
 use crate::testing::{Call, Fault, SimulatedDisk};
 use crate::{FsError, SdfsStore};
 
-type Files = BTreeMap<String, Bytes>;
+pub(crate) type Files = BTreeMap<String, Bytes>;
 
 /// Returns the configuration of a node that caches nothing and writes a snapshot every few entries.
-pub(super) fn config(disk: &SimulatedDisk) -> Config {
+pub(crate) fn config(disk: &SimulatedDisk) -> Config {
     let config = model_tests::config("/data/sdfs".as_ref());
     Config { disk: disk.shared(), snapshot_after_bytes: 300, cache_bytes: 0, ..config }
 }
 
 /// Reads all files.
-pub(super) async fn files(fs: &Sdfs) -> Files {
+pub(crate) async fn files(fs: &Sdfs) -> Files {
     let (store, mut files) = (SdfsStore::new(fs.clone()), Files::new());
     for meta in store.list(None).try_collect::<Vec<_>>().await.unwrap() {
         let bytes = store.get(&meta.location).await.unwrap().bytes().await.unwrap();

@@ -14,6 +14,7 @@ use proptest::prelude::*;
 use rainstorm_base::time::SimulatedClock;
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::files as proto;
+use rainstorm_proto::masters::masters_server;
 use tempfile::TempDir;
 
 use crate::config::{CHUNK_BYTES, Config};
@@ -32,13 +33,14 @@ async fn open(directory: &TempDir) -> Sdfs {
 }
 
 /// Serves the files on a free port until the returned task is aborted.
-pub(super) async fn serve(fs: Sdfs) -> RemoteStore {
+pub(crate) async fn serve(fs: Sdfs) -> RemoteStore {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
+    let masters = masters_server::MastersServer::new(crate::MastersServer(fs.clone()));
     let service = proto::files_server::FilesServer::new(FilesServer::new(fs))
         .max_decoding_message_size(rainstorm_net::limits::MAX_MESSAGE_BYTES);
     let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
-    let server = tonic::transport::Server::builder().add_service(service);
+    let server = tonic::transport::Server::builder().add_service(service).add_service(masters);
     tokio::spawn(server.serve_with_incoming(incoming));
     RemoteStore::connect(&address, &Caller::default()).unwrap()
 }
