@@ -3,6 +3,7 @@
 //!
 //! Each module depends only on those listed after it:
 //!
+//! - `backup`: what a backup lacks, and the jobs that a restored cluster does not start
 //! - `postgres`: the PostgreSQL protocol
 //! - `http`: the HTTP API, the web console, and the gRPC calls of users
 //! - `service`: sessions that return final answers, by calling the leader
@@ -24,6 +25,8 @@
 //! - `sql_state`: the SQLSTATE codes of errors
 
 mod answer;
+#[doc(hidden)]
+pub mod backup;
 mod batch;
 mod compat;
 mod events;

@@ -96,6 +96,31 @@ impl LeaseStore {
         Ok(())
     }
 
+    /// Returns the names of all leases.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    pub async fn names(&self) -> Result<Vec<String>> {
+        let files = self.read().await?;
+        Ok(files.values().filter_map(|file| file["name"].as_str().map(str::to_owned)).collect())
+    }
+
+    /// Forgets all leases without releasing them, because another cluster may hold them too.
+    ///
+    /// # Errors
+    /// `Storage`.
+    #[doc(hidden)]
+    pub async fn forget_all(&self) -> Result<()> {
+        for path in self.read().await?.keys() {
+            self.store
+                .delete(path)
+                .await
+                .map_err(|error| Error::storage("remove a lease", error))?;
+        }
+        Ok(())
+    }
+
     async fn give_up(&self, leases: BTreeMap<Path, Value>) -> Result<()> {
         for (path, mut file) in leases {
             file["script"] = Value::Null;

@@ -362,7 +362,7 @@ pub(crate) fn session_of(shared: &Snapshot, own: &SessionState) -> Session {
     Session { catalog: shared.catalog.clone(), temporary, settings }
 }
 
-fn script_of(request: &ExecuteRequest) -> Script {
+pub(crate) fn script_of(request: &ExecuteRequest) -> Script {
     Script {
         text: request.text.clone(),
         base_directory: request.base_directory.clone(),

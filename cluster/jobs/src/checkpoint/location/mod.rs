@@ -200,6 +200,26 @@ fn location_of(name: &str) -> Path {
     Path::from_iter(["jobs", name, "_s3", "location"])
 }
 
+/// Returns the URL of a script's checkpoints, if they are on S3.
+///
+/// # Errors
+/// `Storage`, or `Restore` if the location is malformed or of a newer format.
+#[doc(hidden)]
+pub async fn url_on_s3(files: &dyn ObjectStore, name: &str) -> Result<Option<String>> {
+    Ok(Claim::read(files, &location_of(name)).await?.map(|claim| shown(&claim.steps())))
+}
+
+/// Leaves a script's directory on S3 to the cluster that this one is a copy of. This cluster then
+/// neither resumes the script nor deletes the directory, unless a user restores the script here.
+///
+/// # Errors
+/// As [`url_on_s3`].
+#[doc(hidden)]
+pub async fn disown(files: &dyn ObjectStore, name: &str) -> Result<()> {
+    let Some(claim) = Claim::read(files, &location_of(name)).await? else { return Ok(()) };
+    json::write(files, &location_of(name), &Claim { id: unique_id().to_string(), ..claim }).await
+}
+
 /// Returns a script's `steps` directory in SDFS.
 #[must_use]
 pub fn steps_in_sdfs(name: &str) -> Path {
