@@ -108,8 +108,15 @@ impl TransferProgress {
         self.due = elapsed + Duration::from_millis(200);
         let total = self.total.map(|total| format!(" of {}B", short(total))).unwrap_or_default();
         let rate = short((self.done as f64 / elapsed.as_secs_f64()) as u64);
-        Some(format!("{}B{total}, {rate}B/s: {}", short(self.done), self.what))
+        let bar = self.total.map(|total| bar(self.done, total)).unwrap_or_default();
+        Some(format!("{bar}{}B{total}, {rate}B/s: {}", short(self.done), self.what))
     }
+}
+
+/// Draws the share that is done as a bar and a percentage.
+fn bar(done: u64, total: u64) -> String {
+    let percent = (100 * done).checked_div(total).unwrap_or(100).min(100) as usize;
+    format!("[{:<20}] {percent:>3}% ", "#".repeat(percent / 5))
 }
 
 impl Drop for TransferProgress {
@@ -173,7 +180,7 @@ fn line(progress: &Progress, rate: Option<u64>) -> String {
 }
 
 /// Abbreviates a number with the suffix k, M or G.
-fn short(number: u64) -> String {
+pub(crate) fn short(number: u64) -> String {
     let number = number as f64;
     let scaled = [(1e9, "G"), (1e6, "M"), (1e4, "k")];
     for (unit, suffix) in scaled {
@@ -220,6 +227,7 @@ mod tests {
         let mut meter = TransferProgress::new("/file".to_owned(), Some(2_000_000_000));
         meter.done = 300_000_000;
         let lines = [900, 1500, 1600].map(|ms| meter.text(Duration::from_millis(ms)));
-        assert_eq!(lines, [None, Some("300.0MB of 2.0GB, 200.0MB/s: /file".to_owned()), None]);
+        let line = "[###                 ]  15% 300.0MB of 2.0GB, 200.0MB/s: /file";
+        assert_eq!(lines, [None, Some(line.to_owned()), None]);
     }
 }
