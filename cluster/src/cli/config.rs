@@ -62,6 +62,8 @@ const ALL: &[&str] = &[
     "drain",
     "maintenance",
     "fs",
+    "backup",
+    "restore",
     "init",
     "master",
     "worker",

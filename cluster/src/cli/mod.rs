@@ -148,6 +148,8 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
         Command::Drain(drain) => runtime.block_on(command::drain(&drain, context)),
         Command::Maintenance(node) => runtime.block_on(command::maintenance(&node, context)),
         Command::Fs(fs) => runtime.block_on(command::files(fs, context)),
+        Command::Backup(backup) => runtime.block_on(command::backup(&backup, context)),
+        Command::Restore(restore) => runtime.block_on(command::restore(&restore, context)),
         Command::Init(directory) => runtime.block_on(command::init(&directory.data)),
         Command::Master(master) => runtime.block_on(command::master(master, context)),
         Command::Worker(worker) => runtime.block_on(command::worker(worker, context)),

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail by panicking, too")]
 
 mod accounts;
+mod backups;
 mod batch_queries;
 mod check;
 mod clusters;

@@ -140,6 +140,7 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     quorum.start("a").await;
     quorum.put("small", 1).await;
     quorum.put("large", 20_000).await;
+    quorum.put("catalog/_secrets/large", 2000).await;
     assert!(
         quorum.succeeds("masters backup saved --data a").await.contains("of which 1 need chunks")
     );
@@ -157,6 +158,8 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
 
     quorum.succeeds("masters restore saved --data new").await;
     assert_eq!(quorum.succeeds("fs cat /small --data new").await, "small");
+    let secret = quorum.succeeds("fs cat /catalog/_secrets/large --data new").await;
+    assert!(secret == "catalog/_secrets/large".repeat(2000));
     assert_eq!(identity(&quorum, "new", "cluster_id"), identity(&quorum, "a", "cluster_id"));
     quorum.succeeds("init --data other").await;
     quorum.fails("masters restore saved --data other", "belongs to a different cluster").await;

@@ -1,5 +1,6 @@
 //! Command-line arguments. The doc comments of commands and flags are their `--help` text.
 
+mod backup;
 mod files;
 mod logs;
 mod memory;
@@ -16,6 +17,7 @@ use clap_complete::Shell;
 use rainstorm_base::units::{parse_duration, parse_size};
 use rainstorm_proto::client::Restore;
 
+pub(crate) use self::backup::{Backup, BackupCommand, RestoreBackup};
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
 pub(crate) use self::logs::{Import, LogFormat, Logs, LogsCommand};
 pub(crate) use self::memory::MemoryFlags;
@@ -174,6 +176,10 @@ pub(crate) enum Command {
     },
     /// Manage files in SDFS, the cluster's file system
     Fs(Fs),
+    /// Back up all data of a cluster while it runs, or list, verify and prune backups
+    Backup(Backup),
+    /// Create a new cluster's data directory from a backup
+    Restore(RestoreBackup),
     /// Run the Nexmark benchmark
     Nexmark(Nexmark),
     /// Print a shell completion script

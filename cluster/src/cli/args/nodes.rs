@@ -24,7 +24,7 @@ Examples:
   rainstorm masters hand-over    transfer leadership to another master
   rainstorm masters remove m2    remove a master that is permanently lost
   rainstorm masters add m4       make m4 a voter in place of a lost master
-  rainstorm masters backup FILE  back up the file metadata and all small files
+  rainstorm masters backup FILE  back up the file metadata and the system files
 
 A quorum of the voters must be running: 3 voters tolerate one failure, and 5 tolerate two.
 Start a new master with `rainstorm master --join`.";
@@ -50,9 +50,10 @@ Writes that only the lost masters had are lost. A former master that returns tak
 cluster, and joins as a new node when it is restarted.";
 
 const BACKUP_HELP: &str = "\
-A backup contains the catalog, the jobs and all files of up to 32 KiB. For larger files it contains
-only the names of their chunks, which stay on the nodes until the files are removed. To back up
-their contents, use `rainstorm fs get -r`.";
+The file contains all system files, such as the catalog, the users, and the jobs with their
+checkpoints, and all other files of up to 32 KiB. For larger files it contains only the names of
+their chunks, which stay on the nodes until the files are removed. To back up their contents too,
+use `rainstorm backup`.";
 
 const RESTORE_HELP: &str = "\
 Stop all masters first. Restore into a new directory, or into that of a master whose log is corrupt.
@@ -99,7 +100,7 @@ pub(crate) enum MastersCommand {
         #[command(flatten)]
         directory: Directory,
     },
-    /// Back up the cluster's metadata to a local file
+    /// Back up the cluster's metadata and system files to a local file
     #[command(after_help = BACKUP_HELP)]
     Backup {
         /// Backup file to write
@@ -110,7 +111,7 @@ pub(crate) enum MastersCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Restore a backup into the data directory of a single master
+    /// Restore the file of `masters backup` into the data directory of a single master
     #[command(after_help = RESTORE_HELP)]
     Restore {
         /// Backup file to read

@@ -49,15 +49,17 @@ pub(super) fn recover(path: &Path, force: bool) -> Result<()> {
 
 /// Restores a backup into a directory that has no usable log.
 pub(super) fn restore(file: &Path, path: &Path) -> Result<()> {
-    let backup = Backup::read(file)?;
+    let mut backup = Backup::read(file)?;
     let (mut data, config) = open(path)?;
     if data.identity().cluster_id.is_some_and(|own| own != backup.cluster_id) {
         return Err(refused(path, "belongs to a different cluster than the backup"));
     }
-    let mut log = match StoredLog::exists(&config).then(|| StoredLog::open_or_join(&config)) {
-        Some(Ok(log)) if !log.is_blank() => {
-            return Err(refused(path, "has an intact log: restore into a new directory"));
-        }
+    let found = StoredLog::exists(&config).then(|| StoredLog::open_or_join(&config));
+    if matches!(&found, Some(Ok(log)) if !log.is_blank()) {
+        return Err(refused(path, "has an intact log: restore into a new directory"));
+    }
+    backup.store_chunks(&config)?;
+    let mut log = match found {
         None | Some(Err(FsError::Corrupt { .. })) => {
             StoredLog::set_aside(&config)?;
             data.renew_node()?;

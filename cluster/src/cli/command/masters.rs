@@ -1,17 +1,14 @@
 //! `rainstorm masters`: lists and changes the Raft group of masters, and backs up its metadata.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
 use arrow::error::ArrowError;
 use bytes::Bytes;
-use rainstorm_base::time::{Clock as _, ClockRef, SystemClock};
-use rainstorm_membership::find_cluster;
+use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_net::deadline::Connection;
-use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{
@@ -20,16 +17,16 @@ use rainstorm_proto::masters::{
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::state::MemberRole;
 use rainstorm_raft::wire;
-use rainstorm_sdfs::Backup;
 use tonic::{Code, Status};
 use uuid::Uuid;
 
+use super::backup::save_system_files;
 use super::bootstrap::{recover, restore};
 use crate::cli::args::{Masters, MastersCommand};
 use crate::cli::connect::connect_leader;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, format_batch, write_pages, write_results};
+use crate::cli::output::{Format, format_batch, write_pages};
 use crate::cli::stderr::write_stderr;
 
 /// How long a configuration change may wait for an earlier change, or for a learner to catch up.
@@ -63,7 +60,7 @@ pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> 
                 )))
             }
             MastersCommand::Backup { file, target, .. } => {
-                backup(reach(target).await?, file, context).await
+                Box::pin(save_system_files(file, target, context)).await
             }
             MastersCommand::Restore { file, directory } => restore(file, &directory.data),
         }
@@ -190,19 +187,4 @@ async fn change<T>(mut ask: impl AsyncFnMut() -> Result<T, Status>) -> Result<()
             Err(_) => SystemClock.sleep(CHANGE_INTERVAL).await,
         }
     }
-}
-
-async fn backup(Leader { client, members }: Leader, file: &Path, context: &Context) -> Result<()> {
-    let alive = members.into_iter().filter(MemberStatus::is_alive);
-    let addresses: Vec<_> = alive.map(|member| member.address).collect();
-    let (caller, clock) =
-        (Caller::for_client(context.key.clone()), Arc::new(SystemClock) as ClockRef);
-    let cluster = find_cluster(&addresses, None, &caller, &clock).await;
-    let cluster = cluster.map_err(|(node, reason)| {
-        CliError::new(format!("cannot get the cluster id from {node}: {reason}"))
-    })?;
-    let backup = Backup::take(client, cluster.cluster_id).await?;
-    let text = format!("saved {}\n", backup.describe());
-    backup.write(file)?;
-    write_results(text.as_bytes())
 }

@@ -1,5 +1,6 @@
 //! The implementation of each command.
 
+mod backup;
 mod bootstrap;
 mod check;
 mod demo;
@@ -16,6 +17,7 @@ mod run;
 mod serve;
 mod sql;
 
+pub(super) use backup::{backup, restore};
 pub(super) use bootstrap::init;
 pub(super) use check::check;
 pub(super) use files::files;

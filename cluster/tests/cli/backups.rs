@@ -1,0 +1,141 @@
+//! `rainstorm backup` and `restore`: under load, with kills, and with tables outside SDFS.
+
+use std::fs;
+
+use object_store::ObjectStoreExt as _;
+use tokio::process::Child;
+
+use crate::quorum::{Quorum, eventually};
+use crate::{Ran, rainstorm, run};
+
+/// The rows of an uninterrupted run: the numbers up to 20,000, once each.
+const ALL_ROWS: &str = "20000,20000,200010000";
+
+const DEFINITIONS: &str = "
+    CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1500',
+      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '20000');
+    CREATE TABLE t (n BIGINT, padding STRING);
+    CREATE TABLE outside (n BIGINT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
+    CREATE MATERIALIZED VIEW groups FRESHNESS = INTERVAL '0.2' SECOND AS
+      SELECT COUNT(*) AS c, COUNT(DISTINCT padding) AS d, SUM(n) AS s FROM t GROUP BY n % 7";
+
+async fn sql(cluster: &Quorum, text: &str) -> Ran {
+    let master = cluster.masters();
+    run(&cluster.path(""), &["sql", "--format", "csv", "--master", &master, "-c", text]).await
+}
+
+async fn shows(cluster: &Quorum, query: &str, row: &str) {
+    let has_row = async || sql(cluster, query).await.stdout.lines().nth(1) == Some(row);
+    eventually(query, async || has_row().await.then_some(())).await;
+}
+
+async fn submit(cluster: &Quorum, name: &str, text: &str, flags: &str) {
+    let script = format!("SET 'execution.checkpointing.interval' = '200 ms'; {text}");
+    fs::write(cluster.path(&format!("{name}.sql")), script).unwrap();
+    let master = cluster.masters();
+    cluster.succeeds(&format!("submit {name}.sql --parallelism 1 --master {master}{flags}")).await;
+}
+
+/// Starts a backup that has many chunks to copy, and returns once it has stored the first.
+async fn copying(cluster: &Quorum, directory: &str) -> Child {
+    let arguments = ["backup", directory, "--master", &cluster.masters()];
+    let mut backup = rainstorm(&cluster.path(""), &arguments).spawn().unwrap();
+    while !cluster.path(directory).join("chunks").exists() {
+        assert!(backup.try_wait().unwrap().is_none(), "the backup has ended");
+        tokio::task::yield_now().await;
+    }
+    backup
+}
+
+#[tokio::test]
+async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_leader_was_killed() {
+    let mut old = Quorum::of_three().await;
+    old.start_with("w", &["--listen", "127.0.0.1:0", "--slots", "4"]).await;
+    for number in 0..100_u8 {
+        let path = format!("files/{number}").into();
+        old.store().put(&path, vec![number; 40_000].into()).await.unwrap();
+    }
+    assert_eq!(sql(&old, DEFINITIONS).await.code, Some(0));
+    let fill =
+        "INSERT INTO t SELECT n, SHA256(CAST(n AS STRING)) || MD5(CAST(n AS STRING)) FROM numbers";
+    let export = "INSERT INTO outside SELECT n FROM numbers";
+    submit(&old, "fill", fill, "").await;
+    submit(&old, "export", export, "").await;
+    shows(&old, "SELECT SUM(c) > 1000 FROM groups", "true").await;
+
+    let mut killed = copying(&old, "killed").await;
+    killed.kill().await.unwrap();
+    if !old.path("killed/backups/1.json").exists() {
+        old.fails("restore killed --data never", "killed has no complete backup").await;
+    }
+    let leader = old.settle(&["a", "b", "c"]).await;
+    let backup = copying(&old, "saved").await;
+    old.kill(&leader).await;
+    let backup = Ran::from(backup.wait_with_output().await.unwrap());
+    assert!(backup.stdout.starts_with("saved backup 1: "), "{}", backup.stderr);
+    assert!(backup.stderr.contains("not in the backup: table outside: file:"), "{}", backup.stderr);
+    assert_eq!(old.succeeds("backup verify saved").await, "backup 1 is intact\n");
+    // The original cluster publishes rows outside SDFS that the backup does not know.
+    let count = sql(&old, "SELECT COUNT(*) FROM outside").await.stdout;
+    let count = count.lines().nth(1).unwrap();
+    shows(&old, &format!("SELECT COUNT(*) > {count} OR COUNT(*) = 20000 FROM outside"), "true")
+        .await;
+    for name in Vec::from_iter(old.running.keys().cloned()) {
+        old.kill(&name).await;
+    }
+
+    let (mut new, saved) = (Quorum::new(), old.path("saved").display().to_string());
+    let restored = new.run(&format!("restore {saved} --data m")).await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+    let stopped: Vec<_> = restored.stderr.lines().filter(|it| it.starts_with("note: ")).collect();
+    assert!(stopped.iter().all(|it| it.starts_with("note: job export is stopped")), "{stopped:?}");
+    new.fails(&format!("restore {saved} --data m"), "data directory m is not empty").await;
+    new.start("m").await;
+    new.start_with("w", &["--listen", "127.0.0.1:0", "--slots", "4"]).await;
+    // On a slow machine, the job may have finished before the backup.
+    if !stopped.is_empty() {
+        let state = "SELECT state FROM rainstorm.jobs WHERE name = 'export'";
+        shows(&new, state, "cancelled").await;
+        submit(&new, "export", export, " --restore").await;
+    }
+    shows(&new, "SELECT SUM(c), SUM(d), SUM(s) FROM groups", ALL_ROWS).await;
+    for table in ["t", "outside"] {
+        let totals = format!("SELECT COUNT(*), COUNT(DISTINCT n), SUM(n) FROM {table}");
+        shows(&new, &totals, ALL_ROWS).await;
+    }
+    shows(&new, "SELECT RIGHT(job_id, 2) FROM rainstorm.materialized_views", "-1").await;
+    new.succeeds("fs fsck --data m").await;
+}
+
+#[tokio::test]
+async fn an_embedded_cluster_is_backed_up_and_a_failed_restore_leaves_no_cluster() {
+    let here = Quorum::new();
+    let sql = async |data: &str, text: &str| {
+        run(&here.path(""), &["sql", "--format", "csv", "--data", data, "-c", text]).await
+    };
+    here.fails("backup saved", "is not a data directory").await;
+    sql("old", "CREATE TABLE t (n INT); INSERT INTO t VALUES (1)").await;
+    here.fails("backup sdfs:///saved --data old", "expected a local directory or s3://").await;
+    here.succeeds("backup saved --data old").await;
+    sql("old", "INSERT INTO t VALUES (2)").await;
+    here.succeeds("backup saved --data old").await;
+    for (flags, data, sum) in [("", "newest", "3"), (" --backup 1", "first", "1")] {
+        here.succeeds(&format!("restore saved --data {data}{flags}")).await;
+        let ran = sql(data, "SELECT SUM(n) AS s FROM t").await;
+        assert_eq!((ran.stdout, ran.stderr.contains("WARN")), (format!("s\n{sum}\n"), false));
+    }
+    assert!(here.succeeds("backup prune saved --keep 1").await.starts_with("deleted 1 backup "));
+    let listed = here.succeeds("backup list saved --format csv").await;
+    assert!(listed.lines().map(|row| row.split(',').next().unwrap()).eq(["backup", "2"]));
+    here.fails("restore saved --backup 1 --data new", "saved has no backup 1").await;
+
+    fs::remove_dir_all(here.path("saved/chunks")).unwrap();
+    here.fails("backup verify saved", "backup 2 cannot be restored").await;
+    here.fails("restore saved --data new", "it is missing").await;
+    assert!(!here.path("new").exists());
+    fs::create_dir(here.path("new")).unwrap();
+    here.fails("restore saved --data new", "it is missing").await;
+    assert_eq!(sql("new", "SELECT 1").await.code, Some(1));
+    here.succeeds("backup saved --data old").await;
+    here.succeeds("restore saved --data new").await;
+}

@@ -1,0 +1,113 @@
+"""Backups on S3, and what a restored cluster does with checkpoints on S3 and replication slots."""
+
+import subprocess
+import threading
+
+import pytest
+from broker import TIMEOUT_SECONDS, wait_until
+from program import Rainstorm
+from seaweedfs import ACCESS_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
+
+KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+TOTALS = "SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids FROM t"
+NUMBERS = """SET 'execution.checkpointing.interval' = '200 ms';
+CREATE TEMPORARY TABLE numbers (id BIGINT) WITH (
+  'connector' = 'datagen', 'rows-per-second' = '2000', 'fields.id.kind' = 'sequence',
+  'fields.id.start' = '1', 'fields.id.end' = '{}');"""
+
+
+@pytest.fixture
+def proxy(tmp_path_factory):
+    server = SeaweedFs(tmp_path_factory.mktemp("s3"))
+    proxy = Proxy(server)
+    yield proxy
+    proxy.close()
+    server.kill()
+
+
+@pytest.fixture
+def restored(rainstorm, tmp_path_factory):
+    program = Rainstorm(rainstorm.binary, tmp_path_factory.mktemp("restored"))
+    yield program
+    program.close()
+
+
+def kill_at_the_manifest(rainstorm, proxy, url):
+    """Kills a backup that has copied everything else."""
+    reached = threading.Event()
+
+    def fault(request):
+        if request.method == "PUT" and request.path.endswith(".json") and "/saved/" in request.path:
+            reached.set()
+            return "throttle"
+        return None
+
+    proxy.fault = fault
+    rainstorm.nodes["backup"] = backup = subprocess.Popen(
+        [rainstorm.binary, "backup", url], env=rainstorm.environment
+    )
+    assert reached.wait(TIMEOUT_SECONDS)
+    rainstorm.kill_node("backup")
+    assert backup.returncode != 0
+    proxy.fault = lambda _: None
+
+
+def test_a_cluster_is_restored_from_s3(rainstorm, restored, proxy):
+    bucket = proxy.target.bucket()
+    url = f"s3://{bucket}/saved"
+    for program in (rainstorm, restored):
+        program.environment = isolated(program.environment, proxy.endpoint) | KEYS
+    rainstorm.start_cluster()
+    (rainstorm.directory / "large").write_text("x" * 100_000)
+    rainstorm.run("fs", "put", "large", "/large")
+    rainstorm.sql("CREATE TABLE t (id BIGINT); CREATE TABLE u (id BIGINT)")
+    rainstorm.submit("fill", NUMBERS.format(20_000) + "INSERT INTO t SELECT id FROM numbers")
+    on_s3 = f"SET 'execution.checkpointing.dir' = 's3://{bucket}/checkpoints';"
+    endless = NUMBERS.format(10**9) + "INSERT INTO u SELECT id FROM numbers"
+    rainstorm.submit("far", on_s3 + endless)
+    wait_until("rows are written", lambda: rainstorm.sql(TOTALS)[0]["n"] > 0)
+
+    kill_at_the_manifest(rainstorm, proxy, url)
+    assert rainstorm.rows("backup", "list", url) == []
+    saved = rainstorm.attempt("backup", url)
+    assert "not in the backup: the checkpoints of job far: s3://" in saved.stderr
+    rainstorm.run("backup", url)
+    rainstorm.close()
+    assert restored.run("backup", "prune", url, "--keep", "1").startswith("deleted 1 backup ")
+    assert not [key for key in proxy.target.keys(bucket) if "/locks/" in key]
+    assert restored.run("backup", "verify", url) == "backup 2 is intact\n"
+
+    result = restored.attempt("restore", url, "--data", "m1", "--resume-external")
+    assert "job far is stopped" in result.stderr
+    restored.start_cluster()
+    wait_until("all rows are there", lambda: restored.sql(TOTALS) == [{"n": 20_000, "ids": 20_000}])
+    assert restored.run("fs", "cat", "/large") == "x" * 100_000
+    assert restored.job("far")["state"] == "cancelled"
+    restored.run("jobs", "remove", "far")
+    assert "checkpoints/far/steps/1/head" in proxy.target.keys(bucket)
+
+
+def test_a_copy_leaves_the_replication_slot_alone_unless_it_is_asked(rainstorm, restored, postgres):
+    postgres.sql("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1)")
+    rainstorm.start_cluster()
+    rainstorm.sql(
+        f"CREATE TABLE items (id INT, PRIMARY KEY (id) NOT ENFORCED) {postgres.cdc('items')};"
+        "CREATE MATERIALIZED VIEW total AS SELECT SUM(id) AS s FROM items;"
+    )
+    wait_until("the view is built", lambda: rainstorm.sql("SELECT * FROM total") == [{"s": 1}])
+    # The slot does not advance after this.
+    rainstorm.close()
+    del rainstorm.environment["RAINSTORM_MASTER"]
+    saved = str(rainstorm.directory / "saved")
+    assert "replication slot" in rainstorm.attempt("backup", saved, "--data", "m1").stderr
+
+    notes = restored.attempt("restore", saved).stderr
+    assert "view total is suspended: it uses a replication slot" in notes
+    assert restored.sql("SELECT * FROM total") == [{"s": 1}]
+    restored.sql("DROP MATERIALIZED VIEW total")
+    assert len(postgres.sql("SELECT * FROM pg_replication_slots")) == 1
+
+    postgres.sql("INSERT INTO items VALUES (2)")
+    restored.run("restore", saved, "--data", "m1", "--resume-external")
+    restored.start_cluster()
+    wait_until("the view is current", lambda: restored.sql("SELECT * FROM total") == [{"s": 3}])
