@@ -4,6 +4,7 @@ pub(crate) mod append;
 mod layout;
 mod quorum;
 pub(crate) mod read;
+pub(crate) mod reserve;
 pub(crate) mod staging;
 pub(crate) mod upload;
 
@@ -200,6 +201,9 @@ impl Sdfs {
     /// Writes a file from bytes in memory, and returns its etag.
     pub(crate) async fn put(&self, pieces: Vec<Bytes>, target: PutTarget) -> Result<Uuid> {
         let size = pieces.iter().map(Bytes::len).sum::<usize>();
+        if self.may_use_reserve(size) {
+            return self.put_in_reserve(pieces.concat().into(), target).await;
+        }
         self.check_space(size as u64)?;
         if size > INLINE_BYTES {
             self.catch_up().await?;

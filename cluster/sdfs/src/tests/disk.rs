@@ -155,6 +155,21 @@ async fn a_full_disk_rejects_writes_up_front_and_allows_other_operations() {
 }
 
 #[tokio::test]
+async fn work_that_frees_space_may_use_half_of_what_is_left_of_the_reserve() {
+    let disk = SimulatedDisk::default();
+    let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();
+    let (store, path) = (SdfsStore::new(fs.clone()), Path::from("catalog"));
+    assert!(!fs.has_full_disk().await);
+    disk.set_space(Space { available_bytes: 400_000, total_bytes: 10_000_000 });
+    assert!(fs.has_full_disk().await);
+    let put = |length| store.put(&path, content(1, length).into());
+    assert!(put(10).await.is_err());
+    assert!(crate::using_reserve(put(300_000)).await.is_err());
+    crate::using_reserve(put(100_000)).await.unwrap();
+    assert_eq!(store.get(&path).await.unwrap().bytes().await.unwrap(), content(1, 100_000));
+}
+
+#[tokio::test]
 async fn small_files_that_are_deleted_leave_the_log_of_a_full_disk() {
     let disk = SimulatedDisk::default();
     let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();
