@@ -82,6 +82,12 @@ pub trait Connector: Debug + Send + Sync {
         &[]
     }
 
+    /// Returns the formats whose options a table accepts, whichever format it names.
+    #[doc(hidden)]
+    fn implied_formats(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Returns the metadata columns of a table with these options, those of its format included.
     fn metadata(&self, _options: &Values) -> Vec<MetadataColumn> {
         Vec::new()
@@ -179,6 +185,13 @@ pub trait Connector: Debug + Send + Sync {
     /// Scans that differ only in other options write their dead letters once.
     fn affects_rows(&self, _key: &str, _options: &Values) -> bool {
         true
+    }
+
+    /// Returns whether an option says only how rows are accepted, written or kept. No source uses
+    /// it, so it can be changed while a materialized view reads the table.
+    #[doc(hidden)]
+    fn is_for_writers(&self, key: &str) -> bool {
+        key.starts_with("sink.")
     }
 
     /// Returns warnings about a valid table, such as options that are ignored.

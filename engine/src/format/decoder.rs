@@ -45,6 +45,11 @@ pub(crate) trait RowDecoder: Send {
         InputNotes::default()
     }
 
+    /// Returns the keys that have matched no column, if the decoder collects them.
+    fn ignored_keys(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the estimated memory use in bytes.
     fn memory_bytes(&self) -> usize;
 }

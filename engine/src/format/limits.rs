@@ -5,6 +5,9 @@ use std::fmt;
 
 use memchr::memchr2_iter;
 
+/// The most keys without a column that are reported for one request.
+pub(crate) const IGNORED_KEYS_MAX: usize = 100;
+
 /// The longest CSV record. An unclosed quote turns the rest of the file into one record.
 pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
 /// The maximum number of fields in a CSV record. Empty fields take memory but no bytes.

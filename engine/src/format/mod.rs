@@ -26,6 +26,8 @@ mod protobuf;
 mod raw;
 mod record_ends;
 mod registry;
+#[doc(hidden)]
+pub mod saved;
 #[cfg(test)]
 pub(crate) mod testing;
 mod time_text;
@@ -61,7 +63,8 @@ pub(crate) use json::values::JsonValues;
 pub(crate) use json::{Detection, JsonFile, JsonHead};
 pub(crate) use kind::{Kind, SAMPLE_HINT};
 pub(crate) use limits::{
-    ExceededLimit, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX, shortened,
+    ExceededLimit, IGNORED_KEYS_MAX, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX,
+    shortened,
 };
 pub(crate) use protobuf::{decode_varint, encode_varint};
 pub(crate) use record_ends::RecordEnds;

@@ -5,7 +5,7 @@
 /// Read positions are offsets in the output, and a restored reader transforms the file again from
 /// its beginning. The output must therefore depend neither on how the input is cut into blocks nor
 /// on the release.
-pub(crate) trait Transform: Send {
+pub(crate) trait Transform: Send + Sync {
     /// Consumes the next input and appends to `output`. An error says why the file is malformed.
     fn push(&mut self, input: &[u8], output: &mut Vec<u8>) -> Result<(), String>;
 

@@ -18,7 +18,15 @@ pub fn is_system_path(path: &Path) -> bool {
         (Some("_logs" | "_uploads"), _, _)
             | (
                 Some("catalog"),
-                Some("default" | "_http" | "_leases" | "_positions" | "_secrets" | "_users"),
+                Some(
+                    "default"
+                        | "_http"
+                        | "_leases"
+                        | "_positions"
+                        | "_purges"
+                        | "_secrets"
+                        | "_users"
+                ),
                 _
             )
             | (Some("members"), Some("admin-states"), _)

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::http::{
-    Append, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, decode_body,
+    Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, read_body,
 };
 use rainstorm_engine::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
@@ -87,12 +87,12 @@ impl Ingest {
             let message = format!("table '{name}' does not have 'connector' = 'http'");
             refused(Refusal::WrongKind, message)
         })?;
-        let (append, limit) = (self.decode(&table, request).await?, settings.size_limit);
+        let (Body { rows, ignored_keys, warnings, .. }, key) = self.decode(&table, request).await?;
+        let (append, limit) = (Append { rows, key }, settings.size_limit);
+        let reply = AppendReply { ignored_keys, warnings, ..AppendReply::default() };
         let (refusal, message) = match self.queue(&settings.url).append(settings, append).await? {
-            Outcome::Stored(rows) => return Ok(AppendReply { rows, ..AppendReply::default() }),
-            Outcome::Repeated(rows) => {
-                return Ok(AppendReply { rows, is_repeated: true, ..AppendReply::default() });
-            }
+            Outcome::Stored(rows) => return Ok(AppendReply { rows, ..reply }),
+            Outcome::Repeated(rows) => return Ok(AppendReply { rows, is_repeated: true, ..reply }),
             Outcome::KeyReused => {
                 (Refusal::KeyReused, "the Idempotency-Key was used with another body".to_owned())
             }
@@ -107,7 +107,10 @@ impl Ingest {
                 );
                 let full =
                     format!("the unread rows of table '{name}' have reached its 'size-limit'");
-                (Refusal::Full, format!("{full} of {limit} bytes: {cause}"))
+                (
+                    Refusal::Full,
+                    format!("{full} of {limit} bytes, which ALTER TABLE can raise: {cause}"),
+                )
             }
             Outcome::TooManyKeys(keys) => {
                 let message = format!(
@@ -147,7 +150,7 @@ impl Ingest {
         &self,
         table: &TableDefinition,
         request: AppendRequest,
-    ) -> Result<Append, Refused> {
+    ) -> Result<(Body, Option<IdempotencyKey>), Refused> {
         let format = match request.format() {
             WireFormat::Unspecified => None,
             WireFormat::Json => Some(BodyFormat::Json),
@@ -158,7 +161,7 @@ impl Ingest {
         let decode = async move {
             let key = idempotency_key
                 .map(|key| IdempotencyKey { key: hash(key.as_bytes()), body: hash(&body) as u64 });
-            Ok(decode_body(&table, format, &body).await.map(|rows| Append { rows, key }))
+            Ok(read_body(&table, format, body).await.map(|body| (body, key)))
         };
         let _permit = self.decodings.acquire().await;
         Ok(on_own_thread(decode).await??)

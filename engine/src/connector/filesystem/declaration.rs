@@ -44,6 +44,42 @@ const LOOKUP_TTL: OptionSpec = OptionSpec::new(
     "How long a lookup join uses the table before it reads it again. Without it, it is read once.",
 );
 
+/// The options that describe the text files of other programs.
+pub(in crate::connector) const TEXT_OPTIONS: &[OptionSpec] = &[
+    string("encoding", "The character encoding of CSV and JSON files that are read.").or("auto"),
+    OptionSpec::new(
+        "csv.header",
+        Choice(&["auto", "true", "false"]),
+        "Whether the first line of a CSV file is a header.",
+    )
+    .or("auto"),
+    OptionSpec::new(
+        "csv.skip-rows",
+        OptionType::Integer,
+        "How many lines to ignore at the beginning of each CSV file, such as a title.",
+    )
+    .or("0"),
+    OptionSpec::new(
+        "csv.trim-blanks",
+        Choice(&["auto", "true", "false"]),
+        "Whether spaces after a delimiter are ignored. With `auto` they are if the header has one \
+         after every delimiter.",
+    )
+    .or("auto"),
+    OptionSpec::new(
+        "csv.keep-separator-rows",
+        Boolean,
+        "Whether rows of only delimiters at the end of a file are read. Otherwise they are dropped \
+         with a warning.",
+    )
+    .or("false"),
+    string(
+        "csv.decimal-separator",
+        "The decimal separator in CSV files that are read: `.` or `,`.",
+    )
+    .or("."),
+];
+
 const SPECS: &[OptionSpec] = &[
     OptionSpec::new("path", Path, "Required. A file, a directory or a pattern."),
     string("format", "Required. The format of the files."),
@@ -53,7 +89,6 @@ const SPECS: &[OptionSpec] = &[
         "With `auto`, files are read as their extension says, and written uncompressed.",
     )
     .or("auto"),
-    string("encoding", "The character encoding of CSV and JSON files that are read.").or("auto"),
     string(
         "added-columns",
         "The columns that older files may lack, separated by semicolons. ALTER TABLE … ADD sets it.",
@@ -94,34 +129,6 @@ const SPECS: &[OptionSpec] = &[
         "Also read the lines that are appended to files, which makes the table unbounded.",
     )
     .or("false"),
-    OptionSpec::new(
-        "csv.header",
-        Choice(&["auto", "true", "false"]),
-        "Whether the first line of a CSV file is a header.",
-    )
-    .or("auto"),
-    OptionSpec::new(
-        "csv.skip-rows",
-        OptionType::Integer,
-        "How many lines to ignore at the beginning of each CSV file, such as a title.",
-    )
-    .or("0"),
-    OptionSpec::new(
-        "csv.trim-blanks",
-        Choice(&["auto", "true", "false"]),
-        "Whether spaces after a delimiter are ignored. With `auto` they are if the header has one \
-         after every delimiter.",
-    )
-    .or("auto"),
-    OptionSpec::new(
-        "csv.keep-separator-rows",
-        Boolean,
-        "Whether rows of only delimiters at the end of a file are read. Otherwise they are dropped \
-         with a warning.",
-    )
-    .or("false"),
-    string("csv.decimal-separator", "The decimal separator in CSV files that are read: `.` or `,`.")
-        .or("."),
     OptionSpec::new(
         "csv.write-header",
         Boolean,
@@ -212,7 +219,7 @@ impl Connector for Filesystem {
 
     fn options(&self) -> &'static [OptionSpec] {
         static ALL: LazyLock<Vec<OptionSpec>> =
-            LazyLock::new(|| [SPECS, &[LOOKUP_TTL], s3::OPTIONS].concat());
+            LazyLock::new(|| [SPECS, TEXT_OPTIONS, &[LOOKUP_TTL], s3::OPTIONS].concat());
         &ALL
     }
 
@@ -226,6 +233,12 @@ impl Connector for Filesystem {
             && !["compaction.", "inference.", "lookup.", "s3."]
                 .iter()
                 .any(|prefix| key.starts_with(prefix))
+    }
+
+    /// `retention` is not among them, because it removes rows from views too.
+    fn is_for_writers(&self, key: &str) -> bool {
+        ["csv.write-header", "auto-compaction"].contains(&key)
+            || ["compaction.", "sink."].iter().any(|prefix| key.starts_with(prefix))
     }
 
     fn refusal(&self, key: &str, options: &Values) -> Option<OptionError> {

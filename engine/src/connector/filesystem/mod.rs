@@ -38,7 +38,7 @@ mod watch;
 #[expect(deprecated, reason = "the names of earlier releases")]
 pub use crate::compat::filesystem_comes_once as comes_once;
 pub use commit::overwrite::{OverwriteClause, TargetRead};
-pub(super) use declaration::Filesystem;
+pub(super) use declaration::{Filesystem, TEXT_OPTIONS};
 pub use options::{
     ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL, OPTIONS, ORDER_COLUMNS,
     is_read_once,
@@ -49,4 +49,5 @@ pub use partition::partitioner::partition_folder;
 pub use pattern::Pattern;
 pub use sink::FilesystemSink;
 pub use source::FilesystemSource;
+pub(super) use source::posted::PostedFile;
 pub use source::pushdown::enforces;

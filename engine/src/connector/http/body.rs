@@ -1,27 +1,29 @@
 //! Decodes the body of a request into the rows of a table. One malformed line refuses all of them.
+//!
+//! A body is read by the reader of files, so it may be as irregular as a file.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{BinaryArray, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Fields, Schema, SchemaRef};
+use bytes::Bytes;
+use memchr::memmem;
 use serde::de::IgnoredAny;
 
 use super::log::size_of_rows;
 use super::options::FORMAT;
 use crate::Error;
-use crate::connector::{ConnectorContext, DEAD_LETTER_TABLE, ON_ERROR, TableLayout, TableOptions};
-use crate::format::message::{CodecSpec, IGNORE_PARSE_ERRORS, MessageDecoder};
-use crate::format::{
-    CsvDecoder, RowDecoder as _, adapt_fields, csv_options, first_record, is_header,
-    message_format, names, without_views,
-};
+use crate::connector::filesystem::PostedFile;
+use crate::connector::{DIALECT, TableLayout, TableOptions};
+use crate::format::message::IGNORE_PARSE_ERRORS;
+use crate::format::{Format, Malformed, adapt_fields, bom_length, without_views};
 use crate::option::{OptionResult, Options};
 
 /// The largest size of the rows of one request. Short lines can become wide rows.
 const ROWS_BYTES_MAX: u64 = 64 << 20;
-/// How many JSON lines are decoded before their size is checked.
-const LINES_AT_ONCE: usize = 1024;
+const LAYOUT: &str = "json.layout";
 
 /// The format of a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +35,16 @@ pub enum BodyFormat {
 }
 
 impl BodyFormat {
-    fn of_table(options: &Options) -> OptionResult<Self> {
-        Ok(if options.choice(&FORMAT)? == Some("csv") { Self::Csv } else { Self::Json })
+    fn of_table(table: &TableOptions) -> OptionResult<Self> {
+        let name = Options::new(&table.options).choice(&FORMAT)?;
+        Ok(if name == Some("csv") { Self::Csv } else { Self::Json })
+    }
+
+    fn of_files(self) -> Format {
+        match self {
+            Self::Json => Format::Json,
+            Self::Csv => Format::Csv,
+        }
     }
 }
 
@@ -60,6 +70,24 @@ impl<E: Into<Error>> From<E> for BodyError {
     }
 }
 
+impl From<Malformed> for BodyError {
+    fn from(Malformed { line, reason, .. }: Malformed) -> Self {
+        Self::Malformed { line, reason }
+    }
+}
+
+/// A decoded body.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Body {
+    /// The rows, with the types in which a log stores them.
+    pub rows: RecordBatch,
+    /// The JSON keys or CSV header names that matched no column.
+    pub ignored_keys: Vec<String>,
+    /// What may not have been meant as it was read.
+    pub warnings: Vec<String>,
+}
+
 /// Decodes a body, by default in the table's format. The rows have the types in which a log stores
 /// them.
 ///
@@ -70,100 +98,82 @@ pub async fn decode_body(
     format: Option<BodyFormat>,
     body: &[u8],
 ) -> Result<RecordBatch, BodyError> {
-    let (options, columns) = (strict_options(table), TableLayout::of(&table.table_schema).physical);
-    let mut rows = Rows::new(&columns);
-    match format.map_or_else(|| BodyFormat::of_table(&options), Ok)? {
-        BodyFormat::Json => {
-            decode_json(decoder("json", &options, &columns)?, body, &mut rows).await
+    Ok(read_body(table, format, Bytes::copy_from_slice(body)).await?.rows)
+}
+
+/// Like [`decode_body`], but also returns what the sender should know.
+///
+/// # Errors
+/// See [`BodyError`].
+pub async fn read_body(
+    table: &TableOptions,
+    format: Option<BodyFormat>,
+    mut body: Bytes,
+) -> Result<Body, BodyError> {
+    let format = format.map_or_else(|| BodyFormat::of_table(table), Ok)?.of_files();
+    let (mut options, columns) = (file_options(table, format), columns_of(table));
+    if format == Format::Json {
+        body = without_inner_marks(body);
+        if has_documents(&body) && options.get(LAYOUT).is_none_or(|layout| layout == "auto") {
+            options.insert(LAYOUT.to_owned(), "documents".to_owned());
         }
-        BodyFormat::Csv => decode_csv(&options, &columns, body, &mut rows),
-    }?;
-    Ok(concat_batches(&rows.schema, &rows.batches).map_err(not_stored)?)
+    }
+    let mut rows = Rows::new(&columns);
+    let file = PostedFile::new(format, options, columns)?;
+    file.check_columns(format)?;
+    let mut posted = Box::pin(file.open(body)).await??;
+    while let Some(batch) = posted.read().await?? {
+        rows.push(&batch)?;
+    }
+    let rows = concat_batches(&rows.schema, &rows.batches).map_err(not_stored)?;
+    Ok(Body { rows, ignored_keys: posted.ignored_keys(), warnings: posted.take_warnings() })
 }
 
-/// Checks that the table's format can hold its columns.
+/// Checks the options of both formats, and that the table's own format can hold its columns.
 pub(super) fn check_columns(table: &TableOptions) -> OptionResult<()> {
-    let (options, columns) = (strict_options(table), TableLayout::of(&table.table_schema).physical);
-    decoder(options.choice(&FORMAT)?.unwrap_or("json"), &options, &columns).map(drop)
+    let own = BodyFormat::of_table(table)?.of_files();
+    for format in [Format::Csv, Format::Json] {
+        let file = PostedFile::new(format, file_options(table, format), columns_of(table))?;
+        if format == own {
+            file.check_columns(format)?;
+        }
+    }
+    Ok(())
 }
 
-/// Returns the options without those that tolerate errors, which apply to computed columns only.
-fn strict_options(table: &TableOptions) -> Options {
-    let mut options = table.options.clone();
+fn columns_of(table: &TableOptions) -> SchemaRef {
+    TableLayout::of(&table.table_schema).physical
+}
+
+/// Returns the options with which a table of files would read a body. Those that tolerate errors are
+/// left out, because they apply only to computed columns.
+fn file_options(table: &TableOptions, format: Format) -> BTreeMap<String, String> {
+    let (mut options, prefix) = (table.options.clone(), format!("{}.", format.name()));
     options.retain(|key, _| {
-        ![ON_ERROR.key, DEAD_LETTER_TABLE.key].contains(&key.as_str())
+        (key.starts_with(&prefix) || [DIALECT, "encoding"].contains(&key.as_str()))
             && !key.ends_with(IGNORE_PARSE_ERRORS.key)
     });
-    Options::new(&options)
-}
-
-fn decoder(
-    format: &str,
-    options: &Options,
-    columns: &SchemaRef,
-) -> OptionResult<Box<dyn MessageDecoder>> {
-    let ConnectorContext { storage, clock } = ConnectorContext::for_planning();
-    let (columns, output) = (Arc::clone(columns), Arc::clone(columns));
-    let options = options.under(&format!("{format}."));
-    let spec = CodecSpec { options, columns, output, subject: None, storage, clock };
-    message_format(FORMAT.key, format)?.decoder(&spec)
-}
-
-async fn decode_json(
-    mut decoder: Box<dyn MessageDecoder>,
-    body: &[u8],
-    rows: &mut Rows,
-) -> Result<(), BodyError> {
-    // A single value may span lines, as a formatted object does.
-    let is_one_value = serde_json::from_slice::<IgnoredAny>(body).is_ok();
-    let mut lines = body.split(|byte| *byte == b'\n' && !is_one_value).peekable();
-    let mut first_line = 1;
-    while lines.peek().is_some() {
-        let messages: Vec<_> = lines.by_ref().take(LINES_AT_ONCE).collect();
-        let decoded = decoder.decode(&BinaryArray::from_vec(messages)).await?;
-        if let Some((index, reason)) = decoded.malformed.into_iter().next() {
-            return Err(BodyError::Malformed { line: (first_line + index) as u64, reason });
-        }
-        rows.push(decoded.batch.rows())?;
-        first_line += LINES_AT_ONCE;
+    if format == Format::Csv {
+        options.entry("csv.array-element-delimiter".to_owned()).or_insert_with(|| ";".to_owned());
     }
-    Ok(())
+    options
 }
 
-fn decode_csv(
-    options: &Options,
-    columns: &SchemaRef,
-    body: &[u8],
-    rows: &mut Rows,
-) -> Result<(), BodyError> {
-    let (style, mut rules) = csv_options(&options.under("csv."))?;
-    rules.element_delimiter.get_or_insert(b';');
-    let Some(first) = first_record(body, true, &style, rules.syntax) else { return Ok(()) };
-    let declared: Vec<_> = columns.fields().iter().map(|field| field.name().clone()).collect();
-    let header = names(&first.fields, &declared);
-    let (decoder, start) = if is_header(&header, &declared, &declared) {
-        let optional = columns.fields().iter().filter(|field| field.is_nullable());
-        let optional: Vec<_> = optional.map(|field| field.name().clone()).collect();
-        let decoder =
-            CsvDecoder::with_added_columns(&style, &header, columns, first.next_line, &optional);
-        let misfit = |it: Error| BodyError::Malformed { line: first.line, reason: it.to_string() };
-        (decoder.map_err(misfit)?, first.end)
-    } else {
-        (CsvDecoder::new(&style, &declared, columns, 1)?, first.begin)
-    };
-    let (mut decoder, mut rest) = (decoder.with_rules(rules), &body[start as usize..]);
-    while !rest.is_empty() {
-        rest = &rest[decoder.push(rest)..];
-        if rest.is_empty() {
-            decoder.finish();
-        }
-        let decoded = decoder.take()?;
-        if let Some(malformed) = decoded.malformed.into_iter().min_by_key(|it| it.line) {
-            return Err(BodyError::Malformed { line: malformed.line, reason: malformed.reason });
-        }
-        rows.push(&decoded.rows)?;
+/// Returns whether JSON is one value, or has a line that begins with an array. The beginning of a
+/// file would not always show that.
+fn has_documents(body: &[u8]) -> bool {
+    let body = &body[bom_length(body, true).unwrap_or(0)..];
+    body.split(|byte| *byte == b'\n').any(|line| line.trim_ascii_start().starts_with(b"["))
+        || serde_json::from_slice::<IgnoredAny>(body).is_ok()
+}
+
+/// Removes the byte order marks that concatenated files leave at the beginning of lines.
+fn without_inner_marks(body: Bytes) -> Bytes {
+    const MARKED_LINE: &str = "\n\u{feff}";
+    match memmem::find(&body, MARKED_LINE.as_bytes()).and_then(|_| str::from_utf8(&body).ok()) {
+        Some(text) => text.replace(MARKED_LINE, "\n").into(),
+        None => body,
     }
-    Ok(())
 }
 
 /// The rows that have been decoded so far.

@@ -15,14 +15,17 @@ mod tests;
 mod writer;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::{DataType, TimeUnit};
 
+#[doc(hidden)]
+pub use self::body::{Body, read_body};
 pub use self::body::{BodyError, BodyFormat, decode_body};
 pub use self::options::{DIRECTORY, LogSettings};
 use self::source::LogSource;
 pub use self::writer::{Append, IdempotencyKey, LogWriter, Outcome};
+use super::filesystem::TEXT_OPTIONS;
 use super::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SourceRef, TableOptions, enumerated,
 };
@@ -40,7 +43,14 @@ impl Connector for Http {
     }
 
     fn options(&self) -> &'static [OptionSpec] {
-        options::SPECS
+        static ALL: LazyLock<Vec<OptionSpec>> =
+            LazyLock::new(|| [options::SPECS, TEXT_OPTIONS].concat());
+        &ALL
+    }
+
+    /// Each request names its own format.
+    fn implied_formats(&self) -> &'static [&'static str] {
+        &["csv", "json"]
     }
 
     fn formats(&self) -> &'static [FormatSlot] {
@@ -66,6 +76,12 @@ impl Connector for Http {
 
     fn identifies_data(&self, key: &str) -> bool {
         key == options::PATH.key
+    }
+
+    /// A body is decoded before it is stored, and a log keeps every row that a job has yet to read.
+    fn is_for_writers(&self, key: &str) -> bool {
+        options::FOR_WRITERS.iter().chain(TEXT_OPTIONS).any(|option| option.matches(key))
+            || ["csv.", "json."].iter().any(|prefix| key.starts_with(prefix))
     }
 
     fn log_directory(&self) -> Option<&'static str> {

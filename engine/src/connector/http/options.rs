@@ -44,6 +44,8 @@ pub(super) const PATH: OptionSpec =
 
 pub(super) const SPECS: &[OptionSpec] =
     &[FORMAT, RETENTION, SIZE_LIMIT, STARTUP_MODE, BOUNDED_MODE, PATH];
+/// The options that no reader of the log uses.
+pub(super) const FOR_WRITERS: &[OptionSpec] = &[FORMAT, RETENTION, SIZE_LIMIT];
 
 /// Where a table's log is, and how much it keeps.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -40,7 +40,10 @@ pub(super) fn declared(connector: &dyn Connector, options: &Values) -> Vec<Accep
     let mut all: Vec<_> = under("", connector.options()).collect();
     for slot in connector.formats() {
         let name = options.get(slot.option);
-        let named = message_formats().filter(|format| name.is_some_and(|it| it == format.name()));
+        let named = message_formats().filter(|format| {
+            name.is_some_and(|it| it == format.name())
+                || connector.implied_formats().contains(&format.name())
+        });
         all.extend(named.flat_map(|format| of_format(slot, format)));
     }
     all

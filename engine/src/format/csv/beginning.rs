@@ -45,6 +45,8 @@ pub(crate) struct Beginning {
 /// A header that the table's options keep from being recognized.
 pub(crate) struct MissedHeader {
     pub(crate) line: u64,
+    /// The delimiter with which it names the columns.
+    pub(crate) delimiter: u8,
     /// The cause, and the option that resolves it.
     pub(crate) advice: String,
     /// Whether the file cannot be meant as it would be read.
@@ -168,7 +170,7 @@ impl Expected<'_> {
         let separator = (!is_after_title).then(|| delimiter_hint(delimiter));
         let advice = title.into_iter().chain(separator).collect::<Vec<_>>().join("; ");
         let is_certain = width > 1 && (index == 0 || has_title);
-        Some(MissedHeader { line, advice, is_certain, is_after_title })
+        Some(MissedHeader { line, delimiter, advice, is_certain, is_after_title })
     }
 }
 

@@ -146,17 +146,10 @@ pub(crate) fn hint(
     style: &CsvStyle,
     taken_for_data: bool,
 ) -> String {
-    let parts = |delimiter: &u8| match fields {
-        [field] => field.split(char::from(*delimiter)).count(),
-        _ => 1,
-    };
-    let others = *b",;\t|";
-    let others = others.iter().filter(|other| **other != style.delimiter && parts(other) > 1);
-    let other = others.min_by_key(|other| (parts(other).abs_diff(columns.len()), **other));
     let is_alone = fields.iter().filter(|field| !field.is_empty()).count() <= 1;
     let names_some = fields.iter().any(|field| columns.contains(field));
-    match other {
-        Some(other) if columns.len() > 1 => delimiter_hint(*other),
+    match other_delimiter(fields, columns.len(), style) {
+        Some(other) => delimiter_hint(other),
         _ if is_alone && columns.len() > 1 && !names_some => {
             "if this line is a title, set 'csv.skip-rows'".to_owned()
         }
@@ -175,6 +168,15 @@ pub(crate) fn hint(
         _ if names_some => "name the table's columns as the first line does".to_owned(),
         _ => "if the first line is not a header, set 'csv.header' = 'false'".to_owned(),
     }
+}
+
+/// Returns the delimiter that a line probably has, if it is one field instead of `width`.
+pub(crate) fn other_delimiter(fields: &[String], width: usize, style: &CsvStyle) -> Option<u8> {
+    let [field] = fields else { return None };
+    let parts = |delimiter: &u8| field.split(char::from(*delimiter)).count();
+    let others = b",;\t|".iter().copied();
+    let others = others.filter(|other| width > 1 && *other != style.delimiter && parts(other) > 1);
+    others.min_by_key(|other| (parts(other).abs_diff(width), *other))
 }
 
 /// Suggests a delimiter.

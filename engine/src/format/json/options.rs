@@ -68,15 +68,16 @@ const EPOCH_UNIT: OptionSpec = OptionSpec::new(
 const LAYOUT: OptionSpec = OptionSpec::new(
     "layout",
     OptionType::Choice(&["auto", "lines", "documents"]),
-    "For files: whether each line is an object, or objects may be indented, concatenated or in an \
-     array. With `auto`, the beginning of each file decides.",
+    "For files and posted rows: whether each line is an object, or objects may be indented, \
+     concatenated or in an array. With `auto`, the beginning of each file decides.",
 )
 .or("auto");
 
 const CASE_SENSITIVE_KEYS: OptionSpec = OptionSpec::new(
     "case-sensitive-keys",
     OptionType::Boolean,
-    "For files: whether a key must have the letter case of its column. In messages it always must.",
+    "For files and posted rows: whether a key must have the letter case of its column. In messages \
+     it always must.",
 )
 .or("false");
 

@@ -80,14 +80,14 @@ impl JsonDecoder {
             let framer = if is_first { Framer::new(byte) } else { resumed() };
             Documents { framer, starts: Vec::new(), is_last }
         });
-        let plain = Self::new(schema, line);
-        let rows =
-            plain.rows.with_nulled_misfits(rules.nulls_misfits).with_inferred(rules.is_inferred);
+        let rows = JsonRows::with_booleans(schema, file.is_posted)
+            .with_nulled_misfits(rules.nulls_misfits)
+            .with_inferred(rules.is_inferred);
         Self {
             rows: rows.with_required(file.required()).with_epoch_unit(file.epoch_unit),
             file: Some(FileRows::new(file, schema.fields(), rules)),
             documents,
-            ..plain
+            ..Self::new(schema, line)
         }
     }
 
@@ -266,6 +266,10 @@ impl RowDecoder for JsonDecoder {
 
     fn take_notes(&mut self) -> InputNotes {
         self.file.as_mut().map(FileRows::take_notes).unwrap_or_default()
+    }
+
+    fn ignored_keys(&self) -> Vec<String> {
+        self.file.as_ref().map(FileRows::ignored_keys).unwrap_or_default()
     }
 }
 

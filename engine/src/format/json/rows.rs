@@ -82,7 +82,7 @@ impl JsonRows {
         })
     }
 
-    fn with_booleans(schema: &SchemaRef, has_loose_booleans: bool) -> Self {
+    pub(super) fn with_booleans(schema: &SchemaRef, has_loose_booleans: bool) -> Self {
         let decoded = |field| decoded_field(field, has_loose_booleans);
         let mut decoded: Vec<_> = schema.fields().iter().map(decoded).collect();
         if decoded.is_empty() {

@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use rainstorm_proto::session::append_reply::Refusal;
 use rainstorm_proto::session::ingest_client::IngestClient;
-use rainstorm_proto::session::{AppendRequest, BodyFormat};
+use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat};
 use serde_json::json;
 
 use super::request::{Name, RawBody, media_type};
@@ -35,9 +35,7 @@ pub(super) async fn append(
     let reply = api.within(TIMEOUT, async { Ok(call.await??.into_inner()) }).await;
     let reply = reply.map_err(|error| error.with_hint(RETRY_HINT))?;
     let code = match reply.refusal() {
-        Refusal::Unspecified => {
-            return Ok(Json(json!({ "rows": reply.rows, "repeated": reply.is_repeated })));
-        }
+        Refusal::Unspecified => return Ok(confirmation(reply)),
         Refusal::Unavailable => {
             return Err(ApiError::new(Code::Unavailable, reply.message).with_hint(RETRY_HINT));
         }
@@ -51,6 +49,17 @@ pub(super) async fn append(
         Refusal::Failed => Code::Internal,
     };
     Err(ApiError::new(code, reply.message).at_line(reply.line))
+}
+
+/// Returns the reply to a request whose rows are stored. Empty lists are left out.
+fn confirmation(reply: AppendReply) -> Json {
+    let mut body = json!({ "rows": reply.rows, "repeated": reply.is_repeated });
+    for (name, list) in [("ignored_keys", reply.ignored_keys), ("warnings", reply.warnings)] {
+        if !list.is_empty() {
+            body[name] = list.into();
+        }
+    }
+    Json(body)
 }
 
 fn key_of(headers: &HeaderMap) -> Result<Option<String>> {

@@ -40,6 +40,8 @@ enum Origin {
     /// A pipe. If it has lines, only complete records are returned, so that rows already read
     /// never wait for the rest of a partial record.
     Input(InputBlocks, Option<WholeRecords>),
+    /// The unread part of a file in memory.
+    Memory(Bytes),
 }
 
 /// Buffers a partial record until its end arrives.
@@ -119,6 +121,11 @@ impl Blocks {
         Self::new(Origin::Input(input, records), compression)
     }
 
+    /// Reads an uncompressed file in memory.
+    pub(crate) fn of_memory(content: Bytes) -> Result<Self> {
+        Self::new(Origin::Memory(content), Compression::None)
+    }
+
     fn new(origin: Origin, compression: Compression) -> Result<Self> {
         let plain = compression == Compression::None;
         Ok(Self {
@@ -183,7 +190,7 @@ impl Blocks {
     pub(crate) fn unfetched_bytes(&self) -> u64 {
         match &self.origin {
             Origin::File(file, _) => file.meta.size.saturating_sub(file.next).min(self.left),
-            Origin::Input(..) => 0,
+            Origin::Input(..) | Origin::Memory(_) => 0,
         }
     }
 
@@ -197,6 +204,7 @@ impl Blocks {
         let block = match &mut self.origin {
             Origin::File(file, ahead) => file.next(ahead).await?,
             Origin::Input(input, _) => input.next().await?,
+            Origin::Memory(rest) => Some(rest.split_to(rest.len().min(BLOCK_BYTES as usize))),
         };
         if let Some(block) = block {
             self.fetched_bytes = block.len();
@@ -209,6 +217,7 @@ impl Blocks {
         match &self.origin {
             Origin::File(file, _) => file.name(),
             Origin::Input(blocks, _) => blocks.input.to_string(),
+            Origin::Memory(_) => "the file in memory".to_owned(),
         }
     }
 

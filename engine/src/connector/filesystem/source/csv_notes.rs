@@ -2,7 +2,7 @@
 
 use super::text_file::TextFile;
 use crate::format::notes::InputNotes;
-use crate::format::{Beginning, names, shortened, unique_names};
+use crate::format::{Beginning, names, names_in_words, shortened, unique_names};
 use crate::{Error, Result};
 
 impl TextFile<'_> {
@@ -42,7 +42,8 @@ impl TextFile<'_> {
         notes: &mut InputNotes,
     ) {
         let is_detected_as_row = header.is_none() && self.options.csv_header.is_none();
-        let mut pairs = names(&first.fields, in_file).into_iter().zip(in_file);
+        let mut pairs =
+            names_in_words(names(&first.fields, in_file), in_file).into_iter().zip(in_file);
         if is_detected_as_row && let Some((name, _)) = pairs.find(|(name, column)| name == *column)
         {
             let text = format!(

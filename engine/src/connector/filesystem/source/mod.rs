@@ -10,6 +10,7 @@ mod locate;
 mod messages;
 pub(crate) mod pieces;
 pub(crate) mod position;
+pub(crate) mod posted;
 pub(crate) mod pushdown;
 pub(crate) mod rank;
 pub(crate) mod reader;

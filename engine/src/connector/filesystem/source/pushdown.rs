@@ -79,6 +79,11 @@ pub(crate) enum InFile {
 }
 
 impl Predicates {
+    /// Returns no predicates.
+    pub(super) fn none(table_schema: &SchemaRef) -> Self {
+        Self { filters: Vec::new(), table_schema: Arc::clone(table_schema) }
+    }
+
     /// Creates the predicates from a source's pushed-down filters.
     pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
         let filters = filters.iter().flat_map(split_conjunction).cloned().collect();

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::ObjectMeta;
 
@@ -37,6 +38,8 @@ pub(crate) struct TextFile<'a> {
 pub(crate) enum TextOrigin<'a> {
     File(&'a TableRoot, ObjectMeta),
     Input(&'a Storage, &'a Input),
+    /// The body of a request, which is read from its beginning.
+    Posted(Bytes),
 }
 
 /// Who wrote a file, which decides how literally it is read.
@@ -56,6 +59,7 @@ impl TextFile<'_> {
         match &self.origin {
             TextOrigin::File(root, meta) => root.display(&meta.location),
             TextOrigin::Input(_, input) => input.to_string(),
+            TextOrigin::Posted(_) => "body".to_owned(),
         }
     }
 
@@ -102,6 +106,7 @@ impl TextFile<'_> {
                 };
                 Blocks::of_input(storage.take_input(input)?, compression, ends)?
             }
+            TextOrigin::Posted(body) => Blocks::of_memory(body.clone())?,
         };
         Ok(TextBlocks::new(stored, self.name()))
     }

@@ -9,15 +9,15 @@ use super::messages::MessageLayout;
 use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
-use super::text_file::{Provenance, TextFile};
+use super::text_file::{Provenance, TextFile, TextOrigin};
 use crate::connector::filesystem::options::TextOptions;
 use crate::format::message::{CodecSpec, MessageFormat};
 use crate::format::notes::InputNotes;
 use crate::format::{
     Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
-    JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout, MESSAGE_BYTES_MAX, Malformed,
-    MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder, SeparatorRows, ValueRules, bom_length,
-    hint,
+    IGNORED_KEYS_MAX, JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout,
+    MESSAGE_BYTES_MAX, Malformed, MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
+    SeparatorRows, ValueRules, bom_length, hint, shortened,
 };
 use crate::{Error, Result};
 
@@ -328,6 +328,7 @@ impl TextFile<'_> {
             requires_fields: options.requires_fields,
             has_case_sensitive_keys: json.has_case_sensitive_keys,
             epoch_unit: json.epoch_unit,
+            is_posted: matches!(self.origin, TextOrigin::Posted(_)),
         };
         let content = self.content(blocks, (mark as u64, 0), position, None)?;
         let (line, byte) = (content.lines() + 1, content.byte());
@@ -396,6 +397,17 @@ impl TextRows {
             notes.add_of_file("rows of only delimiters were dropped", file, &text);
         }
         notes
+    }
+
+    /// Returns the names in a CSV header that are not read, or the keys of posted JSON that have
+    /// matched no column so far.
+    pub(super) fn ignored_keys(&self) -> Vec<String> {
+        let TextFormat::Csv { names, .. } = &self.layout.format else {
+            return self.decoder.ignored_keys();
+        };
+        let is_read = |name: &str| self.layout.schema.fields().find(name).is_some();
+        let ignored = names.iter().filter(|name| !name.is_empty() && !is_read(name));
+        ignored.take(IGNORED_KEYS_MAX).map(|name| shortened(name)).collect()
     }
 
     /// Returns the next rows, or `None` at the end. Cancel safe.

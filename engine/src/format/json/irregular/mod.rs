@@ -5,6 +5,7 @@
 
 pub(super) mod framer;
 pub(super) mod head;
+mod ignored;
 mod inferred;
 mod keys;
 mod not_finite;
@@ -17,6 +18,7 @@ use arrow::datatypes::Fields;
 use serde::de::IgnoredAny;
 
 use self::head::JsonHead;
+use self::ignored::IgnoredKeys;
 use self::inferred::{Deviations, InferredColumns};
 use self::keys::{Findings, Respeller, may_have_other_case};
 use self::not_finite::quote_not_finite;
@@ -48,6 +50,9 @@ pub(crate) struct JsonFile {
     pub(crate) requires_fields: bool,
     pub(crate) has_case_sensitive_keys: bool,
     pub(crate) epoch_unit: Option<EpochUnit>,
+    /// Whether it is the body of a request. Its unknown keys are then collected, and a boolean may
+    /// be a string or a number, as in a message.
+    pub(crate) is_posted: bool,
     pub(crate) head: JsonHead,
 }
 
@@ -69,6 +74,8 @@ pub(super) struct FileRows {
     respeller: Option<Respeller>,
     /// `None` if the columns were declared, or if none is read.
     inferred: Option<InferredColumns>,
+    /// `None` unless the file was posted.
+    ignored: Option<IgnoredKeys>,
     remarks: Remarks,
 }
 
@@ -88,6 +95,7 @@ impl FileRows {
                 .then(|| Respeller::new(file.declared.clone(), wanted.collect())),
             inferred: (rules.is_inferred && !columns.is_empty())
                 .then(|| InferredColumns::new(&file.declared, columns, &file.foreseen)),
+            ignored: file.is_posted.then(IgnoredKeys::default),
             remarks: Remarks::new(columns, &file.optional, file.epoch_unit),
         }
     }
@@ -98,6 +106,18 @@ impl FileRows {
 
     pub(super) fn take_notes(&mut self) -> InputNotes {
         std::mem::take(&mut self.remarks.notes)
+    }
+
+    pub(super) fn ignored_keys(&self) -> Vec<String> {
+        self.ignored.as_ref().map(IgnoredKeys::paths).unwrap_or_default()
+    }
+
+    /// Takes note of the keys and values of objects, after any repairs.
+    fn observe(&mut self, batch: Observed<'_>) {
+        if let Some(ignored) = &mut self.ignored {
+            ignored.add(batch.objects, &self.columns);
+        }
+        self.remarks.observe(batch);
     }
 
     /// Decodes objects that begin on `lines`. `texts` are the same, unless one is not UTF-8.
@@ -115,7 +135,7 @@ impl FileRows {
             && !self.deviations(objects, seen.as_ref(), &place).has_misfits()
         {
             let seen = seen.as_ref();
-            self.remarks.observe(Observed { objects, rows: &rows, seen, place: &place });
+            self.observe(Observed { objects, rows: &rows, seen, place: &place });
             return Ok(DecodedObjects { rows, malformed: Vec::new(), nulled: Vec::new() });
         }
         let (edited, findings) = self.repaired(objects);
@@ -147,7 +167,7 @@ impl FileRows {
             }
         }
         let rows = &decoded.rows;
-        self.remarks.observe(Observed { objects: &objects, rows, seen: None, place: &place });
+        self.observe(Observed { objects: &objects, rows, seen: None, place: &place });
         Ok(decoded)
     }
 
