@@ -213,7 +213,11 @@ impl Parser<'_> {
             self.copied_table(to)?
         };
         self.next = to + 2;
-        Ok(Some(Command::CopyOut(query, self.copy_options()?)))
+        let format = self.copy_options()?;
+        if format.encoding.is_some() {
+            return Err(StatementError::unsupported("COPY TO with an ENCODING besides UTF8"));
+        }
+        Ok(Some(Command::CopyOut(query, format)))
     }
 
     fn copy_in(&mut self) -> Result<Command> {
@@ -262,15 +266,14 @@ impl Parser<'_> {
             match text_of(token).unwrap_or_else(|| token.to_string()).to_uppercase().as_str() {
                 "WITH" | "(" | "," | ")" | "FORMAT" => {}
                 name @ ("CSV" | "TEXT") => format.is_csv = name == "CSV",
-                "HEADER" => format.has_header = self.switch(),
+                "HEADER" => format.has_header = Some(self.switch()),
                 // It only makes PostgreSQL faster.
                 "FREEZE" => drop(self.switch()),
                 "NULL" => format.null = Some(self.string()?),
                 "DELIMITER" => format.delimiter = Some(self.character()?),
                 "QUOTE" => format.quote = Some(self.character()?),
                 "ESCAPE" => format.escape = Some(self.character()?),
-                "ENCODING" if self.string()?.replace('-', "").eq_ignore_ascii_case("UTF8") => {}
-                "ENCODING" => return Err(StatementError::unsupported("an ENCODING besides UTF8")),
+                "ENCODING" => format.set_encoding(&self.string()?)?,
                 name => return Err(StatementError::unsupported(&format!("COPY with {name}"))),
             }
         }

@@ -163,3 +163,56 @@ async fn a_large_copy_keeps_the_records_that_span_its_parts_and_writes_all_or_no
     let staged = "SELECT COUNT(*) FROM 'sdfs:///tables/copy-from-stdin/*.json'";
     while !raw.query(staged).await[0].starts_with("error") {}
 }
+
+#[tokio::test]
+async fn a_saved_file_is_read_by_its_header_and_other_data_by_position() {
+    let server = Server::start().await;
+    let mut raw = server.raw().await;
+    raw.rows("CREATE TABLE t (first_name STRING, city STRING)").await;
+    let utf_16 = "\u{feff}First Name,City\nAnn,Oslo\n".encode_utf16().flat_map(u16::to_le_bytes);
+    let cases: [(&str, &[u8], &[&str], &str); 10] = [
+        ("t FROM STDIN CSV", b"First Name,City\nAnn,Oslo\n", &["Ann|Oslo"], "read as a header"),
+        ("t FROM STDIN CSV", b"\xef\xbb\xbfAnn,Oslo\r,\r", &["Ann|Oslo", "∅|∅"], ""),
+        ("t FROM STDIN CSV HEADER", &utf_16.collect::<Vec<_>>(), &["Ann|Oslo"], ""),
+        (
+            "t FROM STDIN CSV HEADER",
+            b"CITY, x, First Name\nOslo, 1, Ann",
+            &["Ann|Oslo"],
+            "fields: x",
+        ),
+        ("t FROM STDIN CSV HEADER", b"a,b\nAnn,Oslo\n\n,\n,\n", &["Ann|Oslo"], "dropped 2 rows"),
+        ("t FROM STDIN CSV ENCODING 'WIN1252'", b"Ren\xe9,Oslo\n", &["René|Oslo"], ""),
+        ("t FROM STDIN (FORMAT csv, HEADER false)", b"first_name,city", &["first_name|city"], ""),
+        ("t FROM STDIN", b"first_name\tcity\n", &["first_name|city"], "was read as a row"),
+        ("t (city) FROM STDIN CSV", b"city\n", &["∅|city"], "was read as a row"),
+        (
+            "t (city, first_name) FROM STDIN CSV HEADER",
+            b"first_name,city\na,b",
+            &["b|a"],
+            "position",
+        ),
+    ];
+    for (rest, data, rows, warning) in cases {
+        let replies = copy_in(&mut raw, &format!("COPY {rest}"), data).await;
+        let found = replies.iter().find(|it| it.starts_with("warning")).map_or("", |it| it);
+        assert!(
+            found.contains(warning) && found.is_empty() == warning.is_empty(),
+            "{rest}: {found}"
+        );
+        assert_eq!(
+            raw.rows("SELECT * FROM t ORDER BY 1 NULLS LAST; TRUNCATE t").await,
+            rows,
+            "{rest}"
+        );
+    }
+    for (data, hint) in [
+        (&b"First Name;City\nAnn;Oslo, Norway\n"[..], "add DELIMITER ';'"),
+        (b"a;b\nAnn;Oslo\n", "add DELIMITER ';'"),
+        (b"People,\nfirst_name,city\nAnn,Oslo\n", "line 2 looks like the header"),
+        (b"a,b\nRen\xe9,Oslo\n", "add ENCODING 'WIN1252'"),
+    ] {
+        let replies = copy_in(&mut raw, "COPY t FROM STDIN CSV HEADER", data).await;
+        assert_eq!(replies, ["G", "error 22P04", "ready I"]);
+        assert!(raw.error[&'H'].contains(hint), "{:?}", raw.error);
+    }
+}

@@ -7,13 +7,15 @@ use std::fmt::Write as _;
 
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
+use rainstorm_engine::format::saved::SavedText;
 use rainstorm_engine::time::Zone;
 use tokio::task::block_in_place;
 
 use super::super::value::to_json;
 use super::super::wire::{Writer, violation};
 use super::Format;
-use super::records::{Fields, NOT_CLOSED, Records};
+use super::layout::{Layout, style_of};
+use super::records::{Fields, NOT_CLOSED, NOT_UTF8, Records};
 use super::staged::Staged;
 use super::target::{TableColumns, Target};
 use crate::service::error::{Result, StatementError};
@@ -27,11 +29,15 @@ const PART_BYTES: usize = 1 << 20;
 const RECORD_BYTES_MAX: usize = 15 << 20;
 /// How many characters of an invalid value an error shows.
 const SHOWN_CHARACTERS: usize = 100;
+const ENCODING_HINT: &str = "if the data is in Latin-1 or Windows-1252, add ENCODING 'WIN1252'";
 
 /// A COPY that is receiving its data.
 pub(crate) struct Import {
     target: Target,
     format: Format,
+    /// Prepares the client's bytes. `None` until their beginning has been examined.
+    text: Option<Box<SavedText>>,
+    layout: Box<Layout>,
     /// The zone of the instants that have no offset.
     zone: Zone,
     /// The data that has not been converted, the number of its first line, and the length at which
@@ -61,6 +67,8 @@ impl Import {
         Ok(Self {
             target,
             format,
+            text: None,
+            layout: Box::default(),
             zone,
             data,
             line: 1,
@@ -79,7 +87,10 @@ impl Import {
     ) -> Result<Option<Self>> {
         match message {
             Frontend::CopyData(part) => {
-                self.data.extend_from_slice(&part.data);
+                match &mut self.text {
+                    Some(text) => text.push(&part.data, &mut self.data).map_err(not_encoded)?,
+                    None => self.data.extend_from_slice(&part.data),
+                }
                 if self.data.len() >= self.due_bytes {
                     let rows = block_in_place(|| self.convert(false))?;
                     self.stage(rows, session).await?;
@@ -123,27 +134,57 @@ impl Import {
                 }
             }
         }
+        for warning in &self.layout.warnings {
+            out.warning(&format!("COPY {}: {warning}", self.target.table))?;
+        }
         out.complete(format!("COPY {}", self.count))
+    }
+
+    /// Examines the beginning of the data unless that has been done, and ends complete data.
+    fn prepare(&mut self, is_complete: bool) -> Result<()> {
+        if self.text.is_none() {
+            let encoding = self.format.encoding.as_deref();
+            let mut text = SavedText::begin(&mut self.data, encoding).map_err(not_encoded)?;
+            *self.layout = Layout::of(&self.data, &self.format, &self.target)?;
+            if self.is_sheet() {
+                text.drop_separator_rows(&style_of(&self.format), &mut self.data);
+            }
+            self.text = Some(Box::new(text));
+        }
+        if let Some(text) = self.text.as_mut().filter(|_| is_complete)
+            && let dropped @ 1.. = text.finish(&mut self.data).map_err(not_encoded)?
+        {
+            self.layout.warnings.push(format!(
+                "dropped {dropped} {} of only delimiters at the end of the data; to read such rows \
+                 as NULLs, leave out the header",
+                if dropped == 1 { "row" } else { "rows" }
+            ));
+        }
+        Ok(())
     }
 
     /// Converts the data to JSON lines. Unless it `is_complete`, its last record stays.
     fn convert(&mut self, is_complete: bool) -> Result<String> {
-        let whole_lines = memchr::memrchr(b'\n', &self.data).map_or(0, |end| end + 1);
+        self.prepare(is_complete)?;
+        let whole_lines =
+            memchr::memrchr(self.layout.line_end(), &self.data).map_or(0, |end| end + 1);
         let length = if is_complete { self.data.len() } else { whole_lines };
-        let mut records = Records::new(&self.data[..length], &self.format, self.line);
+        let mut records = Records::new(&self.data[..length], &self.format, &self.layout, self.line);
         let (mut rows, mut converted) = (String::new(), 0);
         loop {
-            let fields = records.next(self.target.columns.len());
+            let fields = records.next();
             if !is_complete && (records.unread_bytes() == 0 || fields == Err(NOT_CLOSED)) {
                 break;
             }
             let fields = fields.map_err(|reason| {
-                let message = format!("{}: {reason}", self.place(self.line));
-                StatementError::new(sql_state::BAD_COPY_FORMAT, message)
+                let message = format!("{}: {reason}", self.target.place(self.line));
+                let error = StatementError::new(sql_state::BAD_COPY_FORMAT, message);
+                if reason == NOT_UTF8 { error.with_hint(ENCODING_HINT) } else { self.hinted(error) }
             })?;
             let Some(fields) = fields else { break };
-            if !self.format.has_header || self.line > 1 {
-                self.write_object(&fields, self.line, &mut rows)?;
+            if self.line > self.layout.header_line && !self.is_blank(&fields) {
+                let written = self.write_object(&fields, self.line, &mut rows);
+                written.map_err(|error| self.hinted(error))?;
                 self.count += 1;
             }
             // The header becomes a blank line, so that the errors of the JSON format count it.
@@ -153,7 +194,7 @@ impl Import {
         self.data.drain(..converted);
         self.due_bytes = self.data.len() + PART_BYTES;
         if self.data.len() > RECORD_BYTES_MAX {
-            let (place, limit) = (self.place(self.line), RECORD_BYTES_MAX >> 20);
+            let (place, limit) = (self.target.place(self.line), RECORD_BYTES_MAX >> 20);
             let message = format!("{place}: the row exceeds the limit of {limit} MiB");
             return Err(StatementError::new(sql_state::LIMIT_EXCEEDED, message)
                 .with_hint("nothing was written; check that its quotes are closed"));
@@ -161,16 +202,38 @@ impl Import {
         Ok(rows)
     }
 
+    /// Returns whether the data is CSV with a header and several fields, as a spreadsheet saves it.
+    fn is_sheet(&self) -> bool {
+        self.format.is_csv && self.layout.header_line > 0 && self.layout.width > 1
+    }
+
+    /// Returns whether a record is a blank line of such data.
+    fn is_blank(&self, fields: &Fields) -> bool {
+        self.is_sheet()
+            && matches!(&fields[..], [only] if only.as_ref().is_none_or(|it| it.trim().is_empty()))
+    }
+
+    /// Adds the hint about the first lines, if the current line is one of them.
+    fn hinted(&self, error: StatementError) -> StatementError {
+        match &self.layout.hint {
+            Some((line, hint)) if self.line <= *line => error.with_hint(hint),
+            _ => error,
+        }
+    }
+
     fn write_object(&self, fields: &Fields, line: usize, rows: &mut String) -> Result<()> {
         let mut separator = "";
         rows.push('{');
         for (index, column) in self.target.columns.iter().enumerate() {
             let error = |state, reason: &str| {
-                let message = format!("{}, column {}: {reason}", self.place(line), column.name);
+                let message =
+                    format!("{}, column {}: {reason}", self.target.place(line), column.name);
                 StatementError::new(state, message)
             };
             let missing = || error(sql_state::BAD_COPY_FORMAT, "the value is missing");
-            let Some(text) = fields.get(index).ok_or_else(missing)? else {
+            let field =
+                self.layout.places[index].map(|place| fields.get(place).ok_or_else(missing));
+            let Some(Some(text)) = field.transpose()? else {
                 if column.is_nullable {
                     continue;
                 }
@@ -188,8 +251,8 @@ impl Import {
         rows.push('}');
         Ok(())
     }
+}
 
-    fn place(&self, line: usize) -> String {
-        format!("COPY {}, line {line}", self.target.table)
-    }
+fn not_encoded(reason: String) -> StatementError {
+    StatementError::new(sql_state::BAD_COPY_FORMAT, reason)
 }

@@ -2,13 +2,17 @@
 //!
 //! - `output`: COPY … TO STDOUT
 //! - `input`: COPY … FROM STDIN, which `records` splits into fields and `target` converts
+//! - `layout`: what the beginning of that data says about its header and its fields
 //! - `staged`: the file that holds the rows of a large COPY … FROM STDIN
 
 mod input;
+mod layout;
 mod output;
 mod records;
 mod staged;
 mod target;
+
+use rainstorm_engine::format::saved::SavedText;
 
 pub(super) use self::input::Import;
 pub(super) use self::output::send;
@@ -21,7 +25,10 @@ use crate::sql_state;
 pub(super) struct Format {
     /// CSV, or else PostgreSQL's text format.
     pub(super) is_csv: bool,
-    pub(super) has_header: bool,
+    /// `None` if the statement does not say.
+    pub(super) has_header: Option<bool>,
+    /// The encoding of the client's data, if the statement names another than UTF-8.
+    pub(super) encoding: Option<String>,
     pub(super) delimiter: Option<u8>,
     pub(super) quote: Option<u8>,
     pub(super) escape: Option<u8>,
@@ -29,6 +36,17 @@ pub(super) struct Format {
 }
 
 impl Format {
+    /// Sets the encoding by PostgreSQL's name for it, or by the name that a table of files takes.
+    pub(super) fn set_encoding(&mut self, name: &str) -> Result<()> {
+        let plain = name.to_ascii_lowercase().replace(['-', '_'], "");
+        let windows = plain.strip_prefix("win").map(|page| format!("windows-{page}"));
+        let mut labels = [name.to_owned()].into_iter().chain(windows);
+        let unknown = || StatementError::unsupported(&format!("the ENCODING '{name}'"));
+        let label = labels.find(|it| SavedText::knows_encoding(it)).ok_or_else(unknown)?;
+        self.encoding = (plain != "utf8").then_some(label);
+        Ok(())
+    }
+
     /// Refuses options with which a line would be ambiguous.
     pub(super) fn checked(self) -> Result<Self> {
         let (delimiter, null) = (self.delimiter(), self.null().as_bytes());

@@ -13,7 +13,7 @@ pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) 
     let columns = cursor.columns.clone();
     let (layout, width) = (Layout::new(&columns, &[])?, columns.schema.fields().len());
     out.send(&CopyOutResponse::new(0, width as i16, vec![0; width]))?;
-    if format.has_header {
+    if format.has_header == Some(true) {
         format.send_line(width, out, |index, value| {
             value.put_slice(columns.schema.field(index).name().as_bytes());
             true

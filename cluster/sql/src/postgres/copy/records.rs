@@ -3,35 +3,40 @@
 use rainstorm_planner::prepared::unescape;
 
 use super::Format;
+use super::layout::Layout;
 
 /// The values of a record. `None` is NULL.
 pub(super) type Fields = Vec<Option<String>>;
 
 pub(super) const NOT_CLOSED: &str = "a quoted value is not closed";
-const NOT_UTF8: &str = "a value is not valid UTF-8";
+pub(super) const NOT_UTF8: &str = "a value is not valid UTF-8";
+/// The most fields of a header that is wider than the rows.
+const HEADER_WIDTH_MAX: usize = 10_000;
 
 /// Reads one record after another.
 pub(super) struct Records<'a> {
     format: &'a Format,
+    layout: &'a Layout,
     rest: &'a [u8],
     /// The number of the line on which the next record begins.
     pub(super) line: usize,
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn new(data: &'a [u8], format: &'a Format, line: usize) -> Self {
-        Self { format, rest: data, line }
+    pub(super) fn new(data: &'a [u8], format: &'a Format, layout: &'a Layout, line: usize) -> Self {
+        Self { format, layout, rest: data, line }
     }
 
     pub(super) fn unread_bytes(&self) -> usize {
         self.rest.len()
     }
 
-    /// Returns the next record, or the reason why it is malformed. It may have at most `width`
-    /// fields.
-    pub(super) fn next(&mut self, width: usize) -> Result<Option<Fields>, &'static str> {
+    /// Returns the next record, or the reason why it is malformed.
+    pub(super) fn next(&mut self) -> Result<Option<Fields>, &'static str> {
+        let Layout { width, header_line, ends_with_returns, .. } = *self.layout;
+        let width_max = if self.line > header_line { width } else { width.max(HEADER_WIDTH_MAX) };
         match self.rest {
-            b"" | b"\\." | b"\\.\n" | b"\\.\r\n" => return Ok(None),
+            b"" | b"\\." | b"\\.\n" | b"\\.\r" | b"\\.\r\n" => return Ok(None),
             [b'\\', b'.', b'\n' | b'\r', ..] => return Err("data follows the end marker \\."),
             _ => {}
         }
@@ -40,13 +45,17 @@ impl<'a> Records<'a> {
             fields.push(if self.format.is_csv { self.csv_field()? } else { self.text_field()? });
             match self.rest {
                 [b'\n', rest @ ..] | [b'\r', b'\n', rest @ ..] | rest @ [] => break rest,
+                [b'\r', rest @ ..] if ends_with_returns => break rest,
                 [b'\r', ..] => return Err("a carriage return must be escaped or quoted"),
-                _ if fields.len() == width => return Err("there are more values than columns"),
+                _ if fields.len() == width_max => return Err("there are more values than columns"),
                 [_delimiter, rest @ ..] => self.rest = rest,
+            }
+            while let (true, [b' ', rest @ ..]) = (self.layout.skips_blanks, self.rest) {
+                self.rest = rest;
             }
         };
         let record = &start[..start.len() - self.rest.len()];
-        self.line += memchr::memchr_iter(b'\n', record).count();
+        self.line += memchr::memchr_iter(self.layout.line_end(), record).count();
         Ok(Some(fields))
     }
 

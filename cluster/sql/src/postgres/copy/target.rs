@@ -27,6 +27,8 @@ pub(crate) struct TableColumns {
 pub(super) struct Target {
     pub(super) table: String,
     pub(super) columns: Vec<Column>,
+    /// Whether the statement lists the columns.
+    pub(super) is_listed: bool,
 }
 
 #[derive(Clone)]
@@ -50,7 +52,7 @@ impl Target {
         let writable = (1..).zip(described).filter_map(|(number, column)| {
             Some(Column { data_type: types.remove(&number)?, ..column })
         });
-        let all = Self { table, columns: writable.collect() };
+        let all = Self { table, columns: writable.collect(), is_listed: false };
         if all.columns.is_empty() {
             let any = statement(&format!("INSERT INTO {} VALUES (NULL)", all.table))?;
             let refusal = session.describe(&any, &[]).await.err();
@@ -62,7 +64,12 @@ impl Target {
             return Ok(all);
         }
         let columns = named.columns.iter().map(|name| all.column(name)).collect::<Result<_>>()?;
-        Ok(Self { columns, ..all })
+        Ok(Self { columns, is_listed: true, ..all })
+    }
+
+    /// Returns the place of a line of the data, for messages.
+    pub(super) fn place(&self, line: usize) -> String {
+        format!("COPY {}, line {line}", self.table)
     }
 
     fn column(&self, name: &str) -> Result<Column> {
