@@ -94,10 +94,24 @@ pub enum Step {
     /// Confirms a table in a directory that the planner may have chosen. Any job that fills it is the
     /// previous step. If the script stops before this step, the caller should [undo](CreatedTable::undo) the definition.
     Created(CreatedTable),
+    /// Deletes the directory of a table that DROP TABLE … PURGE has removed.
+    #[doc(hidden)]
+    Purge(Purge),
     /// A change to the job of a materialized view, which the master makes.
     View(ViewStep),
     /// SUBSCRIBE, which the master answers.
     Subscribe(Box<Subscription>),
+}
+
+/// The directory of a dropped table, which the planner had chosen.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Purge {
+    /// The table's name.
+    pub table: String,
+    /// The URL of the directory.
+    pub directory: String,
 }
 
 /// A change to the job of a materialized view.

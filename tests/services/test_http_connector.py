@@ -83,6 +83,50 @@ def test_a_request_is_stored_whole_or_not_at_all(api):
     assert refusal(api.post("c", "1;a\n" * (4 << 20) + "1")) == (413, "too_large")
 
 
+def test_a_body_is_read_like_a_saved_file(api):
+    api.sql("""CREATE TABLE p (first_name STRING, city STRING) WITH ('connector' = 'http');
+        CREATE TABLE j (id INT, ok BOOLEAN, r ROW<a INT>) WITH ('connector' = 'http')""")
+
+    def post(body):
+        return api.post("p", body, kind="text/csv")
+
+    reply = result(post("City,First Name,Age\r\nOslo,Ann,3\r\n,,\r\n".encode("utf-16")))
+    assert (reply["rows"], reply["ignored_keys"]) == (1, ["Age"])
+    assert "dropped 1 row of only delimiters" in reply["warnings"][0]
+    assert "'csv.skip-rows' = '1'" in post("People,\nFirst Name,City\nBo,Rome\n").text
+    assert "'csv.field-delimiter' = ';'" in post("First Name;City\nBo;Rome\n").text
+    api.sql("ALTER TABLE p SET ('csv.field-delimiter' = ';')")
+    assert result(post("First Name;City\nBo;Rome\n")) == {"rows": 1, "repeated": False}
+    assert api.sql(f"SELECT * FROM p {STORED}") == [["Ann", "Oslo"], ["Bo", "Rome"]]
+
+    body = '{"ID": 1, "ok": "true", "x": NaN, "y": 0}\n[{"id": 2, "ok": 0, "R": {"A": 3, "b": 4}}]'
+    assert result(api.post("j", body))["ignored_keys"] == ["r.b", "x", "y"]
+    assert api.sql(f"SELECT id, ok, r.a FROM j {STORED}") == [[1, True, None], [2, False, 3]]
+
+
+def test_the_limit_of_a_full_log_is_raised_without_disturbing_its_view(rainstorm, api):
+    api.sql(
+        table(", 'size-limit' = '50 kb'")
+        + """CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '0.2' SECOND AS SELECT COUNT(*) FROM t;
+        ALTER MATERIALIZED VIEW v SUSPEND"""
+    )
+    rows = json_lines(range(2500))
+    result(api.post("t", rows))
+    assert refusal(api.post("t", rows)) == (429, "log_full")
+    api.sql("ALTER TABLE t SET ('size-limit' = '1 mb', 'retention' = '1 s')")
+    result(api.post("t", rows))
+    api.sql("ALTER MATERIALIZED VIEW v RESUME")
+    wait_until("the rows expire", lambda: api.sql(f"SELECT * FROM t {STORED} LIMIT 1") == [])
+    api.sql("ALTER TABLE t RESET ('size-limit', 'retention')")
+    rainstorm.kill_node("m1")
+    rainstorm.start_node("m1")
+    api = Api.of(rainstorm)
+    wait_until("a row is stored", lambda: api.post("t", json_lines([1]), "key").ok)
+    wait_until("the view has all rows", lambda: api.sql("SELECT * FROM v") == [[5001]])
+    (build,) = api.sql("SELECT DISTINCT name FROM rainstorm.jobs WHERE name LIKE 'view-v-%'")
+    assert build[0].endswith("-1")
+
+
 def test_only_the_catalog_has_such_tables_and_dropping_one_deletes_its_rows(rainstorm, api):
     assert "must be in the catalog" in api.run(table().replace("TABLE", "TEMPORARY TABLE")).text
     (rainstorm.directory / "own.sql").write_text(table())

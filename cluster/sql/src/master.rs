@@ -49,6 +49,7 @@ impl Master {
         let scripts = Arc::new(Scripts {
             indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
             lookups: LookupPlans::default(),
+            purging: tokio::sync::Mutex::default(),
             batch: BatchQueries::new(node.connectors.clone(), &statements),
             statements,
             runner,
@@ -63,12 +64,14 @@ impl Master {
     }
 
     /// Resumes, in the background, the scripts that were submitted to earlier leaders and have not
-    /// ended. It also starts to maintain the logs of `http` tables.
+    /// ended. It also starts to maintain the logs of `http` tables, and finishes interrupted purges.
     pub fn resume_submitted(&self) {
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
         let maintain = Arc::clone(&self.ingest).maintain(Arc::clone(&self.coordinator.jobs));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
+        let purge = Arc::clone(&self.scripts).finish_purges();
+        tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));
     }
 
     /// Lists all jobs with their tasks, newest first.

@@ -145,6 +145,7 @@ impl Rights<'_> {
                 | MaintenanceClause::Truncate
                 | MaintenanceClause::Repair => self.check_owns(&table.name),
             },
+            TableCommand::Purge { drop, cascades: _ } => self.check_owns(&drop.name),
             TableCommand::Copy { path, .. } => Err(only_admins(path.span, "name a path")),
         }
     }

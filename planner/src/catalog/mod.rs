@@ -1,5 +1,6 @@
 //! The catalog: definitions of tables, views and SQL functions.
 
+mod directories;
 mod inherited;
 mod materialized;
 mod metadata;

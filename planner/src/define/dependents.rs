@@ -5,7 +5,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use crate::catalog::{Catalog, Materialization, Relation, Unreadable};
+use crate::catalog::{Catalog, Materialization, Relation, TableDefinition, Unreadable};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::query;
 use crate::session::Session;
@@ -75,7 +75,8 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
                 "use DROP MATERIALIZED VIEW",
             );
         }
-        let relation = record.relations.iter().find(|it| before.relation(it) != after.relation(it));
+        let is_changed = |name: &&String| !reads_alike(before.relation(name), after.relation(name));
+        let relation = record.relations.iter().find(is_changed);
         let function = record.functions.iter().find(|it| before.function(it) != after.function(it));
         if let Some(used) = relation.or(function) {
             let message =
@@ -84,4 +85,16 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
         }
     }
     Ok(())
+}
+
+/// Returns whether two definitions differ at most in options that no reader uses.
+fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
+    let for_readers = |table: &TableDefinition| {
+        let (mut table, connector) = (table.clone(), table.implementation());
+        table.options.retain(|key, _| !connector.is_some_and(|it| it.is_for_writers(key)));
+        table
+    };
+    before == after
+        || matches!((before, after), (Some(Relation::Table(before)), Some(Relation::Table(after)))
+            if for_readers(before) == for_readers(after))
 }

@@ -15,7 +15,9 @@ use crate::catalog::{Relation, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::parse::type_from_text;
 use crate::session::Session;
-use crate::statement::{ColumnClause, ColumnClauseKind, CreateTable, TableOption};
+use crate::statement::{
+    ColumnClause, ColumnClauseKind, CreateTable, LikeFeature, LikeStrategy, TableOption,
+};
 use crate::types::type_sql;
 
 /// The directory of the tables that were created without a path.
@@ -81,7 +83,12 @@ impl Definer<'_> {
     ) -> Result<TableFromQuery, SqlErrors> {
         let mut create = create.clone();
         if log_directory(&create).is_none() {
-            let upserts = UPSERTS.into_iter().filter(|_| !create.primary_key.is_empty());
+            let copies_key =
+                create.like_strategy(LikeFeature::Constraints) != LikeStrategy::Excluding;
+            let like = create.like.as_ref().and_then(|like| session.table(&like.value));
+            let has_key = !create.primary_key.is_empty()
+                || copies_key && like.is_some_and(|table| !table.primary_key.is_empty());
+            let upserts = UPSERTS.into_iter().filter(|_| has_key);
             let defaults: Vec<_> = upserts.chain([(ALLOW_EMPTY, "true")]).collect();
             add_missing(&mut create, &defaults);
         }
@@ -204,6 +211,18 @@ fn new_path(
     format!("{directory}/{}-{run}-{}-{}", plain_name(name), span.start.line, span.start.column)
 }
 
+/// Returns the directory of a table of files, if it has the form that [`new_path`] gives it. Tables
+/// of earlier releases have no other sign of who chose it.
+pub(crate) fn chosen_directory(table: &TableDefinition) -> Option<&str> {
+    let path = table.options.get("path").filter(|_| table.connector == "filesystem")?;
+    let parts: Vec<_> =
+        path.strip_prefix(DEFAULT_DIRECTORY)?.strip_prefix('/')?.split('-').collect();
+    let [name, run, line, column] = parts[..] else { return None };
+    let is_run = [12, 32].contains(&run.len()) && run.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_position = [line, column].iter().all(|it| it.parse::<u64>().is_ok());
+    (plain_name(name) == name && is_run && is_position).then_some(path.as_str())
+}
+
 /// Returns the directory for the new log of a table, if its connector keeps one.
 fn log_directory(create: &CreateTable) -> Option<&'static str> {
     let value = |key: &str| create.options.iter().find(|it| it.key == key).map(|it| &*it.value);
@@ -227,11 +246,14 @@ pub(super) fn add_missing(create: &mut CreateTable, defaults: &[(&str, &str)]) {
     }
 }
 
-/// Returns whether a statement declares columns, and leaves their storage to Rainstorm.
+/// Returns whether a statement declares or copies columns, and leaves their storage to Rainstorm.
 pub(crate) fn is_managed(create: &CreateTable) -> bool {
     let is_physical = |it: &ColumnClause| matches!(it.kind, ColumnClauseKind::Physical { .. });
-    let has_files = create.like.is_none()
-        && create.columns.iter().any(is_physical)
+    let has_only_columns = match create.like {
+        Some(_) => create.like_strategy(LikeFeature::Options) == LikeStrategy::Excluding,
+        None => create.columns.iter().any(is_physical),
+    };
+    let has_files = has_only_columns
         && create.options.iter().all(|option| option.key != "connector" && option.key != "path");
     has_files || log_directory(create).is_some()
 }

@@ -8,7 +8,7 @@ use crate::catalog::{Column, TableDefinition};
 use crate::error::{SqlError, SqlErrorCode};
 
 /// Returns the path of a table's log, if its connector keeps one.
-pub(super) fn log_of(table: &TableDefinition) -> Option<&str> {
+pub(crate) fn log_of(table: &TableDefinition) -> Option<&str> {
     table.implementation().and_then(Connector::log_directory)?;
     table.options.get("path").map(String::as_str)
 }

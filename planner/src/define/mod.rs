@@ -16,8 +16,9 @@ use rainstorm_engine::connector::DIALECT;
 use sqlparser::ast::{Ident, Query};
 
 pub(crate) use self::dependents::{Dependency, check_views_intact};
-pub(crate) use self::from_query::{TableFromQuery, is_managed};
+pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;
+pub(crate) use self::log::log_of;
 use crate::catalog::{Catalog, Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::parse::pin::Pin;
@@ -162,13 +163,25 @@ impl Definer<'_> {
     }
 }
 
-/// Returns the connector's warnings about the table that a statement has defined.
+/// Returns the warnings about the table that a statement has defined.
 pub(crate) fn warnings(session: &Session, create: &CreateTable) -> Vec<String> {
     let layer = if create.mode.temporary { &session.temporary } else { &session.catalog };
     let Some(Relation::Table(table)) = layer.relation(&create.name.value) else {
         return Vec::new();
     };
-    warnings_of(table)
+    let like = create.like.as_ref().and_then(|like| session.table(&like.value));
+    let shares_directory = |like: &&Arc<TableDefinition>| {
+        like.name != table.name
+            && chosen_directory(like).is_some_and(|it| chosen_directory(table) == Some(it))
+    };
+    let sharing = like.filter(shares_directory).map(|like| {
+        format!(
+            "table '{}' has the directory of '{}', so both have the same rows; for an empty table \
+             of its own, add (EXCLUDING OPTIONS) after LIKE",
+            table.name, like.name
+        )
+    });
+    warnings_of(table).into_iter().chain(sharing).collect()
 }
 
 /// Returns the connector's warnings about a table.

@@ -4,7 +4,7 @@ use sqlparser::keywords::Keyword;
 
 use super::StatementParser;
 use crate::error::SqlError;
-use crate::statement::{Drop, ObjectKind, Statement, ViewCommand};
+use crate::statement::{Drop, ObjectKind, Statement, TableCommand, ViewCommand};
 
 impl StatementParser<'_> {
     pub(super) fn parse_drop(&mut self) -> Result<Statement, SqlError> {
@@ -14,7 +14,12 @@ impl StatementParser<'_> {
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
         let name = self.parse_name()?;
         let drop = Drop { kind, name, if_exists, temporary };
-        Ok(if self.parse_cascade() {
+        // PURGE may stand before or after CASCADE.
+        let is_table = kind == ObjectKind::Table;
+        let (purges, cascades) = (is_table && self.accept("PURGE"), self.parse_cascade());
+        Ok(if purges || is_table && self.accept("PURGE") {
+            Statement::Table(Box::new(TableCommand::Purge { drop, cascades }))
+        } else if cascades {
             Statement::Materialized(Box::new(ViewCommand::DropWithDependents(drop)))
         } else {
             Statement::Drop(drop)

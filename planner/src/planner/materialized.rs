@@ -225,7 +225,7 @@ impl ScriptPlanner<'_> {
         self.push(Step::Done { message: format!("{kind} {name} dropped") });
     }
 
-    fn drop_with_dependents(&mut self, drop: &Drop) -> Result<(), SqlErrors> {
+    pub(super) fn drop_with_dependents(&mut self, drop: &Drop) -> Result<(), SqlErrors> {
         let (before, name) = (self.session.clone(), &drop.name.value);
         let message = define::drop(&mut self.session, drop)?;
         let object = match drop.kind {

@@ -2,6 +2,7 @@
 
 mod authorize;
 mod check;
+mod directories;
 mod explain;
 mod materialized;
 mod parameters;
@@ -28,7 +29,9 @@ use crate::script::{RUN_ID, Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
-use crate::statement::{DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement};
+use crate::statement::{
+    DEFAULT_DATABASE, Insert, ObjectKind, ParsedStatement, Show, Statement, TableCommand,
+};
 use crate::stored;
 use crate::user::User;
 use crate::visit::{CancelScope, check_cancelled};
@@ -191,14 +194,19 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
-        if !self.has_views
-            || matches!(parsed.statement, Statement::Query(_) | Statement::Materialized(_))
-        {
-            return self.dispatch(parsed);
-        }
-        let before = self.session.catalog.clone();
+        let replaced = self.replaced_directory(&parsed.statement);
+        let checks_itself = match &parsed.statement {
+            Statement::Query(_) | Statement::Materialized(_) => true,
+            Statement::Table(command) => matches!(**command, TableCommand::Purge { .. }),
+            _ => false,
+        };
+        let before = (self.has_views && !checks_itself).then(|| self.session.catalog.clone());
         self.dispatch(parsed)?;
-        Ok(define::check_views_intact(&before, &self.session.catalog)?)
+        if let Some(before) = before {
+            define::check_views_intact(&before, &self.session.catalog)?;
+        }
+        self.warn_if_left(replaced.as_deref());
+        Ok(())
     }
 
     fn dispatch(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {

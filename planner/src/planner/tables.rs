@@ -36,6 +36,7 @@ impl ScriptPlanner<'_> {
             TableCommand::Alter(table, alteration) => self.alter(table, alteration),
             TableCommand::Maintain(table, clause) => self.maintain(table, clause, span),
             TableCommand::CreateAs { table, order, query } => self.create_as(table, order, query),
+            TableCommand::Purge { drop, cascades } => self.purge(drop, *cascades, span),
             TableCommand::Copy { query, path, options } => self.copy(query, path, options, span),
         }
     }

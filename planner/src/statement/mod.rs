@@ -92,6 +92,14 @@ pub enum TableCommand {
     Alter(TableName, Box<Alteration>),
     /// A statement about the stored data.
     Maintain(TableName, MaintenanceClause),
+    /// DROP TABLE … PURGE.
+    #[doc(hidden)]
+    Purge {
+        /// The statement without PURGE.
+        drop: Drop,
+        /// CASCADE.
+        cascades: bool,
+    },
     /// COPY … TO.
     Copy {
         /// The query, which selects from the table in `COPY table TO`.

@@ -84,6 +84,7 @@ pub(super) fn log_ddl(planned: &Planned) {
             Step::Secret(SecretCommand::Create { name, .. }) => format!("CREATE SECRET {name}"),
             Step::Secret(SecretCommand::Drop { name, .. }) => format!("DROP SECRET {name}"),
             Step::View(step) => format!("{:?} of materialized view {}", step.action, step.name),
+            Step::Purge(purge) => format!("PURGE of {}", purge.directory),
             Step::StopJob { name } => format!("STOP JOB {name}"),
             Step::AlterJob { name, .. } => format!("ALTER JOB {name}"),
             Step::Maintain(_, Maintenance::ShowPartitions(_)) => return None,

@@ -9,6 +9,7 @@ use futures::TryStreamExt as _;
 use rainstorm_engine::{JobId, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_proto::client::Job;
+use rainstorm_sdfs::using_reserve;
 
 use super::{ScriptRun, Scripts};
 use crate::events::Stop;
@@ -50,7 +51,8 @@ impl ScriptRun {
         }
         if let Some(id) = &self.submission
             && !jobs.is_stepping_down()
-            && let Err(error) = self.scripts.node.job_records().stop(name, Some(id)).await
+            && let Err(error) =
+                using_reserve(self.scripts.node.job_records().stop(name, Some(id))).await
         {
             tracing::warn!(
                 job_id = name, %error,
@@ -81,12 +83,13 @@ impl Scripts {
     pub(crate) async fn cancel_suspended(&self, name: &str) -> Result<bool> {
         let Some(Job { name, .. }) = self.jobs.suspended_of(name).pop() else { return Ok(false) };
         let records = self.node.job_records();
-        records.stop(&name, None).await?;
+        // Its tables can be purged only once it has stopped.
+        using_reserve(records.stop(&name, None)).await?;
         let now = self.node.clock.now_ms();
         for job in self.jobs.suspended_of(&name) {
             let state = JobState::Cancelled.into();
             let job = Job { state, error: String::new(), ended_ms: now, ..job };
-            records.save_status(&job).await?;
+            using_reserve(records.save_status(&job)).await?;
             self.jobs.cancel_suspended(job);
         }
         Ok(true)

@@ -74,6 +74,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::User(_)
         | Step::Maintain(..)
         | Step::Copy(_)
+        | Step::Purge(_)
         | Step::View(_)
         | Step::Created(_) => return Ok(None),
     };

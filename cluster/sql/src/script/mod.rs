@@ -6,7 +6,7 @@
 //! - [`step`]: runs one step
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
-//! - [`tables`], [`copy`]: the steps that the master runs on files
+//! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
 //!   leader
@@ -21,6 +21,7 @@ mod follow;
 mod location;
 pub(crate) mod lookup;
 mod plan;
+mod purge;
 pub(crate) mod resume;
 mod start;
 mod step;
@@ -85,6 +86,8 @@ pub(crate) struct Scripts {
     pub(crate) views: Views,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) lookups: LookupPlans,
+    /// Held while directories are marked for a purge, or deleted.
+    pub(crate) purging: tokio::sync::Mutex<()>,
 }
 
 /// Identifies a script that was submitted to an earlier leader.
@@ -151,7 +154,11 @@ impl Scripts {
             script.submission = script.named.then_some(submission);
             return script.detach(&request, steps, events).await;
         }
+        let purges = purge::purged_by(&steps);
         let ended = script.steps(steps, events).await;
+        if ended.is_err() {
+            script.scripts.warn_of_unpurged(&purges, events).await;
+        }
         script.undoing_on_error(ended).await
     }
 }

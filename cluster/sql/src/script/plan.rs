@@ -37,6 +37,8 @@ impl Scripts {
                 self.statements.supervise(listing, events, planning).await?
             };
             self.authorize(request, &planned).await?;
+            let steps = if resumed.is_none() { &planned.steps[..] } else { &[] };
+            let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
             // The commit is never interrupted: the cached catalog must match the stored one.
             if self.planner.commit(&request.session, &planned).await? {
                 if resumed.is_none() {

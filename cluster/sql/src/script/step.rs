@@ -28,6 +28,7 @@ impl ScriptRun {
                 | Step::Warning { .. }
                 | Step::AlterJob { .. }
                 | Step::Copy(_)
+                | Step::Purge(_)
                 | Step::View(_)
                 | Step::Created(_) => false,
                 // The earlier leader has stopped it, and its name may be in use again.
@@ -66,6 +67,7 @@ impl ScriptRun {
                 self.confirmed_tables.fetch_add(1, Ordering::Relaxed);
                 send(events, Event::Message(created.message)).await
             }
+            Step::Purge(purge) => self.scripts.purge(&purge, events).boxed().await,
             Step::View(step) => self.view_step(&step, timeout, events).boxed().await,
             Step::Subscribe(it) => self.subscribe(*it, timeout, zone, events).boxed().await,
             Step::ShowJobs => {

@@ -12,7 +12,8 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, Update
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::Catalog;
+use rainstorm_planner::catalog::{Catalog, Change};
+use rainstorm_sdfs::using_reserve;
 
 use crate::planning_threads;
 
@@ -79,7 +80,11 @@ impl SharedCatalog {
             return Ok(false);
         }
         let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
-        let written = self.store.put_opts(&Path::from(PATH), body, PutOptions::from(mode)).await;
+        let path = Path::from(PATH);
+        let put = self.store.put_opts(&path, body, PutOptions::from(mode));
+        let changes = catalog.changes_since(&base.catalog);
+        let only_drops = changes.iter().all(|(.., change)| *change == Change::Dropped);
+        let written = if only_drops { using_reserve(put).await } else { put.await };
         // After a failure the stored version is unknown, so it is read again.
         *self.cached() = written.as_ref().ok().map(|written| {
             Arc::new(Snapshot { catalog: catalog.clone(), version: Some(written.clone().into()) })

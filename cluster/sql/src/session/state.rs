@@ -80,6 +80,13 @@ impl Sessions {
         }
     }
 
+    /// Returns a temporary table or view that uses a directory, in any session but `own`.
+    pub(crate) fn user_of(&self, directory: &str, own: &str) -> Option<String> {
+        let table = self.table();
+        let mut others = table.open.iter().filter(|(name, _)| *name != own);
+        others.find_map(|(_, state)| state.temporary.user_of(directory)).map(str::to_owned)
+    }
+
     /// Discards a session.
     pub(crate) fn close(&self, name: &str) {
         let mut table = self.table();

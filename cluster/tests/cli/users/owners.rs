@@ -47,7 +47,10 @@ async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
     assert_eq!(rows(&wes, quoted).await, [r"a\'b"]);
     // The name is free again.
     rows(&win, "CREATE TABLE own AS SELECT 5 AS n").await;
-    denied(&wes, "does not own", &["DROP TABLE own"]).await;
+    denied(&wes, "does not own", &["DROP TABLE own", "DROP TABLE own PURGE"]).await;
+    let copied = "CREATE TABLE copied LIKE own (EXCLUDING OPTIONS); INSERT INTO copied VALUES (6);
+        SELECT * FROM copied; DROP TABLE copied PURGE";
+    assert_eq!(rows(&wes, copied).await, ["6"]);
 
     cluster.as_owner("DROP USER win; CREATE USER win PASSWORD 'win-hunter2' ROLE writer").await;
     denied(&cluster.login("win").await, "does not own", &["DROP TABLE own"]).await;

@@ -3,6 +3,7 @@
 mod cancel;
 mod catalog;
 mod dialect;
+mod directories;
 mod flink_statements;
 mod hint;
 
@@ -319,6 +320,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Maintain(sink, operation) => format!("{operation:?} {}", sink.table),
         Step::Copy(_) => "copy".to_owned(),
         Step::Created(created) => created.message.clone(),
+        Step::Purge(purge) => format!("purge {}", purge.table),
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
         Step::StopJob { .. } => "stop job".to_owned(),

@@ -363,7 +363,9 @@ impl Keeper {
             job.ended().await;
         }
         self.scripts.jobs.fail_inherited(&self.name, "its materialized view has stopped it");
-        self.scripts.node.job_records().stop(&self.name, None).await?;
+        // A view that is dropped must also stop on a full disk.
+        rainstorm_sdfs::using_reserve(self.scripts.node.job_records().stop(&self.name, None))
+            .await?;
         Ok(())
     }
 

@@ -1,0 +1,219 @@
+//! Deletes the directories of tables that were dropped with PURGE.
+//!
+//! The catalog changes first. A file in `catalog/_purges`, the *mark*, has the name of a directory until
+//! that is gone, so that a later leader finishes the deletion. The mark precedes the change of the
+//! catalog, unless an earlier statement of the script, which may be copying the rows, could fail.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::ObjectStoreExt as _;
+use object_store::path::Path;
+use rainstorm_base::format::Format;
+use rainstorm_engine::connector::filesystem::overlap;
+use rainstorm_engine::graph::{JobGraph, SinkTarget};
+use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::JobState;
+use rainstorm_planner::catalog::Materialization;
+use rainstorm_planner::script::{Purge, Step, ViewAction};
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_sdfs::using_reserve;
+use tokio::sync::MutexGuard;
+
+use super::Scripts;
+use crate::events::{Events, Stop, send};
+
+const MARKS: &str = "catalog/_purges";
+const FORMAT: Format = Format::new("purge", 1);
+/// The whole content of a mark.
+const HEADER: &str = "rainstorm purge 1\n";
+/// How often the leader looks for marks.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns the directories that these steps delete.
+pub(super) fn purged_by(steps: &[Step]) -> Vec<Purge> {
+    let purge = |step: &Step| if let Step::Purge(it) = step { Some(it.clone()) } else { None };
+    steps.iter().filter_map(purge).collect()
+}
+
+/// Returns the steps that need nothing but the change of the catalog.
+fn certain(steps: &[Step]) -> &[Step] {
+    let is_certain = |step: &&Step| match step {
+        Step::Done { .. } | Step::Warning { .. } | Step::Created(_) | Step::Purge(_) => true,
+        Step::View(step) => step.action == ViewAction::Remove,
+        _ => false,
+    };
+    &steps[..steps.iter().take_while(is_certain).count()]
+}
+
+/// Returns the name of a directory, which is also that of its mark.
+fn name_of(purge: &Purge) -> &str {
+    purge.directory.rsplit('/').next().unwrap_or(&purge.directory)
+}
+
+fn directory_of(name: &str) -> Path {
+    Path::from(Materialization::DIRECTORY).join(name)
+}
+
+impl Scripts {
+    /// Refuses a script if a directory that it deletes is in use, and otherwise marks those that it
+    /// will certainly delete. The caller keeps the guard until it has committed the catalog.
+    pub(super) async fn prepare_purges(
+        &self,
+        session: &str,
+        steps: &[Step],
+    ) -> Result<Option<MutexGuard<'_, ()>>> {
+        let purges = purged_by(steps);
+        if purges.is_empty() {
+            return Ok(None);
+        }
+        for purge in &purges {
+            if let Some(user) = self.running_user(session, purge).await? {
+                let Purge { table, directory, .. } = purge;
+                return Err(Error::Invalid(format!(
+                    "cannot purge table '{table}': {user} uses its directory {directory}; stop that \
+                     first, or leave out PURGE"
+                )));
+            }
+        }
+        let guard = self.purging.lock().await;
+        for purge in &purged_by(certain(steps)) {
+            self.mark(name_of(purge)).await?;
+        }
+        Ok(Some(guard))
+    }
+
+    /// Runs the step of a PURGE.
+    pub(super) async fn purge(&self, purge: &Purge, events: &Events) -> Result<(), Stop> {
+        let (Purge { table, directory, .. }, name) = (purge, name_of(purge));
+        let guard = self.purging.lock().await;
+        self.mark(name).await?;
+        if let Some(user) = self.finish_purge(name).await? {
+            let kept = format!("table '{table}' was dropped, but {directory} was not deleted");
+            return Err(Error::Invalid(format!("{kept}, because '{user}' now uses it")).into());
+        }
+        drop(guard);
+        send(events, Event::Message(format!("directory {directory} deleted"))).await
+    }
+
+    /// Tells the client of a failed script which directories it has not deleted.
+    pub(super) async fn warn_of_unpurged(&self, purges: &[Purge], events: &Events) {
+        for purge @ Purge { table, directory, .. } in purges {
+            let mut files = self.node.files.list(Some(&directory_of(name_of(purge))));
+            if files.next().await.is_some() {
+                let text =
+                    format!("table '{table}' was dropped, but its files are still in {directory}");
+                // The client may have disconnected.
+                let _ = send(events, Event::Warning(text)).await;
+            }
+        }
+    }
+
+    /// Finishes the purges that were interrupted, until the future is dropped.
+    pub(crate) async fn finish_purges(self: Arc<Self>) {
+        let mut is_failing = false;
+        loop {
+            let result = self.finish_marked().await;
+            if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
+                tracing::warn!(%error, "cannot delete the directory of a purged table; retrying");
+            }
+            is_failing = result.is_err();
+            self.node.clock.sleep(INTERVAL).await;
+        }
+    }
+
+    async fn finish_marked(&self) -> Result<()> {
+        let _guard = self.purging.lock().await;
+        let marks = self.files_in(&Path::from(MARKS)).await?;
+        // A mark that cannot be read stays, and does not hold up the others.
+        let mut result = Ok(());
+        for mark in &marks {
+            let Some(name) = mark.filename() else { continue };
+            match self.check_version(mark).await {
+                Ok(()) => drop(self.finish_purge(name).await?),
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    async fn check_version(&self, mark: &Path) -> Result<()> {
+        let failed = |error: object_store::Error| Error::storage(format!("read /{mark}"), error);
+        let file = self.node.files.get(mark).await.map_err(failed)?;
+        let checked = FORMAT.check_header(&file.bytes().await.map_err(failed)?);
+        checked.map_err(|newer| Error::Invalid(format!("cannot read /{mark}: {newer}")))
+    }
+
+    /// Deletes a marked directory, and then its mark. If the catalog uses the directory, as it does
+    /// when its change has failed, only the mark is deleted, and the user's name is returned.
+    async fn finish_purge(&self, name: &str) -> Result<Option<String>> {
+        let (directory, snapshot) = (directory_of(name), self.planner.catalog.snapshot().await?);
+        let user = snapshot.catalog.user_of(&format!("sdfs:///{directory}")).map(str::to_owned);
+        if user.is_none() {
+            // While the commit log exists, a running query fails instead of reading some of the files.
+            let (commits, files) =
+                (directory.clone().join("_commits"), self.files_in(&directory).await?);
+            let (log, data) = files.into_iter().partition(|it| it.prefix_matches(&commits));
+            self.delete(data).await?;
+            self.delete(log).await?;
+        }
+        self.delete(vec![Path::from(MARKS).join(name)]).await?;
+        Ok(user)
+    }
+
+    /// Describes a job or another session that uses a directory. The planner has checked the catalog,
+    /// and with it the jobs of views.
+    async fn running_user(&self, session: &str, purge: &Purge) -> Result<Option<String>> {
+        let (jobs, directory) = (self.jobs.list(), &purge.directory);
+        for job in jobs.iter().filter(|job| !self.views.has_job(&job.name)) {
+            let running = self.jobs.find(&job.id).filter(|it| !it.state().is_end());
+            let is_user = match running.and_then(|it| it.scalable()) {
+                Some(scalable) => uses(&scalable.graph, directory),
+                None if job.is(JobState::Suspended) => {
+                    let record = self.node.job_records().read(&job.name).await?;
+                    record.definitions().catalog.contains(name_of(purge))
+                }
+                None => false,
+            };
+            if is_user {
+                return Ok(Some(format!("job {}", job.id)));
+            }
+        }
+        let user = self.planner.sessions.user_of(directory, session);
+        Ok(user.map(|name| format!("the temporary table or view '{name}' of another session")))
+    }
+
+    async fn mark(&self, name: &str) -> Result<()> {
+        let path = Path::from(MARKS).join(name);
+        let put = using_reserve(self.node.files.put(&path, HEADER.into())).await;
+        put.map(drop).map_err(|error| Error::storage("record a PURGE", error))
+    }
+
+    async fn files_in(&self, directory: &Path) -> Result<Vec<Path>> {
+        let files = self.node.files.list(Some(directory)).map_ok(|file| file.location);
+        files
+            .try_collect()
+            .await
+            .map_err(|error| Error::storage(format!("list {directory}"), error))
+    }
+
+    async fn delete(&self, files: Vec<Path>) -> Result<()> {
+        let deleted = self.node.files.delete_stream(stream::iter(files).map(Ok).boxed());
+        let deleted = deleted.try_collect::<Vec<_>>().await;
+        deleted.map(drop).map_err(|error| Error::storage("delete the files of a table", error))
+    }
+}
+
+/// Returns whether a job may read or write a directory.
+fn uses(graph: &JobGraph, directory: &str) -> bool {
+    let at = BTreeMap::from([("path".to_owned(), directory.to_owned())]);
+    graph.stages.iter().any(|stage| {
+        let is_read = stage.source.as_ref().is_some_and(|source| overlap(&source.options, &at));
+        is_read
+            || stage.sink.as_ref().is_some_and(|sink| {
+                matches!(&sink.target, SinkTarget::Connector { options, .. } if overlap(options, &at))
+            })
+    })
+}

@@ -1,0 +1,31 @@
+//! Finds the definitions that use a directory.
+
+use std::collections::BTreeMap;
+
+use rainstorm_engine::connector::filesystem::overlap;
+
+use super::{Catalog, Relation};
+
+impl Catalog {
+    /// Returns the name of a table or view that may read or write a directory whose name is unique.
+    /// Inherited definitions do not count.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn user_of(&self, directory: &str) -> Option<&str> {
+        let at = BTreeMap::from([("path".to_owned(), directory.to_owned())]);
+        // A query names a directory in FROM or in a hint.
+        let name = directory.rsplit('/').next().unwrap_or(directory);
+        let uses = |relation: &&Relation| match relation {
+            Relation::Table(table) => {
+                overlap(&table.options, &at)
+                    || table.materialized_query().is_some_and(|query| query.contains(name))
+            }
+            Relation::View(view) => view.query_sql.contains(name),
+        };
+        let unreadable = || self.unreadable().find(|it| it.sql.contains(name));
+        self.relations()
+            .find(uses)
+            .map(Relation::name)
+            .or_else(|| Some(unreadable()?.name.as_str()))
+    }
+}
