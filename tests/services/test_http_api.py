@@ -55,6 +55,34 @@ def test_results_come_as_json_csv_or_arrow(api):
     assert "column 'm' of type MAP<INT" in api.run("SELECT MAP[1, 'a'] AS m").text
 
 
+def test_csv_for_spreadsheets_has_no_formulas(rainstorm, api):
+    texts = ["=1+1", "+1", "-1", "@a", "\ta", "\ra", '=a,"b"', "a=1", "", None]
+    body = {"sql": "SELECT t AS `=t`, -1.5 AS n FROM UNNEST($1) AS u (t)", "parameters": [texts]}
+    path = "statements?format=csv"
+    assert api.request("POST", path, json=body).text.startswith("=t,n\n=1+1,-1.5\n")
+    cells = ["'=1+1", "'+1", "'-1", "'@a", "'\ta", '"\'\ra"', '"\'=a,""b"""', "a=1", '""', ""]
+    expected = "'=t,n\n" + "".join(f"{cell},-1.5\n" for cell in cells)
+    assert api.request("POST", f"{path}&escape_formulas=true", json=body).text == expected
+
+    # Each ' is one that the download must add.
+    long = "'=" + "x" * 300
+    files = {
+        "commas": f'\ufeff"\'=a",\'@b\r\n-1.5e3,"-2"\n"a,=b\n=c",{long}\n\'-1+2,\'+x',
+        "semicolons": "a;b\n-1,5;'=c\n" * 100_000,
+        "tabs": "a\tb\n\t'-\n",
+        "empty": "",
+    }
+    for name, text in files.items():
+        (rainstorm.directory / name).write_bytes(text.replace("'", "").encode())
+        rainstorm.run("fs", "put", name, f"/{name}")
+        sent = api.request("GET", f"files/content?path=/{name}&escape_formulas=true")
+        assert sent.content == text.encode(), name
+    (rainstorm.directory / "wide").write_text("a,=b", "utf-16")
+    rainstorm.run("fs", "put", "wide", "/wide")
+    refused = api.request("GET", "files/content?path=/wide&escape_formulas=true")
+    assert refusal(refused) == (400, "invalid_request")
+
+
 def test_the_statements_of_a_request_share_a_session(api):
     answer = result(api.run("CREATE TEMPORARY VIEW v AS SELECT 7 AS n; SELECT n + $1 FROM v", 1))
     assert (answer["rows"], answer["messages"]) == ([[8]], ["view v created"])

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch, StringArray};
+use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
@@ -12,6 +13,7 @@ use rainstorm_engine::function::intervals_in_days;
 use rainstorm_engine::wording::type_sql;
 use serde_json::{Value, json};
 
+use super::formulas::escaped;
 use crate::http::error::{ApiError, Code, Result};
 use crate::service::rows::Columns;
 
@@ -44,7 +46,7 @@ pub(super) fn json_rows(rows: &RecordBatch, as_strings: bool) -> Result<String> 
 }
 
 /// Returns rows as CSV, in which nested values are JSON and bytes are base64.
-pub(super) fn csv(rows: &RecordBatch, has_header: bool) -> Result<Vec<u8>> {
+pub(super) fn csv(rows: &RecordBatch, has_header: bool, escapes_formulas: bool) -> Result<Vec<u8>> {
     let flat = |(name, column): (_, ArrayRef)| -> Result<(&str, ArrayRef)> {
         if !column.data_type().is_nested() && *column.data_type() != DataType::Binary {
             return Ok((name, column));
@@ -54,9 +56,29 @@ pub(super) fn csv(rows: &RecordBatch, has_header: bool) -> Result<Vec<u8>> {
         Ok((name, Arc::new(values.collect::<StringArray>())))
     };
     let columns = shown(rows)?.into_iter().map(flat).collect::<Result<Vec<_>>>()?;
-    let (rows, mut text) = (RecordBatch::try_from_iter(columns)?, Vec::new());
+    let rows = if escapes_formulas {
+        let columns = columns.iter().map(|(name, it)| Ok((escaped(name), escaped_column(it)?)));
+        RecordBatch::try_from_iter(columns.collect::<Result<Vec<_>>>()?)?
+    } else {
+        RecordBatch::try_from_iter(columns)?
+    };
+    let mut text = Vec::new();
     write_csv(&rows, &CsvStyle::default(), has_header, &mut text)?;
     Ok(text)
+}
+
+/// Escapes the values of a column of strings. Other values cannot be formulas.
+fn escaped_column(column: &ArrayRef) -> Result<ArrayRef> {
+    let of = column.data_type();
+    if !matches!(
+        of,
+        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View | DataType::Dictionary(..)
+    ) {
+        return Ok(Arc::clone(column));
+    }
+    let texts = cast(column, &DataType::Utf8View)?;
+    let texts = texts.as_string_view().iter().map(|text| text.map(escaped));
+    Ok(Arc::new(texts.collect::<StringArray>()))
 }
 
 /// Writes an Arrow IPC stream in parts.

@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ListResult, ObjectStoreExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -14,6 +15,7 @@ use rainstorm_planner::user::Role;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::formulas::FileEscaper;
 use super::request::Query;
 use super::{Api, Json, TIMEOUT};
 use crate::http::error::{ApiError, Code, Result};
@@ -36,6 +38,8 @@ pub(super) struct Listing {
 pub(super) struct Download {
     path: String,
     limit: Option<std::num::NonZeroU64>,
+    #[serde(default)]
+    escape_formulas: bool,
 }
 
 fn parse(path: &str) -> Result<Path> {
@@ -77,7 +81,7 @@ pub(super) async fn list(
 pub(super) async fn content(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
-    Query(Download { path, limit }): Query<Download>,
+    Query(Download { path, limit, escape_formulas }): Query<Download>,
 ) -> Result<Response> {
     principal.require(Role::Admin)?;
     let path = parse(&path)?;
@@ -96,9 +100,19 @@ pub(super) async fn content(
     let headers = [
         (CONTENT_TYPE, "application/octet-stream".to_owned()),
         (CONTENT_DISPOSITION, format!("attachment; filename*=UTF-8''{name}")),
-        (CONTENT_LENGTH, (file.range.end - file.range.start).to_string()),
     ];
-    Ok((headers, Body::from_stream(file.into_stream())).into_response())
+    let length = [(CONTENT_LENGTH, (file.range.end - file.range.start).to_string())];
+    let mut chunks = file.into_stream();
+    if !escape_formulas {
+        return Ok((headers, length, Body::from_stream(chunks)).into_response());
+    }
+    let first = async { chunks.try_next().await.map_err(|it| failed(&path, it)) };
+    let first = api.within(TIMEOUT, first).await?.unwrap_or_default();
+    let binary =
+        || ApiError::invalid(format!("/{path} is binary or UTF-16, so it cannot be escaped"));
+    let escaper = FileEscaper::of_file(&first).ok_or_else(binary)?;
+    let chunks = escaper.escape(stream::iter([Ok(first)]).chain(chunks));
+    Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
 fn failed(path: &Path, error: object_store::Error) -> ApiError {

@@ -1,6 +1,7 @@
 //! The routes under `/api/v1`. `openapi.json` describes them, and must change with them.
 //!
 //! - `statements`: runs SQL; `encode`: formats its rows; `parameters`: converts its values
+//! - `formulas`: escapes the cells of CSV that a spreadsheet would run
 //! - `rows`: posts rows to a table
 //! - `jobs`, `cluster`, `logs`, `files`: the other resources
 //! - `request`: reads the parts of a request, within limits
@@ -8,6 +9,7 @@
 mod cluster;
 mod encode;
 mod files;
+mod formulas;
 mod jobs;
 mod logs;
 mod parameters;

@@ -68,6 +68,8 @@ enum Format {
 pub(super) struct RunOptions {
     format: Option<Format>,
     timeout_ms: Option<u64>,
+    #[serde(default)]
+    escape_formulas: bool,
 }
 
 /// The last statement of a request, while it runs.
@@ -133,7 +135,7 @@ fn split(sql: &str) -> Result<Vec<StatementText>> {
 pub(super) async fn run(
     State(api): State<Api>,
     Extension(principal): Extension<Principal>,
-    Query(RunOptions { format, timeout_ms }): Query<RunOptions>,
+    Query(RunOptions { format, timeout_ms, escape_formulas }): Query<RunOptions>,
     headers: HeaderMap,
     JsonBody(request): JsonBody<Statements>,
 ) -> Result<Response> {
@@ -152,14 +154,21 @@ pub(super) async fn run(
     });
     let (session, body) =
         (api.session(&principal), api.budget.buffer("the result", RESULT_BYTES_MAX));
-    let work = async { whole(Running::start(session, request).await?, format, body).await };
+    let work = async {
+        whole(Running::start(session, request).await?, format, escape_formulas, body).await
+    };
     api.within(timeout, work).await.map_err(|error| match error.code {
         Code::TooLarge => error.with_hint("POST /api/v1/streams returns results of any size"),
         _ => error,
     })
 }
 
-async fn whole(mut running: Running, format: Format, mut body: Buffer) -> Result<Response> {
+async fn whole(
+    mut running: Running,
+    format: Format,
+    escapes_formulas: bool,
+    mut body: Buffer,
+) -> Result<Response> {
     let mut columns = None;
     while columns.is_none()
         && let Some(output) = running.next().await?
@@ -174,9 +183,13 @@ async fn whole(mut running: Running, format: Format, mut body: Buffer) -> Result
         (Format::Json, _) => write_json(&mut running, columns.as_ref(), &mut body).await?,
         (_, None) => return Ok(StatusCode::NO_CONTENT.into_response()),
         (Format::Csv, Some(columns)) => {
-            body.push(&csv(&RecordBatch::new_empty(columns.schema.clone()), true)?)?;
+            body.push(&csv(
+                &RecordBatch::new_empty(columns.schema.clone()),
+                true,
+                escapes_formulas,
+            )?)?;
             while let Some(rows) = next_rows(&mut running).await? {
-                body.push(&csv(&rows, false)?)?;
+                body.push(&csv(&rows, false, escapes_formulas)?)?;
             }
             "text/csv; charset=utf-8"
         }
