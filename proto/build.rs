@@ -29,6 +29,7 @@ const STORED: [&str; 7] = [
 ];
 const SERDE: &str = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
 const UNLESS_EMPTY: &str = "#[serde(skip_serializing_if = \"Vec::is_empty\")]";
+const UNLESS_EMPTY_TEXT: &str = "#[serde(skip_serializing_if = \"String::is_empty\")]";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
@@ -38,6 +39,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .field_attribute(".rainstorm.client.v1.Job.tasks", "#[serde(skip)]")
         .field_attribute(".rainstorm.client.v1.Job.stages", "#[serde(skip)]")
         .field_attribute(".rainstorm.client.v1.Job.edges", "#[serde(skip)]")
+        .field_attribute(".rainstorm.client.v1.Job.user", UNLESS_EMPTY_TEXT)
         .field_attribute(".rainstorm.client.v1.Job.restart_times_ms", UNLESS_EMPTY);
     STORED
         .iter()

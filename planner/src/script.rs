@@ -66,6 +66,14 @@ pub enum Step {
         /// The job, as in SHOW JOBS.
         name: String,
     },
+    /// DROP JOB, which removes a stopped job with its checkpoints.
+    #[doc(hidden)]
+    DropJob {
+        /// The name of the job's script.
+        name: String,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
     /// A statement about secrets, which the master stores.
     Secret(SecretCommand),
     /// A statement about users, which the master stores.

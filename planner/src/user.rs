@@ -11,6 +11,9 @@ use rainstorm_engine::secret::MASK;
 pub const USER: &str = "user of the script";
 /// The variable that holds the name of that user's role. Without it, the user is a reader.
 pub const ROLE: &str = "role of the user";
+/// The variable that is set if that user has logged in with a restricted token.
+#[doc(hidden)]
+pub const RESTRICTED: &str = "restriction of the user";
 /// The variable that holds the URL of a file with the user's own rows. The script may name it.
 pub const STAGED_FILE: &str = "file of the user";
 
@@ -131,6 +134,14 @@ pub enum UserCommand {
 pub enum TokenAction {
     /// CREATE TOKEN.
     Create {
+        /// The token's name.
+        name: String,
+        /// EXPIRES IN.
+        lifetime: Option<Duration>,
+    },
+    /// CREATE TOKEN … RESTRICTED.
+    #[doc(hidden)]
+    CreateRestricted {
         /// The token's name.
         name: String,
         /// EXPIRES IN.

@@ -228,13 +228,26 @@ def test_roles_and_tokens_apply_to_every_route(rainstorm, api):
         result(client.post("posted", '{"n": 1}'))
         result(client.request("POST", "jobs/copy/savepoints"))
 
+    restricted = Api(api.url, ada.sql("CREATE TOKEN r EXPIRES IN '1 h' RESTRICTED")[0][0])
+    assert [(row[1], row[-1]) for row in restricted.sql("SHOW TOKENS")] == [
+        ("r", True),
+        ("t", False),
+    ]
+    for sql in ("CREATE TOKEN x", "ALTER USER ada PASSWORD 'x'", "CREATE USER x PASSWORD 'x'"):
+        assert refusal(restricted.run(sql)) == (403, "permission_denied"), sql
+    assert rae.get("jobs/copy")["user"] == "wes"
+
     assert [row[:2] for row in wes.sql("SHOW TOKENS")] == [["wes", "t"]]
     brief = Api(api.url, ada.sql("CREATE TOKEN brief FOR wes EXPIRES IN '1 s'")[0][0])
     wait_until("the token expires", lambda: brief.request("GET", "session").status_code == 401)
     ada.sql("DROP TOKEN t FOR wes; DROP USER rae; CREATE USER rae PASSWORD 'pw'")
     assert [it.request("GET", "session").status_code for it in (wes, rae, win)] == [401, 401, 200]
     token = win.session.headers["Authorization"].split()[-1]
-    assert token not in rainstorm.run("fs", "cat", "/catalog/_users") + rainstorm.run("logs")
+    assert Api(api.url, (token, "")).request("GET", "session").status_code == 401
+    for pattern in ("logged in.*win.*token", "refused.*win.*/ring", "login failed.*a token"):
+        wait_until(pattern, lambda pattern=pattern: re.search(pattern, rainstorm.run("logs")))
+    assert rainstorm.run("logs").count("the token is unknown") <= 20
+    assert token[:40] not in rainstorm.run("fs", "cat", "/catalog/_users") + rainstorm.run("logs")
 
 
 def test_foreign_hosts_and_other_sites_are_refused(rainstorm):

@@ -10,6 +10,7 @@ use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
+use rainstorm_sql::QueryLimits;
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -89,6 +90,9 @@ pub struct ClientAccess {
     pub allowed_hosts: Vec<String>,
     /// The certificate for both addresses. Only loopback addresses may lack one.
     pub tls: Option<ServerTls>,
+    /// How many statements of all clients may run while this master leads.
+    #[doc(hidden)]
+    pub limits: QueryLimits,
 }
 
 impl ClientAccess {

@@ -9,6 +9,7 @@ use rainstorm_membership::{Member, MembershipRef, NodeId, Role};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_sdfs::Sdfs;
+use rainstorm_sql::QueryLimits;
 
 use crate::config::Config;
 
@@ -33,6 +34,7 @@ pub(crate) struct Context {
     pub(crate) records: Option<Sdfs>,
     /// Whether a query may read the standard input of this process.
     pub(crate) standard_input: bool,
+    pub(crate) limits: QueryLimits,
 }
 
 impl Context {

@@ -13,6 +13,7 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_engine::{Error, batch_query};
 use rainstorm_jobs::JobState;
+use rainstorm_planner::user::User;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 
@@ -34,6 +35,7 @@ pub(crate) struct BatchStep<'a> {
     pub(crate) timeout: Option<Duration>,
     /// The name of its script, if that has one.
     pub(crate) name: Option<&'a str>,
+    pub(crate) user: Option<&'a User>,
     /// The zone in which the client shows instants.
     pub(crate) zone: Zone,
 }
@@ -51,8 +53,8 @@ impl BatchQueries {
 
     /// Runs a query and sends its result, unless it is stopped first.
     pub(crate) async fn run(&self, step: BatchStep<'_>, events: &Events) -> Result<(), Stop> {
-        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone } = step;
-        let _permit = self.statements.queries.admit()?;
+        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name, user, zone } = step;
+        let _permit = self.statements.queries.admit(user)?;
         let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
         let rows_out = AtomicU64::new(0);
         let answer = async {
@@ -64,7 +66,8 @@ impl BatchQueries {
         };
         let reads_jobs = batch_query::reads_table(query, JOBS_TABLE);
         let delay = if reads_jobs { JOBS_TABLE_DELAY } else { LISTING_DELAY };
-        let listing = Listing { name, state: JobState::Running, delay, rows_out: &rows_out };
+        let user = user.map(User::name);
+        let listing = Listing { name, user, state: JobState::Running, delay, rows_out: &rows_out };
         let answer = self.statements.with_timeout(timeout, Box::pin(answer));
         self.statements.supervise(listing, events, answer).await
     }

@@ -18,7 +18,8 @@
 //! - `users`: users, their passwords, tokens and roles
 //! - `planning_threads`, `own_thread`: the threads for the planner and for work on files
 //! - `inference`: reads the files whose columns the planner infers
-//! - `statements`: limits, lists and cancels planning and batch queries
+//! - `statements`: lists and cancels planning and batch queries
+//! - `limits`: how many statements may run, in all and for each user
 //! - `job_names`: the names and ids of jobs
 //! - `answer`: folds the changes of a bounded result into its final rows
 //! - `events`: what a client is sent while its script runs
@@ -36,6 +37,7 @@ mod index;
 mod inference;
 mod ingest;
 mod job_names;
+mod limits;
 mod master;
 mod own_thread;
 mod planning;
@@ -61,6 +63,8 @@ pub use self::grpc::{
 };
 pub use self::http::{HttpConfig, HttpServer};
 pub use self::inference::FileInference;
+#[doc(hidden)]
+pub use self::limits::{QueryLimits, Quota};
 pub use self::master::Master;
 pub use self::postgres::PostgresServer;
 pub use self::script::views::status::ViewStatus;

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::batch::BatchQueries;
 use crate::index::Indexes;
 use crate::ingest::Ingest;
+use crate::limits::QueryLimits;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
@@ -40,9 +41,22 @@ impl Master {
     /// # Errors
     /// If the records of earlier masters cannot be read.
     pub async fn open(node: Context, term: u64) -> Result<Self, Error> {
+        Self::open_with_limits(node, term, QueryLimits::default()).await
+    }
+
+    /// Opens the master as [`open`](Self::open) does, with other limits.
+    ///
+    /// # Errors
+    /// If the records of earlier masters cannot be read.
+    #[doc(hidden)]
+    pub async fn open_with_limits(
+        node: Context,
+        term: u64,
+        limits: QueryLimits,
+    ) -> Result<Self, Error> {
         let coordinator = Coordinator::open(node, term).await?;
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
-        let statements = Arc::new(Statements::new(&node.clock, &jobs));
+        let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers));
         let ingest = Arc::new(Ingest::new(&planner, node.connectors.clone()));
         let views = Views::default();

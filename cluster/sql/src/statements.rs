@@ -8,54 +8,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, TimestampMs};
-use rainstorm_engine::{Error, ErrorKind, JobId};
+use rainstorm_engine::{ErrorKind, JobId};
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId};
 use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_proto::master::Progress;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::events::{Events, Stop, cancelled};
 use crate::job_names;
+use crate::limits::{Limit, QueryLimits, Work};
 
-/// How many SELECT statements may run at the same time.
-const QUERIES_MAX: usize = 128;
-/// How many scripts may be planned at the same time.
-const PLANNINGS_MAX: usize = 512;
 /// How long a statement runs before it is listed. Quick ones never appear.
 pub(crate) const LISTING_DELAY: Duration = Duration::from_millis(250);
 /// The interval between updates of a listed query's row count.
 const COUNT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A limit on concurrent work. Work beyond it is refused, not queued.
-pub(crate) struct Limit {
-    permits: Semaphore,
-    max: usize,
-    /// The work that is counted, for the error message.
-    what: &'static str,
-}
-
-impl Limit {
-    fn new(max: usize, what: &'static str) -> Self {
-        Self { permits: Semaphore::new(max), max, what }
-    }
-
-    /// Takes a permit, which counts towards the limit until it is dropped.
-    pub(crate) fn admit(&self) -> Result<SemaphorePermit<'_>, Error> {
-        let Self { permits, max, what } = self;
-        permits.try_acquire().map_err(|_| {
-            Error::Invalid(format!(
-                "too many concurrent queries: {max} {what}, which is the limit; try again later, \
-                 or find one with `rainstorm jobs` and stop it with `rainstorm cancel`"
-            ))
-        })
-    }
-}
-
 /// How a statement appears in the list of jobs.
 pub(crate) struct Listing<'a> {
     /// The name of its script, if that has one.
     pub(crate) name: Option<&'a str>,
+    /// The name of its user, if it has one.
+    pub(crate) user: Option<&'a str>,
     /// `Created` while it is planned, `Running` while it runs.
     pub(crate) state: JobState,
     /// How long it runs before it is listed.
@@ -69,16 +42,18 @@ pub(crate) struct Statements {
     clock: ClockRef,
     jobs: Arc<Jobs>,
     pub(crate) queries: Limit,
+    pub(crate) subscriptions: Limit,
     pub(crate) plannings: Limit,
 }
 
 impl Statements {
-    pub(crate) fn new(clock: &ClockRef, jobs: &Arc<Jobs>) -> Self {
+    pub(crate) fn new(clock: &ClockRef, jobs: &Arc<Jobs>, limits: QueryLimits) -> Self {
         Self {
             clock: Arc::clone(clock),
             jobs: Arc::clone(jobs),
-            queries: Limit::new(QUERIES_MAX, "are running"),
-            plannings: Limit::new(PLANNINGS_MAX, "are being planned"),
+            queries: Limit::new(Work::Query, limits),
+            subscriptions: Limit::new(Work::Subscription, limits),
+            plannings: Limit::new(Work::Planning, limits),
         }
     }
 
@@ -145,6 +120,7 @@ impl Statements {
             Ok(added) => added,
             Err(error) => return error.into(),
         };
+        job.set_user(listing.user);
         job.enter(listing.state, None, started_ms);
         entry.job = Some(Arc::clone(&job));
         // A master that stopped leading during the delay has cancelled only the jobs listed by
@@ -202,19 +178,4 @@ pub(crate) fn timed_out(timeout: Duration) -> Stop {
         "the statement was cancelled: it ran longer than its statement-timeout of {timeout:?}; \
          raise the limit with SET 'statement-timeout', or set it to 0 for none"
     )))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn work_beyond_the_limit_is_refused_until_a_permit_is_free() {
-        let limit = Limit::new(2, "are running");
-        let (first, _second) = (limit.admit().unwrap(), limit.admit().unwrap());
-        let refused = limit.admit().unwrap_err().to_string();
-        assert!(refused.starts_with("too many concurrent queries: 2 are running"), "{refused}");
-        drop(first);
-        assert!(limit.admit().is_ok());
-    }
 }

@@ -69,7 +69,9 @@ impl Rights<'_> {
             Statement::Insert(inserts) => inserts.iter().try_for_each(|it| self.check_insert(it)),
             Statement::Table(command) => self.check_table_command(command),
             Statement::Materialized(command) => self.check_view_command(command),
-            Statement::AlterJob { .. } | Statement::StopJob(_) => self.check_writer(),
+            Statement::AlterJob { .. } | Statement::StopJob(_) | Statement::DropJob { .. } => {
+                self.check_writer()
+            }
             Statement::Secret(_) => Err(only_admins(here, "manage secrets")),
             Statement::User(UserCommand::Alter { name, role: None, .. })
                 if name == self.user.name() =>

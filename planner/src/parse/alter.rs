@@ -191,6 +191,12 @@ impl StatementParser<'_> {
         Err(SqlError::at(SqlErrorCode::InvalidStatement, token.span, message))
     }
 
+    /// Parses what follows `DROP JOB`.
+    pub(super) fn parse_drop_job(&mut self) -> Result<Statement, SqlError> {
+        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+        Ok(Statement::DropJob { name: self.parse_job_name()?, if_exists })
+    }
+
     /// Parses what follows the word STOP.
     pub(super) fn parse_stop_job(&mut self) -> Result<Statement, SqlError> {
         self.expect("JOB")?;

@@ -197,6 +197,7 @@ impl StatementParser<'_> {
             "CREATE" => self.parse_create(),
             "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
             "DROP" if self.accept("USER") => self.parse_drop_user(),
+            "DROP" if self.accept("JOB") => self.parse_drop_job(),
             "DROP" if self.accept("TOKEN") => self.parse_drop_token(),
             "DROP" if self.accept("MATERIALIZED") => self.parse_drop_materialized(),
             "DROP" => self.parse_drop(),

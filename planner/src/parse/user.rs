@@ -61,7 +61,11 @@ impl StatementParser<'_> {
         if mode != CreateMode::default() {
             return Err(unsupported(keyword, "a token cannot be temporary or replaced"));
         }
-        let (name, user) = (self.parse_plain_name("token")?, self.parse_token_owner()?);
+        let name = self.parse_plain_name("token")?;
+        // RESTRICTED may come before, between or after the other clauses.
+        let is_restricted = self.accept("RESTRICTED");
+        let user = self.parse_token_owner()?;
+        let is_restricted = is_restricted || self.accept("RESTRICTED");
         let mut lifetime = None;
         if self.accept("EXPIRES") {
             self.expect("IN")?;
@@ -72,10 +76,12 @@ impl StatementParser<'_> {
             let message = "expected a duration from '1 s' to '36500 d'";
             lifetime.ok_or_else(|| SqlError::at(SqlErrorCode::Parse, token.span, message))?;
         }
-        Ok(Statement::User(UserCommand::Token {
-            action: TokenAction::Create { name, lifetime },
-            user,
-        }))
+        let action = if is_restricted || self.accept("RESTRICTED") {
+            TokenAction::CreateRestricted { name, lifetime }
+        } else {
+            TokenAction::Create { name, lifetime }
+        };
+        Ok(Statement::User(UserCommand::Token { action, user }))
     }
 
     /// Parses what follows `DROP TOKEN`.

@@ -239,6 +239,10 @@ impl<'a> ScriptPlanner<'a> {
             Statement::StopJob(name) => {
                 self.after_inserts(Step::StopJob { name: name.clone() }, parsed.span)
             }
+            Statement::DropJob { name, if_exists } => {
+                let (name, if_exists) = (name.clone(), *if_exists);
+                self.after_inserts(Step::DropJob { name, if_exists }, parsed.span)
+            }
             Statement::Secret(command) => {
                 self.flush()?;
                 self.push(Step::Secret(command.clone()));

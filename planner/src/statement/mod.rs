@@ -53,6 +53,14 @@ pub enum Statement {
     },
     /// STOP JOB, with the job's name or id.
     StopJob(String),
+    /// DROP JOB.
+    #[doc(hidden)]
+    DropJob {
+        /// The name of the job's script.
+        name: String,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
     /// DESCRIBE.
     Describe(Ident),
     /// EXPLAIN of a query or INSERTs.

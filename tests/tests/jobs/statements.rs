@@ -48,7 +48,7 @@ async fn a_query_beyond_the_limit_is_refused_until_another_ends() {
     let testbed = Testbed::with_slots(1).await;
     let text = format!("{SLOW} SET 'execution.runtime-mode' = 'batch'; SELECT max(n) FROM slow");
     let (mut client, mut running) = (testbed.cluster.client(), Vec::new());
-    for _ in 0..128 {
+    for _ in 0..256 {
         let mut events = client.execute(script(&text)).await.expect("execute").into_inner();
         loop {
             match events.message().await.expect("event").and_then(|event| event.event) {
@@ -60,7 +60,7 @@ async fn a_query_beyond_the_limit_is_refused_until_another_ends() {
         running.push(events);
     }
     let message = testbed.run(script("SELECT 1")).await.failed.expect("refused").message;
-    assert!(message.starts_with("too many concurrent queries: 128 are running"), "{message}");
+    assert!(message.starts_with("too many concurrent queries: 256 are running"), "{message}");
     assert!(testbed.run(script("SHOW JOBS")).await.finished);
     running.pop();
     while !testbed.run(script("SELECT 1")).await.finished {}

@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
+use rainstorm_engine::storage::is_system_path;
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::client::Job;
 use rainstorm_proto::state::JobState;
@@ -137,7 +138,14 @@ impl JobRecords {
             match self.read(&name).await {
                 Ok(record) => {
                     let resumes = record.active_submission().is_some();
-                    jobs.extend(record.jobs.into_values().map(|job| orphaned(job, resumes)));
+                    // Release 0.2.0 stores no user in the status. An identity is `NAME:ID`.
+                    let owner = record.owner.as_deref().and_then(|it| it.split(':').next());
+                    for mut job in record.jobs.into_values() {
+                        if job.user.is_empty() {
+                            owner.unwrap_or_default().clone_into(&mut job.user);
+                        }
+                        jobs.push(orphaned(job, resumes));
+                    }
                 }
                 Err(error) => tracing::error!(job_id = name, %error, "cannot list a job"),
             }
@@ -155,7 +163,9 @@ impl JobRecords {
         let old_files = self.delete(name, migration::is_old_file).await?;
         let record = self.delete(name, |file| file == RECORD).await?;
         let on_s3 = remove_from_s3(&*self.files, name).await?;
-        Ok(old_files + record + on_s3 + self.delete(name, |_| true).await?)
+        // A table may share the directory, and its files are not the job's.
+        let is_own = |file: &str| is_system_path(&Path::from(format!("jobs/_/{file}")));
+        Ok(old_files + record + on_s3 + self.delete(name, is_own).await?)
     }
 
     /// Deletes the files of a name whose relative paths match `is_selected`.

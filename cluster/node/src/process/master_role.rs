@@ -105,7 +105,8 @@ impl MasterRole {
 }
 
 async fn open(context: &Context, term: u64, resumes_jobs: bool) -> Result<Arc<Master>> {
-    let master = Arc::new(Master::open(context.for_master()?, term).await?);
+    let master = Master::open_with_limits(context.for_master()?, term, context.limits);
+    let master = Arc::new(master.await?);
     if resumes_jobs {
         master.resume_submitted();
     }

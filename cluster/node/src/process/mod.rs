@@ -165,6 +165,7 @@ impl Node {
             leader,
             clock,
             standard_input: config.standard_input,
+            limits: access.limits,
         };
         let master_role =
             start_master_role(files.as_ref(), &context, &gossip, config.takes_up).await?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::Stream;
 use object_store::path::Path;
 use prost::Message as _;
+use rainstorm_engine::ErrorKind;
 use rainstorm_engine::storage::s3;
 use rainstorm_jobs::{CheckpointStore, WorkerId};
 use rainstorm_membership::{Member, Role};
@@ -198,13 +199,12 @@ impl ClientService for ClientApi {
         if name.is_empty() {
             return Err(Status::invalid_argument("the job name must not be empty"));
         }
-        let removed = leader(&self.0)?.coordinator.jobs.remove(&name);
-        let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        let released = leader(&self.0)?.coordinator.runner.release_leases(&name).await;
-        released.map_err(|error| Status::unavailable(error.to_string()))?;
-        let files = leader(&self.0)?.coordinator.node.job_records().remove(&name).await;
-        let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
-        if files == 0 && !were_known {
+        let scripts = Arc::clone(&leader(&self.0)?.scripts);
+        let removed = scripts.remove_jobs(&name).await.map_err(|error| match error.kind() {
+            ErrorKind::Invalid => Status::failed_precondition(error.to_string()),
+            _ => Status::unavailable(error.to_string()),
+        })?;
+        if !removed {
             return Err(no_job(&name));
         }
         Ok(Response::new(RemoveJobsReply {}))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema};
+use rainstorm_planner::user::USER;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_server::Client as _;
 use rainstorm_proto::session::statements_server::Statements;
@@ -33,9 +34,12 @@ impl Statements for StatementApi {
         request: Request<ExecuteRequest>,
     ) -> Result<Response<Description>, Status> {
         let scripts = Arc::clone(&leader(&self.0)?.scripts);
-        match scripts.describe(&request.into_inner()).await {
+        let request = request.into_inner();
+        match scripts.describe(&request).await {
             Ok(description) => Ok(Response::new(description)),
             Err(Stop::Failed(failed)) => {
+                let identity = request.variables.get(USER).map(String::as_str);
+                scripts.planner.users.log.statement_failed(identity, &failed);
                 Ok(Response::new(Description { failed: Some(failed), ..Description::default() }))
             }
             Err(Stop::Cancelled(_) | Stop::Disconnected) => Err(Status::cancelled("cancelled")),

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::prepared::literal_variables;
-use rainstorm_planner::user::USER;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::client_server::Client;
 use rainstorm_proto::client::execute_event::Event;
@@ -28,9 +27,9 @@ use rainstorm_proto::session::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::login::Identity;
 use crate::service::leader::Leaders;
 use crate::sql_state;
+use crate::users::Identity;
 
 type Reply<T> = Result<Response<T>, Status>;
 
@@ -57,16 +56,38 @@ impl Calls {
     fn statements(&self) -> Result<StatementsClient<Connection>, Status> {
         Ok(StatementsClient::new(self.leader()?).max_decoding_message_size(MAX_MESSAGE_BYTES))
     }
+
+    /// Runs a statement that ends with the name of a job.
+    async fn run_on_job(&self, user: Identity, statement: &str, job: &str) -> Result<(), Status> {
+        let text = format!("{statement} '{}'", job.replace('\'', "''"));
+        let variables = literal_variables(&text).into_iter().collect();
+        let script = ExecuteRequest { text, variables, ..ExecuteRequest::default() };
+        let mut events = self.client()?.execute(script_of(&user, script)).await?.into_inner();
+        while let Some(ExecuteEvent { event }) = events.message().await? {
+            match event {
+                Some(Event::Finished(_)) => return Ok(()),
+                Some(Event::Failed(mut failed)) => {
+                    let message = failed.sql_errors.pop().map_or(failed.message, |it| it.message);
+                    return Err(match failed.sql_state.as_str() {
+                        sql_state::PERMISSION_DENIED => Status::permission_denied(message),
+                        _ => Status::failed_precondition(message),
+                    });
+                }
+                _ => {}
+            }
+        }
+        Err(Status::unavailable(format!("the leader did not report the outcome of {statement}")))
+    }
 }
 
 /// Makes a script run with the rights of a user, and in a session of that user.
-fn script_of(user: Identity, mut script: ExecuteRequest) -> ExecuteRequest {
+fn script_of(user: &Identity, mut script: ExecuteRequest) -> ExecuteRequest {
     // SQL cannot name the variables that have a space. They are the cluster's own.
     script.variables.retain(|name, _| !name.contains(' '));
     if !script.session.is_empty() {
-        script.session = session_of(&user, &script.session);
+        script.session = session_of(user, &script.session);
     }
-    script.variables.insert(USER.to_owned(), user.0);
+    script.variables.extend(user.variables());
     script
 }
 
@@ -81,8 +102,8 @@ fn bare<T>(response: Response<T>) -> Response<T> {
     Response::new(response.into_inner())
 }
 
-fn session_of(Identity(user): &Identity, name: &str) -> String {
-    format!("{user}/{name}")
+fn session_of(user: &Identity, name: &str) -> String {
+    format!("{}/{name}", user.id)
 }
 
 #[tonic::async_trait]
@@ -91,7 +112,7 @@ impl Client for Calls {
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Reply<Self::ExecuteStream> {
         let (user, script) = parts(request)?;
-        self.client()?.execute(script_of(user, script)).await.map(bare)
+        self.client()?.execute(script_of(&user, script)).await.map(bare)
     }
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
@@ -100,24 +121,8 @@ impl Client for Calls {
 
     async fn cancel_job(&self, request: Request<CancelJobRequest>) -> Reply<CancelJobReply> {
         let (user, CancelJobRequest { job_id }) = parts(request)?;
-        let text = format!("STOP JOB '{}'", job_id.replace('\'', "''"));
-        let variables = literal_variables(&text).into_iter().collect();
-        let script = ExecuteRequest { text, variables, ..ExecuteRequest::default() };
-        let mut events = self.client()?.execute(script_of(user, script)).await?.into_inner();
-        while let Some(ExecuteEvent { event }) = events.message().await? {
-            match event {
-                Some(Event::Finished(_)) => return Ok(Response::new(CancelJobReply {})),
-                Some(Event::Failed(mut failed)) => {
-                    let message = failed.sql_errors.pop().map_or(failed.message, |it| it.message);
-                    return Err(match failed.sql_state.as_str() {
-                        sql_state::PERMISSION_DENIED => Status::permission_denied(message),
-                        _ => Status::failed_precondition(message),
-                    });
-                }
-                _ => {}
-            }
-        }
-        Err(Status::unavailable("the leader did not report whether the job has stopped"))
+        self.run_on_job(user, "STOP JOB", &job_id).await?;
+        Ok(Response::new(CancelJobReply {}))
     }
 
     async fn savepoint(&self, _: Request<SavepointRequest>) -> Reply<SavepointReply> {
@@ -131,8 +136,10 @@ impl Client for Calls {
         Err(needs_key())
     }
 
-    async fn remove_jobs(&self, _: Request<RemoveJobsRequest>) -> Reply<RemoveJobsReply> {
-        Err(needs_key())
+    async fn remove_jobs(&self, request: Request<RemoveJobsRequest>) -> Reply<RemoveJobsReply> {
+        let (user, RemoveJobsRequest { name }) = parts(request)?;
+        self.run_on_job(user, "DROP JOB", &name).await?;
+        Ok(Response::new(RemoveJobsReply {}))
     }
 
     async fn drain_member(&self, _: Request<DrainMemberRequest>) -> Reply<DrainMemberReply> {
@@ -160,7 +167,7 @@ impl Statements for Calls {
 
     async fn run(&self, request: Request<RunRequest>) -> Reply<Self::RunStream> {
         let (user, RunRequest { script, changes, pipe_changes }) = parts(request)?;
-        let script = Some(script_of(user, script.unwrap_or_default()));
+        let script = Some(script_of(&user, script.unwrap_or_default()));
         self.statements()?.run(RunRequest { script, changes, pipe_changes }).await.map(bare)
     }
 

@@ -73,6 +73,10 @@ impl Code {
     }
 }
 
+/// Marks the response to a request that its user has no right to, with the reason to log.
+#[derive(Clone)]
+pub(super) struct Denial(pub(super) String);
+
 /// A refused or failed request.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct ApiError {
@@ -142,6 +146,10 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let kind = [(CONTENT_TYPE, "application/json")];
         let mut response = (self.code.status(), kind, self.to_json() + "\n").into_response();
+        // The leader logs the statements that it refuses, which have a SQLSTATE.
+        if self.code == Code::PermissionDenied && self.details.sql_state.is_none() {
+            response.extensions_mut().insert(Denial(self.message));
+        }
         let (name, value) = match self.code {
             // `Basic` would make browsers ask for a password, and then send it unasked.
             Code::Unauthenticated => (WWW_AUTHENTICATE, "Bearer"),

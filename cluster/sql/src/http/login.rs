@@ -16,22 +16,19 @@ use rainstorm_proto::session::Login;
 use tokio::runtime::Handle;
 use tonic::Status;
 
-use super::error::{ApiError, Code, Result};
+use super::error::{ApiError, Code, Denial, Result};
 use super::socket::Peer;
 use crate::service::leader::Leaders;
 use crate::service::login::{login_of, login_of_token};
+use crate::users::Identity;
 use crate::users::scram::Verifier;
 use crate::users::throttle::{Refused, Throttle};
-
-/// The identity of the user who has sent a gRPC call.
-#[derive(Clone)]
-pub(super) struct Identity(pub(super) String);
 
 /// The sender of a request to the API.
 #[derive(Clone)]
 pub(super) struct Principal {
     /// `None` for a local account, which a cluster without users admits as an admin.
-    pub(super) identity: Option<String>,
+    pub(super) identity: Option<Identity>,
     pub(super) role: Role,
 }
 
@@ -70,9 +67,16 @@ pub(super) async fn authenticate_call(
         return Status::unauthenticated("this port requires a user and a password").into_http();
     };
     match logins.check(&peer, credentials).await {
-        Ok(login) => {
-            request.extensions_mut().insert(Identity(login.identity));
-            next.run(request).await
+        Ok((identity, _)) => {
+            request.extensions_mut().insert(identity.clone());
+            let method = request.uri().path().to_owned();
+            let response = next.run(request).await;
+            let status = Status::from_header_map(response.headers());
+            if let Some(status) = status.filter(|it| it.code() == tonic::Code::PermissionDenied) {
+                let reason = format!("{} ({method})", status.message());
+                logins.throttle.log.refused(Some(identity.name()), &reason);
+            }
+            response
         }
         Err(error) if error.code == Code::Unavailable => {
             Status::unavailable(error.message).into_http()
@@ -91,36 +95,45 @@ pub(super) async fn authenticate(
     let peer = request.extensions().get::<Peer>().cloned().ok_or_else(missing)?;
     let principal = match request.headers().get(AUTHORIZATION).map(Credentials::parse) {
         Some(credentials) => {
-            let Login { identity, role, .. } =
-                logins.check(&peer, credentials.ok_or_else(missing)?).await?;
-            // A leader of an earlier release sends no role.
-            Principal { identity: Some(identity), role: Role::named(&role).unwrap_or_default() }
+            let (identity, role) = logins.check(&peer, credentials.ok_or_else(missing)?).await?;
+            Principal { identity: Some(identity), role }
         }
         None if peer.is_trusted && !login_of(&logins.leaders, "").await?.has_users => {
             peer.has_logged_in.store(true, Ordering::Relaxed);
+            logins.throttle.log_login(None, peer.address, "local account");
             Principal { identity: None, role: Role::Admin }
         }
         None => return Err(missing()),
     };
-    request.extensions_mut().insert(principal);
-    Ok(next.run(request).await)
+    request.extensions_mut().insert(principal.clone());
+    let uri = request.uri().clone();
+    let response = next.run(request).await;
+    if let Some(Denial(reason)) = response.extensions().get::<Denial>() {
+        let user = principal.identity.as_ref().map(Identity::name);
+        logins.throttle.log.refused(user, &format!("{reason} ({})", uri.path()));
+    }
+    Ok(response)
 }
 
 impl Logins {
-    async fn check(&self, peer: &Peer, credentials: Credentials) -> Result<Login> {
-        let login = match credentials {
-            Credentials::Password { user, password } => self.verify(peer, &user, password).await?,
+    async fn check(&self, peer: &Peer, credentials: Credentials) -> Result<(Identity, Role)> {
+        let (login, method) = match credentials {
+            Credentials::Password { user, password } => {
+                (self.verify(peer, &user, password).await?, "password")
+            }
             // A token cannot be guessed, so its failures need no limit.
-            Credentials::Token(token) => login_of_token(&self.leaders, &token).await?,
+            Credentials::Token(token) => (login_of_token(&self.leaders, &token).await?, "token"),
         };
         if login.identity.is_empty() {
-            return Err(ApiError::new(
-                Code::Unauthenticated,
-                "the token is unknown or has expired",
-            ));
+            let reason = "the token is unknown or has expired";
+            self.throttle.log_failure("", peer.address, reason);
+            return Err(ApiError::new(Code::Unauthenticated, reason));
         }
         peer.has_logged_in.store(true, Ordering::Relaxed);
-        Ok(login)
+        let identity = Identity { id: login.identity, is_restricted: login.is_restricted };
+        self.throttle.log_login(Some(identity.name()), peer.address, method);
+        // A leader of an earlier release sends no role.
+        Ok((identity, Role::named(&login.role).unwrap_or_default()))
     }
 
     async fn verify(&self, peer: &Peer, user: &str, password: String) -> Result<Login> {

@@ -122,7 +122,7 @@ async fn serve(
         config;
     let caller = leader.caller().clone();
     let leaders = Arc::new(Leaders::new(leader, Arc::clone(&clock)));
-    let throttle = Throttle::new(Arc::clone(&clock));
+    let throttle = Throttle::new("http", Arc::clone(&clock));
     let logins = Arc::new(Logins { leaders: Arc::clone(&leaders), throttle });
     let api = Api::new(leaders, caller, members, files, Arc::clone(&clock));
     let authenticated = from_fn_with_state(Arc::clone(&logins), login::authenticate);

@@ -173,7 +173,11 @@ impl ScriptPlanner {
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
             sessions: Sessions::default(),
-            users: Arc::new(Users::new(Arc::clone(&files), Arc::clone(&node.clock))),
+            users: Arc::new(Users::new(
+                Arc::clone(&files),
+                Arc::clone(&node.clock),
+                Arc::clone(&node.members),
+            )),
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),

@@ -36,7 +36,6 @@ use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_net::local::LocalAccess;
-use rainstorm_net::refusals::Refusals;
 use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
@@ -88,9 +87,8 @@ impl PostgresServer {
         let admission = Admission {
             local: address.ip().is_loopback().then_some(access),
             tls,
-            throttle: Throttle::new(Arc::clone(&clock)),
+            throttle: Throttle::new("postgres", Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
-            refusals: Refusals::new(Arc::clone(&clock)),
             leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock)).beside(own, files)),
         };
         let runtime = runtime.map_err(failed)?;

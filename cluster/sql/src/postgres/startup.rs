@@ -8,7 +8,6 @@ use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
 use rainstorm_net::local::LocalAccess;
-use rainstorm_net::refusals::Refusals;
 use rainstorm_net::tls::ServerTls;
 use tokio::net::TcpStream;
 
@@ -22,6 +21,7 @@ use crate::service::error::{Result, StatementError};
 use crate::service::leader::Leaders;
 use crate::service::login::login_of;
 use crate::sql_state;
+use crate::users::Identity;
 use crate::users::throttle::Throttle;
 
 /// The prefix of the options that extend the protocol.
@@ -35,7 +35,6 @@ pub(super) struct Admission {
     pub(super) tls: Option<ServerTls>,
     pub(super) throttle: Throttle,
     pub(super) backends: Backends,
-    pub(super) refusals: Refusals,
     pub(super) leaders: Arc<Leaders>,
 }
 
@@ -83,8 +82,9 @@ impl Admission {
             }
             _ => return Ok(None),
         };
+        let user = startup.parameters.get("user").map_or("", String::as_str);
         let refuse = |reason: &str, message: &str| {
-            self.refusals.record("", &peer.to_string(), reason);
+            self.throttle.log_failure(user, peer, reason);
             Err(StatementError::new(sql_state::INVALID_AUTHORIZATION, message))
         };
         if self.local.is_none() && !handshake.is_encrypted {
@@ -94,13 +94,17 @@ impl Admission {
             );
         }
         negotiate_version(handshake, &startup).await?;
-        let user = startup.parameters.get("user").map_or("", String::as_str);
         let login = login_of(&self.leaders, user).await?;
         let leaders = match account.filter(|_| !login.has_users) {
-            Some(Ok(())) => Arc::clone(&self.leaders),
+            Some(Ok(())) => {
+                self.throttle.log_login(None, peer, "local account");
+                Arc::clone(&self.leaders)
+            }
             Some(Err(reason)) => return refuse(&reason, LocalAccess::REFUSAL),
             None => {
-                let identity = authenticate(handshake, (user, peer), login, &self.throttle).await?;
+                let id = authenticate(handshake, (user, peer), login, &self.throttle).await?;
+                let identity = Identity { id, is_restricted: false };
+                self.throttle.log_login(Some(identity.name()), peer, "password");
                 Arc::new(self.leaders.for_user(identity))
             }
         };

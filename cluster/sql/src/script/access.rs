@@ -4,20 +4,23 @@ use std::collections::BTreeSet;
 
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_jobs::record::JobRecord;
 use rainstorm_planner::catalog::{Change, Namespace};
 use rainstorm_planner::script::Step;
 use rainstorm_planner::statement::SecretCommand;
-use rainstorm_planner::user::UserCommand;
-use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, name_of};
+use rainstorm_proto::client::{ExecuteRequest, Job};
 
 use super::Scripts;
+use super::views::VIEW_VARIABLE;
 use crate::events::Stop;
 use crate::job_names;
 use crate::planning::Planned;
-use crate::users::{check_owner, logged_name};
+use crate::users::{check_owner, denied, logged_name};
 
 impl Scripts {
-    /// Refuses a script that would change the job of another user, or store a password.
+    /// Refuses a script that would change the job of another user, store a password, or turn a
+    /// restricted token into other credentials.
     pub(super) async fn authorize(
         &self,
         request: &ExecuteRequest,
@@ -29,6 +32,12 @@ impl Scripts {
                            `rainstorm sql` or `rainstorm run`";
             return Err(Error::Invalid(message.to_owned()).into());
         }
+        if request.variables.contains_key(RESTRICTED) && planned.steps.iter().any(changes_logins) {
+            return Err(denied(
+                "a restricted token, such as the console's, cannot create tokens, change passwords \
+                 or manage users; log in with a password, as with `rainstorm sql` or psql",
+            ));
+        }
         let Some(user) = planned.user.as_ref().filter(|it| it.as_owner().is_some()) else {
             return Ok(());
         };
@@ -38,15 +47,12 @@ impl Scripts {
         for step in &planned.steps {
             match step {
                 Step::StopJob { name } | Step::AlterJob { name, .. } => {
-                    let mut jobs = self.jobs.list();
-                    jobs.retain(|job| job.id == *name || job.name == *name);
+                    let jobs = self.listed_as(name);
                     if jobs.is_empty() {
                         // By the time that the step runs, the name could be another's.
                         return Err(Error::Invalid(format!("there is no job {name}")).into());
                     }
-                    for job in jobs {
-                        check_owner(user, &job.name, &records.read(&job.name).await?)?;
-                    }
+                    self.check_owns(Some(user), name, &jobs).await?;
                 }
                 Step::Job(job) => {
                     names.extend([given, planned.job_name.as_ref(), job.name.as_ref()]);
@@ -60,12 +66,64 @@ impl Scripts {
         for name in names.into_iter().flatten() {
             job_names::check(name)?;
             let record = records.read(name).await?;
-            if record.submission.is_some() || record.last_run.is_some() {
+            if has_run(&record) {
                 check_owner(user, name, &record)?;
             }
         }
         Ok(())
     }
+
+    /// Lists the jobs that have this id, or belong to the script of this name.
+    pub(super) fn listed_as(&self, name: &str) -> Vec<Job> {
+        let mut jobs = self.jobs.list();
+        jobs.retain(|job| job.id == name || job.name == name);
+        jobs
+    }
+
+    /// Checks that a user is an admin, or owns the script `name` and the `jobs` that are listed as
+    /// that. A job without a record, such as a query, belongs to the user who started it.
+    pub(super) async fn check_owns(
+        &self,
+        user: Option<&User>,
+        name: &str,
+        jobs: &[Job],
+    ) -> Result<(), Stop> {
+        let Some(user) = user.filter(|it| it.as_owner().is_some()) else { return Ok(()) };
+        let records = self.node.job_records();
+        for job in jobs {
+            let record = records.read(&job.name).await?;
+            if has_run(&record) || job.user != user.name() {
+                check_owner(user, &job.name, &record)?;
+            }
+        }
+        let record = records.read(name).await?;
+        if has_run(&record) { check_owner(user, name, &record) } else { Ok(()) }
+    }
+
+    /// Returns the name of the user who sent a script, or who owns the view that it maintains.
+    pub(super) async fn started_by(&self, request: &ExecuteRequest) -> Option<String> {
+        let name = |identity: &str| name_of(identity).to_owned();
+        let Some(view) = request.variables.get(VIEW_VARIABLE) else {
+            return request.variables.get(USER).map(String::as_str).map(name);
+        };
+        // The name is only shown, so the job runs without it if the catalog cannot be read.
+        let snapshot = self.planner.catalog.snapshot().await.ok()?;
+        snapshot.catalog.owner(Namespace::Relation, view).map(name)
+    }
+}
+
+fn has_run(record: &JobRecord) -> bool {
+    record.submission.is_some() || record.last_run.is_some()
+}
+
+/// Returns whether a step changes who can log in, except by dropping a token.
+fn changes_logins(step: &Step) -> bool {
+    let Step::User(command) = step else { return false };
+    !matches!(
+        command,
+        UserCommand::Show
+            | UserCommand::Token { action: TokenAction::Show | TokenAction::Drop { .. }, .. }
+    )
 }
 
 /// Logs what a script has changed in the shared catalog, and the other DDL that it is about to run.

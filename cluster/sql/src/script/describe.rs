@@ -25,7 +25,8 @@ use crate::users::tokens::{TOKEN_COLUMN, token_rows};
 impl Scripts {
     /// Plans a statement, and keeps nothing that it defines.
     pub(crate) async fn describe(&self, request: &ExecuteRequest) -> Result<Description, Stop> {
-        let _permit = self.statements.plannings.admit()?;
+        let user = self.planner.users.sender_of(request).await?;
+        let _permit = self.statements.plannings.admit(user.as_ref())?;
         let steps = Box::pin(self.planner.plan(request, None)).await?.steps;
         let is_unbounded =
             |it: &Step| matches!(it, Step::Job(job) if is_durable(job) && !job.bounded);
@@ -59,9 +60,10 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         }
         Step::Secret(SecretCommand::Show) => strings(NAME_COLUMN),
         Step::User(UserCommand::Show) => users::rows_of([])?.schema(),
-        Step::User(UserCommand::Token { action: TokenAction::Create { .. }, .. }) => {
-            strings(TOKEN_COLUMN)
-        }
+        Step::User(UserCommand::Token {
+            action: TokenAction::Create { .. } | TokenAction::CreateRestricted { .. },
+            ..
+        }) => strings(TOKEN_COLUMN),
         Step::User(UserCommand::Token { action: TokenAction::Show, .. }) => {
             token_rows(&std::collections::BTreeMap::new(), 0)?.schema()
         }
@@ -70,6 +72,7 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::Warning { .. }
         | Step::AlterJob { .. }
         | Step::StopJob { .. }
+        | Step::DropJob { .. }
         | Step::Secret(_)
         | Step::User(_)
         | Step::Maintain(..)

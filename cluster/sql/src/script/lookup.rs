@@ -19,7 +19,7 @@ use rainstorm_jobs::JobState;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::prepared::lookup::{KeyValue, Lookup, Shape, Target};
 use rainstorm_planner::script::Step;
-use rainstorm_planner::user::USER;
+use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
 
@@ -79,9 +79,11 @@ impl Scripts {
         };
         let Some(plan) = plan else { return Ok(false) };
         if lookup.values.is_empty() {
-            let _permit = self.statements.queries.admit()?;
+            let user = self.planner.users.sender_of(request).await?;
+            let _permit = self.statements.queries.admit(user.as_ref())?;
+            let user = user.as_ref().map(User::name);
             let (state, rows_out) = (JobState::Running, &AtomicU64::new(0));
-            let listing = Listing { name: None, state, delay: LISTING_DELAY, rows_out };
+            let listing = Listing { name: None, user, state, delay: LISTING_DELAY, rows_out };
             let work = Box::pin(self.send_all(&plan, rows_out, events));
             let work = self.statements.with_timeout(plan.timeout, work);
             return self.statements.supervise(listing, events, work).await;
@@ -161,7 +163,8 @@ impl Scripts {
         let catalog = self.planner.catalog.snapshot().await.ok()?;
         let session = self.planner.sessions.get(&request.session)?;
         let target = shape.target(&session_of(&catalog, &session))?;
-        let _permit = self.statements.plannings.admit().ok()?;
+        let user = self.planner.users.sender_of(request).await.ok()?;
+        let _permit = self.statements.plannings.admit(user.as_ref()).ok()?;
         let planned = self.planner.plan(request, None).await.ok()?;
         planned.shared_catalog().filter(|used| Arc::ptr_eq(used, &catalog))?;
         let fields = match &planned.steps[..] {

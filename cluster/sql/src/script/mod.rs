@@ -5,7 +5,7 @@
 //! - [`lookup`]: answers a query for one key of a view without planning it
 //! - [`step`]: runs one step
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
-//! - [`follow`], [`stop`]: report on a running job to the client, and cancel a job
+//! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
@@ -22,6 +22,7 @@ mod location;
 pub(crate) mod lookup;
 mod plan;
 mod purge;
+mod remove;
 pub(crate) mod resume;
 mod start;
 mod step;
@@ -50,7 +51,7 @@ use rainstorm_master::driver::JobRunner;
 use rainstorm_master::nodes::admin::Admin;
 use rainstorm_master::registry::jobs::{Jobs, NameClaim};
 use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
-use rainstorm_planner::user::User;
+use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
 use tokio::sync::mpsc;
@@ -106,6 +107,7 @@ impl Scripts {
         resumed: Option<Resumed>,
         events: Events,
     ) {
+        let identity = request.variables.get(USER).cloned();
         let ended = match self.answer_lookup(&request, &events).boxed().await {
             Ok(false) => {
                 let ended = Arc::clone(&self).run(request, resumed, &events).await;
@@ -116,7 +118,10 @@ impl Scripts {
         };
         let last = match ended {
             Ok(()) => Event::Finished(Finished {}),
-            Err(Stop::Failed(failed)) => Event::Failed(failed),
+            Err(Stop::Failed(failed)) => {
+                self.planner.users.log.statement_failed(identity.as_deref(), &failed);
+                Event::Failed(failed)
+            }
             Err(Stop::Cancelled(job)) => {
                 Event::Failed(cancelled(format!("job {job} was cancelled")))
             }
@@ -141,6 +146,7 @@ impl Scripts {
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
         script.is_resumed = resumed.is_some();
+        script.started_by = script.scripts.started_by(&request).await;
         let admitted = script.admit(&steps).await;
         script.undoing_on_error(admitted).await?;
         if script.created.is_empty() {
@@ -169,6 +175,8 @@ pub(crate) struct ScriptRun {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) name: String,
     user: Option<User>,
+    /// The user under which its jobs are listed. Unlike `user`, a resumed script keeps it.
+    started_by: Option<String>,
     /// Whether the user chose the name. If so, checkpoints are kept after the script ends.
     pub(crate) named: bool,
     /// The name given in the request, which overrides `pipeline.name`.
@@ -243,6 +251,7 @@ impl ScriptRun {
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
             user: planned.user.clone(),
+            started_by: None,
             named,
             given_name,
             detached: request.detached,

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_jobs::JobState;
+use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
@@ -23,7 +24,12 @@ impl Scripts {
         resumed: Option<&str>,
         events: &Events,
     ) -> Result<Planned, Stop> {
-        let _permit = resumed.is_none().then(|| self.statements.plannings.admit()).transpose()?;
+        let user = match resumed {
+            Some(_) => None,
+            None => self.planner.users.sender_of(request).await?,
+        };
+        let admit = || self.statements.plannings.admit(user.as_ref());
+        let _permit = resumed.is_none().then(admit).transpose()?;
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
         let name = given.or_else(|| request.settings.get(JOB_NAME)).map(String::as_str);
         let rows_out = &AtomicU64::new(0);
@@ -33,7 +39,8 @@ impl Scripts {
                 planning.await?
             } else {
                 let (state, delay) = (JobState::Created, LISTING_DELAY);
-                let listing = Listing { name, state, delay, rows_out };
+                let user = user.as_ref().map(User::name);
+                let listing = Listing { name, user, state, delay, rows_out };
                 self.statements.supervise(listing, events, planning).await?
             };
             self.authorize(request, &planned).await?;
@@ -53,6 +60,12 @@ impl Scripts {
 }
 
 impl ScriptRun {
+    /// Returns how a step that the master runs itself appears in the list of jobs.
+    pub(super) fn listing<'a>(&'a self, rows_out: &'a AtomicU64) -> Listing<'a> {
+        let (name, user) = (self.named.then_some(self.name.as_str()), self.started_by.as_deref());
+        Listing { name, user, state: JobState::Running, delay: LISTING_DELAY, rows_out }
+    }
+
     /// Warns if the script was planned with an earlier version of SQL semantics.
     pub(super) async fn warn_of_old_semantics(&self, events: &Events) -> Result<(), Stop> {
         if self.semantics.iter().all(|it| it.version == SemanticsVersion::CURRENT) {

@@ -37,6 +37,7 @@ impl ScriptRun {
         let now = scripts.node.clock.now_ms();
         let (job, messages) =
             scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
+        job.set_user(self.started_by.as_deref());
         let graph = Arc::clone(&scalable.graph);
         if config.durable {
             job.set_scalable(scalable);

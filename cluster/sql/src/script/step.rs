@@ -31,8 +31,8 @@ impl ScriptRun {
                 | Step::Purge(_)
                 | Step::View(_)
                 | Step::Created(_) => false,
-                // The earlier leader has stopped it, and its name may be in use again.
-                Step::StopJob { .. } => self.is_resumed,
+                // The earlier leader has run it, and the name may be in use again.
+                Step::StopJob { .. } | Step::DropJob { .. } => self.is_resumed,
                 Step::Maintain(_, it) => matches!(it, Maintenance::ShowPartitions(_)),
                 // The earlier leader has applied it, and the secret may have changed since.
                 Step::Secret(command) => self.is_resumed || *command == SecretCommand::Show,
@@ -82,6 +82,9 @@ impl ScriptRun {
                 self.scripts.stop_job(&name).await.map_err(Error::from)?;
                 send(events, Event::Message(format!("job {name} stopped"))).await
             }
+            Step::DropJob { name, if_exists } => {
+                self.drop_job(&name, if_exists, events).boxed().await
+            }
             Step::Secret(command) => {
                 secrets::execute(&self.scripts.node.connectors.storage, command, events).await
             }
@@ -100,14 +103,17 @@ impl ScriptRun {
             }
             Step::Batch { query, memory_budget_bytes, analyzed } => {
                 let name = self.named.then_some(self.name.as_str());
-                let query = &*query;
-                let step = BatchStep { query, memory_budget_bytes, analyzed, timeout, name, zone };
+                let (query, user) = (&*query, self.user.as_ref());
+                let step =
+                    BatchStep { query, memory_budget_bytes, analyzed, timeout, name, user, zone };
                 self.scripts.batch.run(step, events).await
             }
             Step::Job(plan) => {
                 let statements = &self.scripts.statements;
+                let limit =
+                    if plan.bounded { &statements.queries } else { &statements.subscriptions };
                 let _permit =
-                    (!is_durable(&plan)).then(|| statements.queries.admit()).transpose()?;
+                    (!is_durable(&plan)).then(|| limit.admit(self.user.as_ref())).transpose()?;
                 statements
                     .with_timeout(timeout, Box::pin(self.job(number, *plan, zone, events)))
                     .await

@@ -5,13 +5,11 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use rainstorm_engine::time::Zone;
-use rainstorm_jobs::JobState;
 use rainstorm_planner::script::Subscription;
 
 use super::ScriptRun;
 use crate::events::{Events, Stop};
-use crate::own_thread::on_own_thread;
-use crate::statements::{LISTING_DELAY, Listing};
+use crate::own_thread::on_new_thread;
 use crate::subscription::Subscriber;
 
 impl ScriptRun {
@@ -24,15 +22,15 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let statements = &self.scripts.statements;
-        let _permit = statements.queries.admit()?;
+        let _permit = statements.subscriptions.admit(self.user.as_ref())?;
         let context = self.scripts.node.connectors.clone();
         let indexes = Arc::clone(&self.scripts.indexes);
         let subscriber = Subscriber { subscription, context, indexes, events: events.clone() };
         let planner = Arc::clone(&self.scripts.planner);
-        let work = on_own_thread(async move { Ok(subscriber.run(&planner.catalog, zone).await) });
+        let work = on_new_thread(async move { Ok(subscriber.run(&planner.catalog, zone).await) });
         let work = statements.with_timeout(timeout, Box::pin(async { work.await? }));
-        let (name, rows_out) = (self.named.then_some(self.name.as_str()), &AtomicU64::new(0));
-        let listing = Listing { name, state: JobState::Running, delay: LISTING_DELAY, rows_out };
+        let rows_out = AtomicU64::new(0);
+        let listing = self.listing(&rows_out);
         statements.supervise(listing, events, work).await
     }
 }

@@ -9,7 +9,6 @@ use rainstorm_base::ids::unique_id;
 use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
 use rainstorm_engine::{Error, connector};
-use rainstorm_jobs::JobState;
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_proto::client::ExecuteRequest;
@@ -19,7 +18,6 @@ use rainstorm_sdfs::using_reserve;
 use super::ScriptRun;
 use crate::events::{Events, Stop, send, show};
 use crate::own_thread::on_own_thread;
-use crate::statements::{LISTING_DELAY, Listing};
 
 /// The column of SHOW PARTITIONS.
 pub(super) const PARTITION_COLUMN: &str = "partition name";
@@ -91,7 +89,7 @@ impl ScriptRun {
             return send(events, not_repeated(&statement)).await;
         }
         let statements = &self.scripts.statements;
-        let _permit = statements.queries.admit()?;
+        let _permit = statements.queries.admit(self.user.as_ref())?;
         let frees_space =
             matches!(operation, Maintenance::Truncate | Maintenance::DropPartitions { .. });
         let is_urgent = frees_space && self.is_on_full_disk(table).await;
@@ -104,8 +102,8 @@ impl ScriptRun {
             if is_urgent { using_reserve(work).await } else { work.await }
         };
         let work = async { Ok(on_own_thread(work).await?) };
-        let (name, rows_out) = (self.named.then_some(self.name.as_str()), &AtomicU64::new(0));
-        let listing = Listing { name, state: JobState::Running, delay: LISTING_DELAY, rows_out };
+        let rows_out = AtomicU64::new(0);
+        let listing = self.listing(&rows_out);
         let work = statements.with_timeout(timeout, work);
         match statements.supervise(listing, events, work).await? {
             Outcome::Done(message) => send(events, report(message)).await,

@@ -14,6 +14,7 @@ use super::error::{Result, StatementError};
 use crate::grpc::Current;
 use crate::script::Scripts;
 use crate::sql_state;
+use crate::users::Identity;
 
 /// Finds the leader. Its connection is not that of the node, so results that clients leave unread
 /// cannot delay the node's own calls.
@@ -22,8 +23,8 @@ pub(crate) struct Leaders {
     route: Route,
     pub(super) clock: ClockRef,
     last: Arc<Mutex<Option<Leader>>>,
-    /// The identity of the user for whom its sessions run, unless they run for the owner.
-    pub(super) user: Option<String>,
+    /// The user for whom its sessions run, unless they run for the owner.
+    pub(super) user: Option<Identity>,
     /// The master of this process, if its sessions may bypass the connection while it leads.
     own: Option<Current>,
     pub(super) files: Option<Arc<dyn ObjectStore>>,
@@ -53,7 +54,7 @@ impl Leaders {
     }
 
     /// Returns a copy whose sessions have the rights of a user.
-    pub(crate) fn for_user(&self, identity: String) -> Self {
+    pub(crate) fn for_user(&self, identity: Identity) -> Self {
         Self { user: Some(identity), ..self.clone() }
     }
 

@@ -16,7 +16,8 @@ pub(crate) async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
 
 /// Waits for a leader, and returns the login of the user who has a token.
 pub(crate) async fn login_of_token(leaders: &Leaders, token: &str) -> Result<Login> {
-    ask(leaders, GetLoginRequest { token_hash: hash_of(token), ..GetLoginRequest::default() }).await
+    let (user, token_hash) = (String::new(), hash_of(token));
+    ask(leaders, GetLoginRequest { user, token_hash, accepts_restricted: true }).await
 }
 
 async fn ask(leaders: &Leaders, request: GetLoginRequest) -> Result<Login> {

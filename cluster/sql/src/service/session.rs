@@ -14,7 +14,7 @@ use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::prepared::lookup::Lookup;
 use rainstorm_planner::prepared::{BoundText, StatementText, Value, literal_variables};
 use rainstorm_planner::settings::Settings;
-use rainstorm_planner::user::{STAGED_FILE, USER};
+use rainstorm_planner::user::{Role, STAGED_FILE};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::session::sessions_client::SessionsClient;
@@ -28,9 +28,11 @@ use tokio::runtime::Handle;
 
 use super::error::{Result, StatementError};
 use super::leader::{Leader, Leaders};
+use super::login::login_of;
 use super::rows::{Columns, Execution, schema_of};
 use crate::events::Stop;
 use crate::planning::JOB_NAME;
+use crate::users::Identity;
 use crate::{job_names, sql_state};
 
 /// How long a statement waits for a leader.
@@ -73,6 +75,12 @@ impl Session {
     pub(crate) fn files(&self) -> Result<(Arc<dyn ObjectStore>, i64)> {
         let missing = || StatementError::unsupported("storing the rows of a client");
         Ok((self.leaders.files.clone().ok_or_else(missing)?, self.leaders.clock.now_ms()))
+    }
+
+    /// Returns whether the session has the rights of an admin now.
+    pub(crate) async fn is_admin(&self) -> Result<bool> {
+        let Some(user) = &self.leaders.user else { return Ok(true) };
+        Ok(Role::named(&login_of(&self.leaders, user.name()).await?.role) == Some(Role::Admin))
     }
 
     /// Returns the value of a setting, unless it has its default.
@@ -184,7 +192,8 @@ impl Session {
         values: &[Value],
     ) -> Option<Result<Execution>> {
         let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
-        match scripts.repeat_lookup(&self.name, self.leaders.user.as_deref(), lookup).await {
+        let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
+        match scripts.repeat_lookup(&self.name, user, lookup).await {
             Ok(found) => found.map(|(rows, zone)| {
                 Ok(Execution::of_rows(
                     Columns { schema: rows.schema(), zone, is_bounded: true },
@@ -203,7 +212,7 @@ impl Session {
         let (_, columns, rows) = self.constant.as_ref().filter(|it| it.0 == statement.text())?;
         let scripts = self.local_leader().and(self.leaders.local())?;
         if let Some(user) = &self.leaders.user {
-            scripts.planner.users.role_of(user).await.ok()??;
+            scripts.planner.users.role_of(&user.id).await.ok()??;
         }
         Some(Execution::of_rows(columns.clone(), rows.clone()))
     }
@@ -268,7 +277,7 @@ impl Session {
 
     /// Every request must come from here, because one without its user has the rights of an admin.
     fn request(&self, text: &str) -> ExecuteRequest {
-        let user = self.leaders.user.clone().map(|identity| (USER.to_owned(), identity));
+        let user = self.leaders.user.iter().flat_map(Identity::variables);
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
         ExecuteRequest {
             text: text.to_owned(),

@@ -20,7 +20,8 @@ pub(crate) fn rows(jobs: &[Job]) -> Result<RecordBatch> {
     let started = TimestampSecondArray::from_iter_values(
         jobs.iter().map(|job| job.started_ms.div_euclid(1000)),
     );
-    RecordBatch::try_from_iter([
+    let users = jobs.iter().map(|job| Some(&job.user).filter(|name| !name.is_empty()));
+    let columns = [
         ("job", text(|job| &job.id)),
         ("state", text(|job| &job.state)),
         ("started", Arc::new(started) as ArrayRef),
@@ -28,6 +29,9 @@ pub(crate) fn rows(jobs: &[Job]) -> Result<RecordBatch> {
         ("rows_out", number(|job| job.rows_out)),
         ("epoch", number(|job| job.epoch)),
         ("error", text(|job| &job.error)),
-    ])
-    .map_err(|error| Error::compute("list jobs", error))
+    ];
+    let columns = columns.into_iter().map(|(name, values)| (name, values, false));
+    let user = ("user", Arc::new(users.collect::<StringArray>()) as ArrayRef, true);
+    RecordBatch::try_from_iter_with_nullable(columns.chain([user]))
+        .map_err(|error| Error::compute("list jobs", error))
 }

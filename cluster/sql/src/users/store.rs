@@ -9,19 +9,21 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::time::{ClockRef, TimestampMs};
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::user::{ROLE, Role, USER, name_of};
+use rainstorm_membership::MembershipRef;
+use rainstorm_planner::user::{ROLE, Role, USER, User, name_of};
 use rainstorm_proto::client::{ExecuteRequest, Failed};
 use rainstorm_proto::session::{GetLoginRequest, Login};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 
+use super::log::AccessLog;
 use super::scram::{Verifier, random};
 use crate::events::Stop;
 use crate::sql_state;
 
 const PATH: &str = "catalog/_users";
-/// Version 2 has tokens. It is written only while there are any.
-const VERSION: u32 = 2;
+/// Version 2 has tokens, and version 3 restricted ones. The lowest version that suffices is written.
+const VERSION: u32 = 3;
 const FORMAT: Format = Format::new("users", VERSION);
 
 /// The users by their names.
@@ -43,6 +45,8 @@ pub(super) struct Token {
     pub(super) hash: String,
     pub(super) created_ms: TimestampMs,
     pub(super) expires_ms: Option<TimestampMs>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_restricted: bool,
 }
 
 impl Token {
@@ -73,6 +77,9 @@ impl File {
 pub(crate) struct Users {
     store: Arc<dyn ObjectStore>,
     pub(super) clock: ClockRef,
+    pub(super) members: MembershipRef,
+    /// Logs the statements that are refused.
+    pub(crate) log: AccessLog,
     /// `None` if the stored version is unknown.
     cached: watch::Sender<Option<Arc<File>>>,
     /// Held while the object is read or written.
@@ -80,19 +87,30 @@ pub(crate) struct Users {
 }
 
 impl Users {
-    pub(crate) fn new(store: Arc<dyn ObjectStore>, clock: ClockRef) -> Self {
-        Self { store, clock, cached: watch::Sender::new(None), io: Mutex::default() }
+    pub(crate) fn new(
+        store: Arc<dyn ObjectStore>,
+        clock: ClockRef,
+        members: MembershipRef,
+    ) -> Self {
+        let log = AccessLog::new(Arc::clone(&clock));
+        Self { store, clock, members, log, cached: watch::Sender::new(None), io: Mutex::default() }
     }
 
     /// Returns the user who has a token, or what is needed to check the password of a client.
     pub(crate) async fn login(&self, request: &GetLoginRequest) -> Result<Login> {
         let (file, name) = (self.current().await?, request.user.to_ascii_lowercase());
         let now_ms = self.clock.now_ms();
-        let is_meant = |token: &Token| token.hash == request.token_hash && token.is_valid(now_ms);
-        let account = if request.token_hash.is_empty() {
-            file.users.get(&name)
+        let is_meant = |token: &&Token| {
+            token.hash == request.token_hash
+                && token.is_valid(now_ms)
+                && (request.accepts_restricted || !token.is_restricted)
+        };
+        let (account, is_restricted) = if request.token_hash.is_empty() {
+            (file.users.get(&name), false)
         } else {
-            file.users.values().find(|account| account.tokens.values().any(is_meant))
+            let mut accounts = file.users.values();
+            let found = accounts.find_map(|it| Some((it, it.tokens.values().find(is_meant)?)));
+            found.map_or((None, false), |(account, token)| (Some(account), token.is_restricted))
         };
         let decoy = Verifier::decoy(&file.decoy_secret, &name).to_string();
         let (identity, role, verifier) = account
@@ -100,7 +118,7 @@ impl Users {
                 (it.identity.clone(), it.role.clone(), it.verifier.clone())
             });
         let has_users = !file.users.is_empty();
-        Ok(Login { has_users, identity, verifier, role, is_unreadable: false })
+        Ok(Login { has_users, identity, verifier, role, is_restricted, is_unreadable: false })
     }
 
     /// Returns a request with the present role of its user, or refuses it if the user was dropped.
@@ -115,11 +133,22 @@ impl Users {
         if is_resumed {
             request.variables.remove(USER);
         } else {
-            let role = self.role_of(identity).await?;
-            let role = role.ok_or_else(|| Stop::Failed(dropped(identity)))?;
+            let role = self.required_role(identity).await?;
             request.variables.insert(ROLE.to_owned(), role.name().to_owned());
         }
         Ok(Cow::Owned(request))
+    }
+
+    /// Returns the user of a request with its present role, or refuses a user who was dropped.
+    pub(crate) async fn sender_of(&self, request: &ExecuteRequest) -> Result<Option<User>, Stop> {
+        let Some(identity) = request.variables.get(USER) else { return Ok(None) };
+        let role = self.required_role(identity).await?;
+        let variables = [(USER, identity.as_str()), (ROLE, role.name())];
+        Ok(User::of(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into()))
+    }
+
+    async fn required_role(&self, identity: &str) -> Result<Role, Stop> {
+        self.role_of(identity).await?.ok_or_else(|| Stop::Failed(dropped(identity)))
     }
 
     /// Returns the present role of a user, or `None` if the user was dropped.
@@ -160,8 +189,8 @@ impl Users {
         if file.users == before.users {
             return Ok(result);
         }
-        let has_tokens = file.users.values().any(|account| !account.tokens.is_empty());
-        file.version = if has_tokens { VERSION } else { 1 };
+        let tokens = file.users.values().flat_map(|account| account.tokens.values());
+        file.version = tokens.map(|it| if it.is_restricted { 3 } else { 2 }).max().unwrap_or(1);
         if file.decoy_secret.is_empty() {
             file.decoy_secret = hex::encode(random()?);
         }

@@ -1,11 +1,13 @@
-//! Limits and logs failed logins.
+//! Limits the failed logins at a port, and logs all logins.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, Instant};
+
+use super::log::{AccessLog, FailedLogin, USER_BYTES_MAX};
 
 /// The time, from a first failure, in which failures are counted.
 const WINDOW: Duration = Duration::from_mins(1);
@@ -13,9 +15,6 @@ const WINDOW: Duration = Duration::from_mins(1);
 const FAILURES_MAX: [u32; 2] = [5, 50];
 /// The most counts that are kept. Beyond it, the oldest is forgotten.
 const TRACKED_MAX: usize = 10_000;
-
-/// A longer name is no user's, and is cut before it is counted or logged.
-const USER_BYTES_MAX: usize = 64;
 
 /// An address, with a user or for all users.
 type Key = (IpAddr, Option<String>);
@@ -41,13 +40,26 @@ impl Refused {
 
 /// The recent failures of one listener's clients.
 pub(crate) struct Throttle {
+    /// The name of the listener in the log.
+    port: &'static str,
     clock: ClockRef,
+    pub(crate) log: AccessLog,
     failures: Mutex<BTreeMap<Key, (Instant, u32)>>,
 }
 
 impl Throttle {
-    pub(crate) fn new(clock: ClockRef) -> Self {
-        Self { clock, failures: Mutex::default() }
+    pub(crate) fn new(port: &'static str, clock: ClockRef) -> Self {
+        Self { port, log: AccessLog::new(Arc::clone(&clock)), clock, failures: Mutex::default() }
+    }
+
+    /// Logs a login. A local account has no user.
+    pub(crate) fn log_login(&self, user: Option<&str>, address: IpAddr, method: &str) {
+        self.log.logged_in(self.port, user, address, method);
+    }
+
+    /// Logs a login that has failed without a check of its password.
+    pub(crate) fn log_failure(&self, user: &str, address: IpAddr, reason: &str) {
+        self.log.login_failed(self.port, &FailedLogin { user, address, reason, is_blocked: false });
     }
 
     /// Checks a password with `verify`, unless too many have been wrong. The lock is held meanwhile,
@@ -58,6 +70,9 @@ impl Throttle {
         user: &str,
         verify: impl FnOnce() -> Option<T>,
     ) -> Result<T, Refused> {
+        let log = |reason: &str, is_blocked| {
+            self.log.login_failed(self.port, &FailedLogin { user, address, reason, is_blocked });
+        };
         let user = &user[..user.floor_char_boundary(USER_BYTES_MAX)];
         let (now, network) = (self.clock.instant(), network_of(address));
         let keys = [(network, Some(user.to_ascii_lowercase())), (network, None)];
@@ -65,6 +80,7 @@ impl Throttle {
         failures.retain(|_, (first, _)| now.since(*first) < WINDOW);
         for (key, limit) in keys.iter().zip(FAILURES_MAX) {
             if let Some((first, _)) = failures.get(key).filter(|(_, count)| *count >= limit) {
+                log("too many logins have failed", true);
                 return Err(Refused::TooManyFailures(WINDOW.saturating_sub(now.since(*first))));
             }
         }
@@ -83,7 +99,7 @@ impl Throttle {
             failures.retain(|key, _| Some(key) != oldest.as_ref());
         }
         drop(failures);
-        tracing::warn!(user, %address, is_blocked, "a login failed");
+        log("the user is unknown or the password is wrong", is_blocked);
         Err(Refused::WrongPassword)
     }
 }

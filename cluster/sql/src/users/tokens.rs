@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StringArray, TimestampMillisecondArray};
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::{Error, Result};
+use rainstorm_membership::{Member, Role};
 use rainstorm_planner::user::{TokenAction, User};
 use rainstorm_proto::client::execute_event::Event;
 use ring::digest::{SHA256, digest};
@@ -16,7 +17,7 @@ use super::store::{Account, Accounts, Token, Users, unknown};
 use crate::events::{Events, Stop, send, show};
 
 /// Begins every token, so that secret scanners can recognize one.
-const PREFIX: &str = "rainstorm_";
+pub(super) const PREFIX: &str = "rainstorm_";
 /// The most tokens of one user that have not expired.
 const TOKENS_MAX: usize = 200;
 /// The column in which CREATE TOKEN returns the token.
@@ -41,10 +42,13 @@ impl Users {
             let message = "a token belongs to a user, and this session has none: add FOR user";
             owner.as_deref().ok_or_else(|| Error::Invalid(message.to_owned()))
         };
+        let is_restricted = matches!(action, TokenAction::CreateRestricted { .. });
         let rows = match action {
-            TokenAction::Create { name, lifetime } => {
+            TokenAction::Create { name, lifetime }
+            | TokenAction::CreateRestricted { name, lifetime } => {
                 let owner = required()?;
-                let token = self.create_token(owner, &name, lifetime, now_ms).await?;
+                let token =
+                    self.create_token(owner, &name, lifetime, is_restricted, now_ms).await?;
                 let change = format!("token {name} of user {owner} created");
                 tracing::info!(user = logged_name(by), change, "DDL");
                 let token: ArrayRef = Arc::new(StringArray::from(vec![token]));
@@ -82,11 +86,15 @@ impl Users {
         owner: &str,
         name: &str,
         lifetime: Option<Duration>,
+        is_restricted: bool,
         now_ms: TimestampMs,
     ) -> Result<String> {
+        if is_restricted {
+            self.check_masters_are_upgraded()?;
+        }
         let token = format!("{PREFIX}{}", hex::encode([random()?, random()?].concat()));
         let expires_ms = lifetime.map(|it| now_ms + it.as_millis() as i64);
-        let stored = Token { hash: hash_of(&token), created_ms: now_ms, expires_ms };
+        let stored = Token { hash: hash_of(&token), created_ms: now_ms, expires_ms, is_restricted };
         let create = |users: &mut Accounts| {
             let tokens = &mut account(users, owner)?.tokens;
             tokens.retain(|_, token| token.is_valid(now_ms));
@@ -101,6 +109,20 @@ impl Users {
             Err(Error::Invalid(format!("user '{owner}' {problem}")))
         };
         self.update(create).await
+    }
+
+    /// A master of release 0.2 cannot read users that have a restricted token. If it became the
+    /// leader, nobody could log in.
+    fn check_masters_are_upgraded(&self) -> Result<()> {
+        let is_old =
+            |it: &Member| it.version.starts_with("0.2.") && it.roles.contains(&Role::Master);
+        let mut members = self.members.members().into_iter().map(|(member, _)| member);
+        let Some(old) = members.find(is_old) else { return Ok(()) };
+        Err(Error::Invalid(format!(
+            "a restricted token, such as the console's, needs release 0.3 on all masters, but {} \
+             runs {}; finish the upgrade first",
+            old.id, old.version
+        )))
     }
 }
 
@@ -117,11 +139,13 @@ pub(crate) fn token_rows(accounts: &Accounts, now_ms: TimestampMs) -> Result<Rec
     };
     let users: ArrayRef = Arc::new(StringArray::from_iter_values(all.iter().map(|it| it.0)));
     let names = Arc::new(StringArray::from_iter_values(all.iter().map(|(_, (name, _))| name)));
+    let restricted: Vec<_> = all.iter().map(|(_, (_, token))| token.is_restricted).collect();
     RecordBatch::try_from_iter_with_nullable([
         ("user", users, false),
         ("name", names, false),
         ("created", times(|it| Some(it.created_ms)), false),
         ("expires", times(|it| it.expires_ms), true),
+        ("restricted", Arc::new(BooleanArray::from(restricted)), false),
     ])
     .map_err(|error| Error::compute("list the tokens", error))
 }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod files;
+mod limits;
 mod logs;
 mod memory;
 mod nexmark;

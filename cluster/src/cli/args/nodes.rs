@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::limits::LimitFlags;
 use super::logs::NodeLogs;
 use super::{MemoryFlags, Target, duration};
 use crate::cli::output::Format;
@@ -330,7 +331,7 @@ pub(crate) struct Local {
     pub(crate) stderr_format: StderrFormat,
 }
 
-/// The listeners for clients that do not have the cluster key.
+/// The listeners for clients that do not have the cluster key, and the limits for all clients.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PublicListener {
     /// Also serve the PostgreSQL protocol at this address; port 0 picks a free port. Non-loopback
@@ -350,6 +351,8 @@ pub(crate) struct PublicListener {
     /// PEM file with the private key of that certificate
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) limits: LimitFlags,
 }
 
 /// The format of a node's standard error.

@@ -120,6 +120,7 @@ async fn start_masters(
                 address.into_iter().flat_map(|at| [flag.into(), own(at).to_string().into()]),
             );
         }
+        arguments.extend(local.public.limits.flags());
         let hosts = local.public.allowed_hosts.iter();
         arguments.extend(hosts.flat_map(|host| ["--allowed-hosts".into(), host.into()]));
         if let (Some(chain), Some(key)) = (&local.public.tls_cert_file, &local.public.tls_key_file)

@@ -104,9 +104,9 @@ pub(crate) fn access_of(public: &PublicListener, context: &Context) -> Result<Cl
         (None, None) => None,
         _ => return Err(CliError::new("--tls-cert-file and --tls-key-file require each other")),
     };
-    Ok(context
-        .access
-        .clone()
+    let mut access = context.access.clone();
+    access.limits = public.limits.limits();
+    Ok(access
         .with_postgres(public.pg_listen)
         .with_http(public.http_listen)
         .with_allowed_hosts(public.allowed_hosts.clone())

@@ -82,6 +82,8 @@ async fn failed_logins_are_logged_and_then_refused_for_a_while() {
     assert!(error.message().starts_with("too many failed logins; try again in "), "{error}");
     cluster.login("wes").await;
     cluster.logged(&["a login failed", "rae", "127.0.0.1", "is_blocked=true"]).await;
+    let log = cluster.logged(&["a user logged in", "user=wes", "port=postgres"]).await;
+    assert!(!log.contains("typo") && !log.contains("hunter2"), "{log}");
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Users, as PostgreSQL clients and the command line see them.
 
 mod command_line;
+mod limits;
 mod logins;
 mod owners;
 mod rights;

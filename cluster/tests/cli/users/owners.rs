@@ -95,6 +95,36 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
     let twice =
         "SET 'pipeline.name' = 'win'; INSERT INTO hole VALUES (1); INSERT INTO hole VALUES (2)";
     rows(&win, twice).await;
+
+    let listed = async |name: &str| {
+        let mut jobs = rows(&win, "SHOW JOBS").await;
+        jobs.retain(|job| job.starts_with(&format!("{name},")));
+        jobs.first().map(|job| job.rsplit(',').next().unwrap().to_owned())
+    };
+    for name in ["ada", "wes", "win"] {
+        assert_eq!(listed(name).await.as_deref(), Some(name));
+    }
+    denied(&win, "does not own job", &["DROP JOB wes", "DROP JOB IF EXISTS 'ada'"]).await;
+    cluster.logged(&["a request was refused", "user=win", "does not own job ada"]).await;
+    let ada = cluster.login("ada").await;
+    for (sql, words) in [
+        ("DROP JOB ada", "is running: stop it first"),
+        ("DROP JOB 'win-2'", "is a step of the script win"),
+        ("DROP JOB ''", "there is no job"),
+        ("DROP JOB '../catalog'", "invalid job name"),
+    ] {
+        let error = error_of(ada.batch_execute(sql).await, sql);
+        assert!(error.message().contains(words), "{sql}: {error}");
+    }
+    assert_eq!(cluster.command(&["fs", "put", "staff.csv", "/jobs/win/a.csv"]).await.code, Some(0));
+    assert_eq!(cluster.command_of("win", &["jobs", "remove", "win"]).await.code, Some(0));
+    rows(&ada, "DROP JOB wes; DROP JOB IF EXISTS wes; STOP JOB ada; DROP JOB ada").await;
+    for name in ["ada", "wes", "win"] {
+        assert_eq!(listed(name).await, None);
+    }
+    let files = cluster.command(&["fs", "ls", "-r", "/jobs"]).await.stdout;
+    assert!(files.contains("a.csv") && !files.contains("_record"), "{files}");
+    rows(&win, "SET 'pipeline.name' = 'wes'; INSERT INTO hole VALUES (1)").await;
 }
 
 #[tokio::test]

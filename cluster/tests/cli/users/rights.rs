@@ -39,6 +39,7 @@ async fn a_reader_queries_the_catalog_and_changes_nothing() {
         "DROP FUNCTION twice",
         "SET 'pipeline.name' = 'mine'",
         "STOP JOB 'any'",
+        "DROP JOB IF EXISTS 'any'",
         "DISCARD ALL; DROP VIEW names",
     ];
     denied(&rae, "user 'rae' is a reader", &writes).await;

@@ -10,7 +10,10 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::session::sessions_client::SessionsClient;
-use rainstorm_proto::session::{GetSessionRequest, OpenSessionRequest, SessionState};
+use rainstorm_proto::session::users_client::UsersClient;
+use rainstorm_proto::session::{
+    GetLoginRequest, GetSessionRequest, OpenSessionRequest, SessionState,
+};
 use tonic::client::Grpc;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
@@ -94,6 +97,51 @@ async fn every_method_is_closed_unless_it_is_meant_for_readers() {
             assert_eq!(call(&nodes, &path, user).await, Code::PermissionDenied, "{path}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_restricted_token_gains_no_other_credentials() {
+    let cluster = Cluster::with_users("").await;
+    let token = cluster.as_owner("CREATE TOKEN t FOR ada RESTRICTED").await;
+    let token = token.lines().last().unwrap();
+    let mut client = ClientClient::new(channel(&cluster.master.urls[0]).await);
+    let mut state_of = async |text: &str| {
+        let mut request = Request::new(ExecuteRequest { text: text.into(), ..Default::default() });
+        request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
+        let mut events = client.execute(request).await.unwrap().into_inner();
+        loop {
+            match events.message().await.unwrap().unwrap().event {
+                Some(Event::Failed(failed)) => break Some(failed.sql_state),
+                Some(Event::Finished(_)) => break None,
+                _ => {}
+            }
+        }
+    };
+    for sql in [
+        "CREATE TOKEN other",
+        "CREATE TOKEN other RESTRICTED FOR rae",
+        "ALTER USER ada PASSWORD 'other'",
+        "ALTER USER rae ROLE admin",
+        "CREATE USER other PASSWORD 'other' ROLE admin",
+        "DROP USER rae",
+    ] {
+        assert_eq!(state_of(sql).await.as_deref(), Some("42501"), "{sql}");
+    }
+    let log = cluster.logged(&["a request was refused", "user=ada", "restricted token"]).await;
+    assert!(!log.contains(token), "{log}");
+
+    // A master of release 0.2 reads no version 3, and does not send `accepts_restricted`.
+    let stored = cluster.command(&["fs", "cat", "/catalog/_users"]).await.stdout;
+    let stored: serde_json::Value = serde_json::from_str(&stored).unwrap();
+    assert_eq!(stored["version"], 3);
+    let mut leader = UsersClient::new(channel(&cluster.master.address).await);
+    for accepts_restricted in [false, true] {
+        let token_hash = stored["users"]["ada"]["tokens"]["t"]["hash"].as_str().unwrap().to_owned();
+        let asked = GetLoginRequest { user: String::new(), token_hash, accepts_restricted };
+        let login = leader.get_login(asked).await.unwrap().into_inner();
+        assert_eq!(!login.identity.is_empty(), accepts_restricted);
+    }
+    assert_eq!(state_of("SHOW USERS; SHOW TOKENS; DROP TOKEN t").await, None);
 }
 
 #[tokio::test]

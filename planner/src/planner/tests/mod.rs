@@ -324,6 +324,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Batch { .. } => "batch".to_owned(),
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
         Step::StopJob { .. } => "stop job".to_owned(),
+        Step::DropJob { .. } => "drop job".to_owned(),
         Step::View(step) => format!("{:?} {}", step.action, step.name),
         Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
     };

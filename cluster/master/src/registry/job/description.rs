@@ -22,6 +22,12 @@ impl JobStatus {
 }
 
 impl Job {
+    /// Sets the name of the user under which it is listed.
+    #[doc(hidden)]
+    pub fn set_user(&self, name: Option<&str>) {
+        name.unwrap_or_default().clone_into(&mut self.status().user);
+    }
+
     /// Returns its status with its graph and the metrics of its tasks.
     pub(crate) fn describe_with_tasks(&self) -> client::Job {
         let job = client::Job { tasks: self.tasks(), ..self.describe() };
@@ -74,6 +80,7 @@ impl Job {
             watermarks,
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),
+            user: status.user.clone(),
             state: state.into(),
             started_ms: status.started_ms,
             ended_ms: status.ended_ms,

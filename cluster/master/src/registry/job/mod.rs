@@ -62,6 +62,8 @@ struct JobStatus {
     /// number.
     run: u64,
     started_ms: TimestampMs,
+    /// The name of its user, or empty.
+    user: String,
     progress: BTreeMap<WorkerId, Progress>,
     /// The graph of the current attempt.
     graph: Option<SharedGraph>,

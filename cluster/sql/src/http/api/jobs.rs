@@ -137,7 +137,7 @@ pub(super) async fn savepoint(
     let job = api.job(&id).await?;
     if principal.role != Role::Admin
         && JobRecords::new(&api.files).read(&job.name).await?.owner()
-            != principal.identity.as_deref()
+            != principal.identity.as_ref().map(|it| it.id.as_str())
     {
         let message = format!("permission denied: the user does not own job {}", job.name);
         return Err(ApiError::new(Code::PermissionDenied, message));
@@ -180,6 +180,7 @@ fn summary(job: &Job) -> Value {
         "parallelism": job.parallelism,
         "restarts": job.restarts,
         "error": unless_empty(&job.error),
+        "user": unless_empty(&job.user),
     })
 }
 

@@ -28,7 +28,7 @@ use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
-use rainstorm_planner::user::{Role, name_of};
+use rainstorm_planner::user::Role;
 use serde_json::{Value, json};
 
 use self::request::Budget;
@@ -36,6 +36,7 @@ use super::error::{ApiError, Code, Result};
 use super::login::Principal;
 use crate::service::leader::Leaders;
 use crate::service::session::Session;
+use crate::users::Identity;
 
 /// How long a request may take, unless it says otherwise.
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -119,7 +120,7 @@ pub(super) fn description() -> Router {
 }
 
 async fn session(Extension(principal): Extension<Principal>) -> Json {
-    let (user, role) = (principal.identity.as_deref().map(name_of), principal.role.name());
+    let (user, role) = (principal.identity.as_ref().map(Identity::name), principal.role.name());
     Json(json!({ "user": user, "role": role, "version": env!("CARGO_PKG_VERSION") }))
 }
 

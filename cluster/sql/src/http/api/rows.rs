@@ -29,7 +29,7 @@ pub(super) async fn append(
         "text/csv" => BodyFormat::Csv,
         _ => BodyFormat::Unspecified,
     };
-    let (user, idempotency_key) = (principal.identity, key_of(&headers)?);
+    let (user, idempotency_key) = (principal.identity.map(|it| it.id), key_of(&headers)?);
     let request = AppendRequest { table, user, format: format.into(), body, idempotency_key };
     let call = api.leaders.call(async |leader| IngestClient::new(leader).append(request).await);
     let reply = api.within(TIMEOUT, async { Ok(call.await??.into_inner()) }).await;

@@ -35,8 +35,13 @@ impl ScriptRun {
             let resigned = || Error::Invalid("the master is no longer the leader".to_owned());
             Ok(done.ok_or_else(resigned)??)
         };
-        let listing =
-            Listing { name: None, state: JobState::Running, delay: LISTING_DELAY, rows_out };
+        let listing = Listing {
+            name: None,
+            user: self.started_by.as_deref(),
+            state: JobState::Running,
+            delay: LISTING_DELAY,
+            rows_out,
+        };
         let work = scripts.statements.with_timeout(timeout, work);
         scripts.statements.supervise(listing, events, work).await
     }

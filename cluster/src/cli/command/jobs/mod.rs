@@ -204,6 +204,7 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("sources", sources.data_type().clone(), sources),
         ("lag_records", DataType::UInt64, sources::lags(jobs)),
         ("spilled_bytes", DataType::UInt64, number(|job| job.spilled_bytes)),
+        ("user", DataType::Utf8, text(|job| &job.user)),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
