@@ -77,6 +77,12 @@ def rows(page, table):
     return page.get_by_role("table", name=table).locator("tbody tr")
 
 
+def download(page, button):
+    with page.expect_download() as started:
+        page.get_by_role("button", name=button).click()
+    return started.value.path().read_text("utf-8-sig")
+
+
 def test_the_editor_completes_explains_and_follows_queries(demo, page):
     page.goto(demo.url)
     expect(page.get_by_role("link", name="revenue_by_product")).to_be_visible()
@@ -90,6 +96,9 @@ def test_the_editor_completes_explains_and_follows_queries(demo, page):
     picture(page, "error")
     run(page, f"SELECT 9007199254740993 AS big, '{MARKUP}' AS `{MARKUP}`, NULL AS nothing")
     expect(rows(page, "Result").locator("td")).to_have_text(["9007199254740993", MARKUP, "NULL"])
+    run(page, "SELECT -1 AS `=n`, '-1' AS s, '@a,b' AS t, NULL AS u")
+    expect(rows(page, "Result").locator("td")).to_have_count(4)
+    assert download(page, "Download CSV") == "'=n,s,t,u\n-1,'-1,\"'@a,b\",\n"
 
     write(
         page,
@@ -153,9 +162,13 @@ def test_every_page_shows_the_demo(rainstorm, demo, page):
     for name in ("Files", "in/", "note.html"):
         page.get_by_role("link", name=name, exact=True).click()
     expect(page.locator("pre")).to_have_text(MARKUP)
-    with page.expect_download() as download:
-        page.get_by_role("button", name="Download").click()
-    assert download.value.path().read_text() == MARKUP
+    assert download(page, "Download") == MARKUP
+    demo.sql("COPY (SELECT '=1+1' AS v, -1 AS n) TO 'sdfs:///in/rows.csv'")
+    page.get_by_role("link", name="rows.csv").click()
+    expect(page.locator("pre")).to_contain_text("=1+1")
+    picture(page, "csv")
+    assert download(page, "Download") == "v,n\n'=1+1,-1\n"
+    assert download(page, "Save unescaped") == "v,n\n=1+1,-1\n"
     page.get_by_role("link", name="rows.parquet").click()
     expect(rows(page, "Result")).to_have_text(["a value"])
     picture(page, "files")
@@ -240,6 +253,8 @@ def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):
     )
     run(page, "CREATE VIEW v AS SELECT 1")
     expect(page.get_by_role("alert")).to_contain_text("permission denied")
+    run(page, "ALTER USER rae PASSWORD 'other'")
+    expect(page.get_by_role("alert")).to_contain_text("a restricted token")
     assert len(rainstorm.sql("SHOW TOKENS")) == 1
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_role("heading", name="Log in")).to_be_visible()

@@ -62,14 +62,13 @@ export async function query<T>(sql: string, options: Options = {}): Promise<T[]>
   return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])) as T);
 }
 
-/** Exchanges a password for a token, so that the page does not keep the password. */
+/** Exchanges a password for a restricted token, so that the page keeps no lasting credentials. */
 export async function logIn(user: string, password: string): Promise<void> {
   const bytes = new TextEncoder().encode(`${user}:${password}`);
   const authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`;
   const name = `console_${Date.now().toString(36)}`;
-  const [row] = await query<{ token: string }>(`CREATE TOKEN ${name} EXPIRES IN '12 h'`, {
-    authorization,
-  });
+  const sql = `CREATE TOKEN ${name} EXPIRES IN '12 h' RESTRICTED`;
+  const [row] = await query<{ token: string }>(sql, { authorization });
   sessionStorage.setItem(TOKEN_KEY, row?.token ?? "");
   sessionStorage.setItem(TOKEN_NAME_KEY, name);
 }

@@ -44,6 +44,7 @@ export interface Job {
   parallelism: number;
   restarts: number;
   error: string | null;
+  user: string | null;
 }
 export interface Operator {
   name: string;

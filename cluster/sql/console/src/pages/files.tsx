@@ -4,6 +4,7 @@ import { type ApiError, call, hasToken, send, toApiError, urlOf } from "../api/c
 import type { Column, FileEntry, Row } from "../api/types";
 import { Failure, Panel, PollFailure } from "../components/parts";
 import { Table } from "../components/table";
+import { download } from "../download";
 import { bytes, time } from "../format";
 import { usePoll } from "../poll";
 import { link } from "../route";
@@ -111,28 +112,35 @@ async function preview(path: string, signal: AbortSignal): Promise<Content> {
 }
 
 /** Saves a file. A link cannot carry a token, so with one the file passes through the page. */
-async function download(path: string, name: string): Promise<void> {
-  const anchor = Object.assign(document.createElement("a"), {
-    href: urlOf("files/content", { path }),
-    download: name,
-  });
-  if (hasToken()) {
-    anchor.href = URL.createObjectURL(
-      await (await send("files/content", { query: { path } })).blob(),
-    );
-    window.setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000);
-  }
-  anchor.click();
+async function saveFile(path: string, name: string, isEscaped: boolean): Promise<void> {
+  const query = { path, escape_formulas: isEscaped || undefined };
+  // The server may refuse to escape a file, and the page then shows the reason.
+  const isLink = !hasToken() && !isEscaped;
+  download(
+    name,
+    isLink ? urlOf("files/content", query) : await (await send("files/content", { query })).blob(),
+  );
 }
 
 function Preview({ path }: { path: string }): JSX.Element {
   const { data, error } = usePoll((signal) => preview(path, signal), [path], { intervalMs: null });
   const [failure, setFailure] = useState<ApiError>();
   const name = path.split("/").at(-1) ?? "";
-  const save = (): void =>
-    void download(path, name).catch((it: unknown) => setFailure(toApiError(it)));
+  const save = (isEscaped: boolean): void =>
+    void saveFile(path, name, isEscaped).catch((it: unknown) => setFailure(toApiError(it)));
+  const isCsv = /\.[ct]sv$/i.test(name);
+  const buttons = (
+    <>
+      <button onClick={() => save(isCsv)}>Download</button>{" "}
+      {isCsv && (
+        <button title="A spreadsheet may run its cells as formulas." onClick={() => save(false)}>
+          Save unescaped
+        </button>
+      )}
+    </>
+  );
   return (
-    <Panel title={name} note={<button onClick={save}>Download</button>}>
+    <Panel title={name} note={buttons}>
       <Failure error={failure ?? error} />
       {data === "binary" && <p class="empty">This file is not text.</p>}
       {typeof data === "object" && "text" in data && (

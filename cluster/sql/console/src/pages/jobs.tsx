@@ -46,6 +46,7 @@ export function JobsPage(): JSX.Element {
           columns={[
             ["Job", (job) => <a href={link("jobs", { id: job.id })}>{job.id}</a>],
             ["State", (job) => <Badge state={job.state} />],
+            ["User", (job) => job.user],
             ["Started (UTC)", (job) => time(job.started_ms)],
             ["Rows/s", (job) => compact(job.rate), "number"],
             ["Rows in", (job) => count(job.rows_in), "number"],

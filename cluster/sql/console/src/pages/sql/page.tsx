@@ -2,9 +2,11 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { query } from "../../api/client";
 import { Badge, Failure } from "../../components/parts";
+import { download } from "../../download";
 import { count, identifier, plural } from "../../format";
 import { usePoll } from "../../poll";
 import { link } from "../../route";
+import { csvOf } from "./csv";
 import { Editor, type Names } from "./editor";
 import { ROWS_MAX } from "./result";
 import { ResultChart, ResultTable } from "./result-view";
@@ -125,6 +127,9 @@ function Outcome({ run: { state, result, notes, error, isPlan } }: { run: Run })
                 {name}
               </button>
             ))}
+            <button onClick={() => download("result.csv", csvOf(result.columns, rows))}>
+              Download CSV
+            </button>
           </>
         )}
       </div>
