@@ -195,7 +195,9 @@ impl Attachment {
                 TableCommand::CreateAs { query, .. } | TableCommand::Copy { query, .. } => {
                     self.visit(query.as_mut())
                 }
-                TableCommand::Alter(..) | TableCommand::Maintain(..) => Ok(()),
+                TableCommand::Alter(..)
+                | TableCommand::Maintain(..)
+                | TableCommand::Purge { .. } => Ok(()),
             },
             _ => Ok(()),
         }
