@@ -11,6 +11,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::http::request;
+
 /// Names another program to test, such as the build of a release.
 const PROGRAM: &str = "COMPAT_PROGRAM";
 /// Only a failing test waits this long.
@@ -26,6 +28,8 @@ pub(crate) struct Cluster {
     pub(crate) has_users: bool,
     /// Where the first master serves them, with `USER` in place of a name.
     user_url: Option<String>,
+    /// The port at which it serves PostgreSQL clients.
+    postgres_port: String,
     directory: TempDir,
 }
 
@@ -38,6 +42,7 @@ impl Cluster {
             addresses: Vec::new(),
             has_users: false,
             user_url: None,
+            postgres_port: String::new(),
             directory,
         }
     }
@@ -46,8 +51,13 @@ impl Cluster {
         self.directory.path()
     }
 
+    /// Returns the address at which the first master serves the HTTP API to users.
+    pub(crate) fn http_address(&self) -> &str {
+        self.user_url.as_ref().unwrap().split_once('@').unwrap().1
+    }
+
     /// Prepares a command that uses the first node, if one runs. After a first word `@NAME`, it runs
-    /// as that user, whose password is `NAME-password`.
+    /// as that user, whose password is `NAME-password`. `PG_PORT` stands for the master's own.
     pub(crate) fn command(&self, arguments: &[impl AsRef<str>]) -> Command {
         let program = std::env::var_os(PROGRAM);
         let mut command =
@@ -63,7 +73,8 @@ impl Cluster {
             command.env("RAINSTORM_MASTER", self.user_url.as_ref().unwrap().replace("USER", user));
             command.env("RAINSTORM_PASSWORD", format!("{user}-password"));
         }
-        command.current_dir(self.path()).args(words);
+        command.current_dir(self.path());
+        command.args(words.map(|word| word.replace("PG_PORT", &self.postgres_port)));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
         command
@@ -80,7 +91,7 @@ impl Cluster {
         if role == "worker" {
             command.args(["--slots", "2"]);
         } else if self.has_users {
-            command.args(["--http-listen", "127.0.0.1:0"]);
+            command.args(["--http-listen", "127.0.0.1:0", "--pg-listen", "127.0.0.1:0"]);
         }
         let errors = self.path().join(format!("{name}.stderr"));
         let mut node = command.stderr(File::create(&errors).unwrap()).spawn().unwrap();
@@ -94,16 +105,24 @@ impl Cluster {
             let errors = fs::read_to_string(errors).unwrap();
             self.user_url =
                 errors.split_whitespace().find(|it| it.contains("USER@")).map(Into::into);
+            let psql = errors.lines().find(|line| line.contains("psql -h"));
+            self.postgres_port.extend(psql.and_then(|line| line.rsplit(' ').next()));
         }
     }
 
-    /// Runs a command and returns its output, or its error message.
+    /// Runs a command and returns its output, or its error message. The words `POST PATH BODY
+    /// HEADER…` are a request to the HTTP API instead.
     pub(crate) async fn attempt(&self, arguments: &[impl AsRef<str>]) -> Result<String, String> {
+        let words: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
+        if let ["POST", path, body, headers @ ..] = words.as_slice() {
+            let reply = request(self.http_address(), &format!("POST {path}"), headers, body).await;
+            let failure = format!("POST {path}: {}: {}", reply.status, reply.body);
+            return (reply.status == "200").then_some(reply.body).ok_or(failure);
+        }
         let Output { status, stdout, stderr } = self.command(arguments).output().await.unwrap();
         if status.success() {
             return Ok(String::from_utf8(stdout).unwrap());
         }
-        let words: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
         Err(format!(
             "rainstorm {}: {status}: {}",
             words.join(" "),

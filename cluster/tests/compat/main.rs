@@ -3,9 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "test support code fails by panicking, too")]
 
+mod api;
 mod cluster;
 mod command_line;
 mod corpus;
+mod http;
 mod outputs;
 mod pins;
 mod protocol;
@@ -14,6 +16,12 @@ mod protocol;
 #[allow(unused_imports, deprecated, reason = "the imports are the test")]
 mod rust_paths_of_0_1_0 {
     include!("../../../tests/compat/1dead9b/interface/rust_paths.rs");
+}
+
+/// The public Rust paths of 0.2.0 still compile.
+#[allow(unused_imports, deprecated, reason = "the imports are the test")]
+mod rust_paths_of_0_2_0 {
+    include!("../../../tests/compat/6becdf2b/interface/rust_paths.rs");
 }
 
 use std::path::{Path, PathBuf};

@@ -4,11 +4,11 @@ use std::fs;
 
 use regex::Regex;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use crate::cluster::{Cluster, eventually, json_lines};
+use crate::http::{Response, request};
 use crate::pins::{Facts, assert_kept, compare, pinned};
 
 const TICKS: &str = "CREATE TEMPORARY TABLE ticks (n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
@@ -30,6 +30,7 @@ async fn running_cluster() -> Cluster {
         ("failing.sql", format!("{TICKS}{FAILING}")),
         ("endless.sql", format!("{TICKS}SELECT n FROM ticks;")),
         ("values.sql", VALUES.to_owned()),
+        ("invalid.sql", "SELECT missing;".to_owned()),
         ("imported.log", r#"{"level":"warn","message":"pinned","user":"ada"}"#.to_owned() + "\n"),
         ("large", "x".repeat(100_000)),
     ];
@@ -78,6 +79,9 @@ const EXITING: &[&str] = &[
     "submit missing.sql",
     "submit counting.sql --name counting",
     "sql -c nonsense",
+    "check values.sql",
+    "check missing.sql",
+    "check invalid.sql",
     "jobs counting",
     "jobs missing",
     "jobs remove counting",
@@ -151,8 +155,24 @@ const TABULAR: &[&str] = &[
 ];
 /// Commands with `--format json` only.
 const JSON_ONLY: &[&str] = &["logs --grep ^pinned", "nexmark --queries q0 --events 100"];
-const STATEMENTS: &[&str] =
-    &["SHOW TABLES", "SHOW JOBS", "SHOW FUNCTIONS", "SET", "DESCRIBE rainstorm.files"];
+const STATEMENTS: &[&str] = &[
+    "SHOW TABLES",
+    "SHOW VIEWS",
+    "SHOW MATERIALIZED VIEWS",
+    "SHOW CREATE TABLE t",
+    "SHOW JOBS",
+    "SHOW MEMBERS",
+    "SHOW FUNCTIONS",
+    "SHOW USERS",
+    "SHOW TOKENS",
+    "SHOW SECRETS",
+    "SET",
+    "DESCRIBE rainstorm.files",
+];
+/// Gives each of the [`STATEMENTS`] a row to show.
+const OBJECTS: &str = "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole');
+CREATE VIEW v AS SELECT 1 AS n; CREATE MATERIALIZED VIEW m AS SELECT 1 AS n; CREATE SECRET s AS 's';
+CREATE USER ada PASSWORD 'ada-password'; CREATE TOKEN t FOR ada EXPIRES IN '1 d'";
 
 /// Adds the name and type of each field that is not null.
 fn add_fields(facts: &mut Facts, prefix: &str, object: &Value) {
@@ -203,7 +223,7 @@ async fn output_facts(cluster: &Cluster) -> Result<Facts, String> {
 #[tokio::test]
 async fn output_fields_are_kept() {
     let cluster = running_cluster().await;
-    cluster.run(&["sql", "-c", "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole')"]).await;
+    cluster.run(&["sql", "-c", OBJECTS]).await;
     // A failed job has an end and an error.
     cluster.attempt(&words("run failing.sql --name failing")).await.unwrap_err();
     eventually(async || compare("outputs", &output_facts(&cluster).await?)).await;
@@ -216,10 +236,13 @@ const SYSTEM_TABLES: &[&str] = &[
     "rainstorm.functions",
     "rainstorm.jobs",
     "rainstorm.logs",
+    "rainstorm.materialized_views",
     "rainstorm.members",
     "rainstorm.metrics",
     "rainstorm.operators",
+    "rainstorm.relations",
     "rainstorm.settings",
+    "rainstorm.sources",
     "rainstorm.tasks",
     "information_schema.columns",
     "information_schema.schemata",
@@ -257,24 +280,15 @@ async fn settings_are_kept() {
     }
 }
 
-async fn get(address: &str, path: &str) -> String {
-    let mut connection = TcpStream::connect(address).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    connection.write_all(request.as_bytes()).await.unwrap();
-    let mut response = String::new();
-    connection.read_to_string(&mut response).await.unwrap();
-    response
-}
-
 async fn http_facts(cluster: &Cluster) -> Facts {
     let label = Regex::new(r#"(\w+)="([^"]*)""#).unwrap();
     let mut facts = Facts::new();
     for (role, address) in ["master", "worker"].into_iter().zip(&cluster.addresses) {
         for path in ["/healthz", "/readyz", "/metrics"] {
-            let response = get(address, path).await;
-            let status = response.split(' ').nth(1).unwrap();
+            let Response { status, head, body } =
+                request(address, &format!("GET {path}"), &[], "").await;
             facts.insert(format!("{role} answers GET {path} with {status}"));
-            for line in response.lines() {
+            for line in head.lines().chain(body.lines()) {
                 if let Some(kind) = line.strip_prefix("content-type: ") {
                     facts.insert(format!("{role} answers GET {path} in {kind}"));
                 } else if let Some(metric) = line.strip_prefix("# TYPE ") {

@@ -6,7 +6,9 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+import urllib.request
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -43,15 +45,17 @@ class Cluster:
         self.addresses: list[str] = []
         # Where the first master serves users, with USER in place of a name.
         self.user_url = ""
+        self.postgres_port = ""
         # Nodes of adb8e90 have no names, and its workers have no data directory.
         self.has_names = "--name" in self.run("worker", "--help")
 
     def start(self, masters: Sequence[str], has_users: bool) -> None:
         """Starts the masters and the worker `w1`."""
+        self.nodes, self.addresses, self.user_url = [], [], ""
         for name in masters:
             join = ["--join", self.addresses[0]] if self.addresses else []
             named = ["--name", name] if self.has_names else []
-            public = ["--http-listen", LISTEN] if has_users else []
+            public = ["--http-listen", LISTEN, "--pg-listen", "127.0.0.1:0"] if has_users else []
             self.start_node("master", "--data", name, *named, *join, *public)
         self.environment["RAINSTORM_MASTER"] = self.addresses[0]
         named = ["--name", "w1", "--data", "w1"] if self.has_names else []
@@ -73,11 +77,23 @@ class Cluster:
             self.nodes.append(node)
             assert node.stdout is not None
             line = node.stdout.readline()
-            urls = (word for word in Path(errors.name).read_text().split() if "USER@" in word)
-            self.user_url = self.user_url or next(urls, "")
+            words = Path(errors.name).read_text().split()
+            if not self.user_url and "psql" in words:
+                self.user_url = next(word for word in words if "USER@" in word)
+                self.postgres_port = words[words.index("-p") + 1]
         if not line:
             raise RuntimeError(f"rainstorm {' '.join(arguments)} did not start")
         self.addresses.append(line.split()[1])
+
+    @contextmanager
+    def in_the_future(self) -> Iterator[None]:
+        """Sets the clock of the nodes that are started meanwhile a century ahead."""
+        (library,) = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
+        faked = {"LD_PRELOAD": str(library), "FAKETIME": "+100y", "DONT_FAKE_MONOTONIC": "1"}
+        self.environment |= faked
+        yield
+        for name in faked:
+            del self.environment[name]
 
     def voters(self) -> int:
         return sum(row["role"] in ("leader", "voter") for row in self.json_rows("masters"))
@@ -103,7 +119,7 @@ class Cluster:
             environment["RAINSTORM_MASTER"] = self.user_url.replace("USER", user)
             environment["RAINSTORM_PASSWORD"] = f"{user}-password"
         return subprocess.run(
-            [self.binary, *arguments],
+            [self.binary, *(word.replace("PG_PORT", self.postgres_port) for word in arguments)],
             cwd=self.directory,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -113,11 +129,20 @@ class Cluster:
         )
 
     def run_bytes(self, *arguments: str) -> bytes:
-        """Runs a command that must succeed, and returns its output."""
+        """Runs a command that must succeed, or a request `POST PATH BODY HEADER…`."""
+        if arguments[0] == "POST":
+            return self.post(*arguments[1:])
         result = self.attempt(*arguments)
         if result.returncode != 0:
             raise RuntimeError(f"rainstorm {' '.join(arguments)}: {result.stderr.decode()}")
         return result.stdout
+
+    def post(self, path: str, body: str, *headers: str) -> bytes:
+        url = self.user_url.replace("USER@", "") + path
+        fields = dict(header.split(": ") for header in headers)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(urllib.request.Request(url, body.encode(), fields)) as response:
+            return bytes(response.read())
 
     def run(self, *arguments: str) -> str:
         return self.run_bytes(*arguments).decode()

@@ -8,7 +8,7 @@ Build the binary from the release's commit, then run this script:
     tests/compat/scripts/make_entry.py /tmp/release/target/debug/rainstorm tests/compat/COMMIT
 
 Use a debug build: some jobs must be slow enough to be stopped inside a file. The script needs
-Linux and Python 3.11. It skips items that exist, so a run that failed can be repeated.
+Linux, Python 3.11 and libfaketime. It skips items that exist, so a run that failed can be repeated.
 """
 
 import argparse
@@ -53,7 +53,7 @@ def record(cluster: Cluster, checks: dict[str, Command]) -> dict[str, dict[str, 
 def uninterrupted_results(binary: Path, scenario: Scenario) -> dict[str, dict[str, list[str]]]:
     with started(binary, scenario) as cluster:
         scenario.begin(cluster, will_stop=False)
-        for command in scenario.commands():
+        for command in scenario.last_commands() + scenario.commands():
             cluster.run(*command)
         scenario.settle(cluster)
         return record(cluster, scenario.final_checks())
@@ -98,6 +98,8 @@ def make_item(binary: Path, scenario: Scenario, entry: Path) -> None:
         for name in stored.keys() & final.keys():
             if stored[name] == final[name]:
                 raise RuntimeError(f"the remaining input does not change the result of {name}")
+        for command in scenario.last_commands():
+            cluster.run(*command)
         if scenario.crashes:
             cluster.kill()
         else:

@@ -9,6 +9,7 @@ import inputs
 import jobs
 import maintained
 import ordered
+import running_views
 import semantics
 import views
 from checkpoints import describe_state, latest_manifests
@@ -43,6 +44,10 @@ class Scenario:
     def begin(self, cluster: Cluster, will_stop: bool) -> None:
         """Does everything before the stop."""
         raise NotImplementedError
+
+    def last_commands(self) -> list[Command]:
+        """Returns the commands that directly precede the stop."""
+        return []
 
     def stored_checks(self) -> dict[str, Command]:
         """Returns commands whose output is the same before the stop and after the restart."""
@@ -512,6 +517,9 @@ class Views(Scenario):
 
     has_users = True
     compacts = True
+    operators = views.OPERATORS
+    # The query that gives the rows of each table in batch mode.
+    queries = views.QUERIES | {"copies": "SELECT * FROM orders"}
 
     def begin(self, cluster: Cluster, will_stop: bool) -> None:
         def sql(text: str) -> None:
@@ -537,10 +545,10 @@ class Views(Scenario):
 
     def catch_up(self, cluster: Cluster, names: Sequence[str]) -> None:
         """Waits until each table has the rows that its query gives in batch mode."""
-        queries = views.QUERIES | {"copies": "SELECT * FROM orders"}
 
         def is_current(name: str) -> bool:
-            return self.rows(cluster, f"SELECT * FROM {name}") == self.rows(cluster, queries[name])
+            expected = self.rows(cluster, self.queries[name])
+            return self.rows(cluster, f"SELECT * FROM {name}") == expected
 
         wait_until(f"{names} are current", lambda: all(map(is_current, names)))
 
@@ -565,8 +573,96 @@ class Views(Scenario):
 
     def state(self, cluster: Cluster) -> dict[str, list[str]]:
         rows = cluster.json_rows("sql", "-c", "SELECT * FROM rainstorm.materialized_views")
-        builds = {it["name"]: Job(it["job_id"], views.OPERATORS[it["name"]], []) for it in rows}
+        builds = {it["name"]: Job(it["job_id"], self.operators[it["name"]], []) for it in rows}
         return {name: self.state_of(cluster, job) for name, job in builds.items()}
+
+
+class RunningViews(Views):
+    """A cluster that is killed while its views run, with http tables, a token and a secret."""
+
+    crashes = True
+    compacts = False
+    operators = running_views.OPERATORS
+    queries = {
+        name: select.format(clicks=running_views.stored_rows("clicks"))
+        for name, select in running_views.QUERIES.items()
+    }
+    over_orders = ("keyed", "keyless", "appended", "stacked", "joined")
+    token = ""
+
+    def post(self, table: str, body: str, *headers: str) -> Command:
+        login = f"Authorization: Bearer {self.token}"
+        return ["POST", f"/api/v1/tables/{table}/rows", body, login, *headers]
+
+    def click(self, request: int) -> Command:
+        body = running_views.clicks_of(request)
+        return self.post("clicks", body, f"Idempotency-Key: request-{request}")
+
+    def store_keys(self, cluster: Cluster) -> None:
+        """Stores idempotency keys a century ahead, because a key expires after a day."""
+        cluster.stop()
+        with cluster.in_the_future():
+            cluster.start(self.masters, self.has_users)
+        for request in range(running_views.KEYED_REQUESTS):
+            cluster.run(*self.click(request))
+        cluster.stop()
+        cluster.start(self.masters, self.has_users)
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        def sql(text: str) -> str:
+            return cluster.run("@wes", *query(text))
+
+        cluster.sql(running_views.ACCESS)
+        self.token = sql("CREATE TOKEN ingest").split()[-1]
+        sql(running_views.CLICKS)
+        self.store_keys(cluster)
+        sql(running_views.TABLES)
+        for name, select in running_views.QUERIES.items():
+            sql(f"CREATE MATERIALIZED VIEW {name} AS {select.format(clicks='clicks')}")
+        sql(running_views.EARLIER_ROWS)
+        cluster.run(*self.post("events", running_views.EARLIER_EVENTS))
+        self.catch_up(cluster, ["paused"])
+        sql("ALTER MATERIALIZED VIEW paused SUSPEND")
+        sql(running_views.ROWS_WHILE_SUSPENDED)
+        self.catch_up(cluster, [*self.over_orders, "pages"])
+        self.wait_for_history(cluster, running_views.EARLIER_HISTORY)
+        events = f"SELECT COUNT(*) AS n FROM {running_views.stored_rows('events')}"
+        wait_until("the events have expired", lambda: self.rows(cluster, events) == ["0", "n"])
+
+    def wait_for_history(self, cluster: Cluster, rows: list[str]) -> None:
+        wait_until(f"{rows}", lambda: self.rows(cluster, "SELECT * FROM history") == rows)
+
+    def last_commands(self) -> list[Command]:
+        """Stores rows that the view `pages` has no time to checkpoint."""
+        return [self.post("clicks", running_views.clicks_of(1000))]
+
+    def stored_checks(self) -> dict[str, Command]:
+        checks = self.final_checks()
+        return {name: checks[name] for name in checks if name not in ("pages", "clicks")}
+
+    def restores(self) -> list[Command]:
+        """Repeats a request whose key is in a file of keys, and one whose key is in the head."""
+        return [self.click(0), self.click(running_views.KEYED_REQUESTS - 1)]
+
+    def commands(self) -> list[Command]:
+        return [
+            self.click(running_views.KEYED_REQUESTS),
+            self.post("events", running_views.LATER_EVENTS),
+            ["@wes", *query(running_views.LATER_ROWS)],
+        ]
+
+    def settle(self, cluster: Cluster) -> None:
+        self.catch_up(cluster, [*self.over_orders, "paused", "pages"])
+        self.wait_for_history(cluster, running_views.LATER_HISTORY)
+
+    def final_checks(self) -> dict[str, Command]:
+        selects = {name: f"SELECT * FROM {name}" for name in ["orders", *self.queries]}
+        selects["clicks"] = self.queries["pages"]
+        checks = {name: ["@rae", *query(select)] for name, select in selects.items()}
+        return checks | {
+            "builds": query(views.BUILDS),
+            "secret": query(running_views.THROUGH_SECRET),
+        }
 
 
 def scenarios(is_adb8e90: bool) -> list[Scenario]:
@@ -591,6 +687,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Views("views"),
+        RunningViews("running_views"),
         Restores("restores"),
         Corrections("corrections"),
         Dialects("dialects", semantics.PINNED),

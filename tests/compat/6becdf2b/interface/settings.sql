@@ -1,0 +1,24 @@
+-- Keys and values that SET accepts since 0.2.0.
+SET 'execution.checkpointing.dir' = 's3://bucket/checkpoints';
+SET 'pipeline.max-parallelism' = '-1';
+SET 's3.access-key' = '{{secret:id}}';
+SET 's3.endpoint' = 'http://localhost:9000';
+SET 's3.instance-credentials' = 'true';
+SET 's3.instance-credentials' = 'false';
+SET 's3.path.style.access' = 'true';
+SET 's3.path.style.access' = 'false';
+SET 's3.region' = 'eu-west-1';
+SET 's3.secret-key' = '{{env:KEY}}';
+SET 's3.session-token' = '{{file:/token}}';
+SET 'statement-timeout' = '5 min';
+SET 'statement_timeout' = '0';
+SET 'table.exec.emit-empty-aggregates' = 'true';
+SET 'table.exec.emit-empty-aggregates' = 'false';
+SET 'table.exec.late-rows.table' = 'late';
+SET 'table.exec.source.cdc-events-duplicate' = 'true';
+SET 'table.exec.source.cdc-events-duplicate' = 'false';
+SET 'table.exec.time-predicates' = 'continuous';
+SET 'table.exec.time-predicates' = 'once';
+SET 'table.local-time-zone' = 'Europe/Berlin';
+SET 'table.local-time-zone' = 'GMT+08:00';
+SET 'table.sql-dialect' = 'flink';

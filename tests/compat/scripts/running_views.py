@@ -1,0 +1,65 @@
+"""The tables and views of a cluster that is killed, and the requests that its clients send."""
+
+import json
+
+ACCESS = """
+CREATE USER wes PASSWORD 'wes-password' ROLE writer; CREATE USER rae PASSWORD 'rae-password';
+CREATE USER sam PASSWORD 'kept in a secret'; CREATE SECRET of_sam AS 'kept in a secret'
+"""
+
+CLICKS = "CREATE TABLE clicks (page STRING NOT NULL, ms INT) WITH ('connector' = 'http')"
+# With this many requests, the log has a segment and a file of keys beside its head.
+KEYED_REQUESTS = 260
+
+TABLES = """
+CREATE TABLE orders (k STRING, amount DECIMAL(8, 2), ordered_at TIMESTAMP_LTZ(3));
+CREATE TABLE names (k STRING, name STRING);
+CREATE TABLE events (k STRING, n INT) WITH ('connector' = 'http', 'retention' = '1 s');
+INSERT INTO names VALUES ('ant', 'Anna'), ('bee', 'Ben');
+INSERT INTO orders VALUES ('ant', 1.25, '2026-01-01 10:00:00'), ('bee', 2.5, NULL), (NULL, 3, NULL);
+"""
+
+QUERIES = {
+    "keyed": "SELECT k, COUNT(*) AS n, SUM(amount) AS total FROM orders GROUP BY k",
+    "keyless": "SELECT COUNT(*) AS n FROM orders GROUP BY k",
+    "appended": "SELECT k, amount / 3 AS third, ordered_at FROM orders WHERE amount > 2",
+    "stacked": "SELECT COUNT(*) AS ks, SUM(total) AS total, MIN(total) AS smallest FROM keyed",
+    "joined": "SELECT name, amount FROM orders LEFT JOIN names ON orders.k = names.k",
+    "paused": "SELECT k, MAX(amount) AS most FROM orders GROUP BY k",
+    "pages": "SELECT page, COUNT(*) AS n, SUM(ms) AS ms FROM {clicks} GROUP BY page",
+    "history": "SELECT k, SUM(n) AS total FROM events GROUP BY k",
+}
+# The operator whose state each view's checkpoint must have.
+OPERATORS = dict.fromkeys(QUERIES, "GroupAggregate") | {"appended": "", "joined": "ChangelogJoin"}
+
+EARLIER_ROWS = "INSERT INTO orders VALUES ('ant', 4, '2026-01-02 10:00:00'), ('dog', 5, NULL)"
+ROWS_WHILE_SUSPENDED = "INSERT INTO orders VALUES ('bee', 6, NULL)"
+LATER_ROWS = """
+ALTER MATERIALIZED VIEW paused RESUME;
+INSERT INTO orders VALUES ('ant', 0.5, NULL), (NULL, 8, '2026-01-03 10:00:00'), ('eel', 9, NULL);
+INSERT INTO names VALUES ('dog', 'Dora');
+"""
+
+EARLIER_EVENTS = '{"k": "ant", "n": 1}\n{"k": "bee", "n": 2}\n'
+EARLIER_HISTORY = ["ant,1", "bee,2", "k,total"]
+LATER_EVENTS = '{"k": "ant", "n": 10}\n'
+LATER_HISTORY = ["ant,11", "bee,2", "k,total"]
+
+# Logs in at the cluster's own PostgreSQL port, which takes the secret's value.
+THROUGH_SECRET = """
+CREATE TEMPORARY TABLE remote (k STRING, name STRING) WITH ('connector' = 'jdbc',
+  'url' = 'jdbc:postgresql://127.0.0.1:PG_PORT/rainstorm', 'table-name' = 'names',
+  'username' = 'sam', 'password' = '{{secret:of_sam}}');
+SELECT * FROM remote
+"""
+
+
+def stored_rows(table: str) -> str:
+    """Returns a FROM item that reads the rows in the log of an http table, and ends."""
+    return f"{table} /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"
+
+
+def clicks_of(request: int) -> str:
+    """Returns the body of a request."""
+    rows = ({"page": f"/page/{(request + n) % 3}", "ms": request} for n in range(5))
+    return "".join(json.dumps(row) + "\n" for row in rows)
