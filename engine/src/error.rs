@@ -123,6 +123,13 @@ pub enum Error {
     Internal(String),
 }
 
+/// An engine error passes through DataFusion unchanged; see [`Error::compute`].
+impl From<Error> for DataFusionError {
+    fn from(error: Error) -> Self {
+        Self::External(Box::new(error))
+    }
+}
+
 /// The class of an [`Error`], which determines how a caller reacts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {

@@ -1,10 +1,13 @@
 //! The events that a client receives while its script runs.
 
+use std::sync::Arc;
+
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_engine::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use rainstorm_engine::{Error, JobId};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::encode_streams;
@@ -101,9 +104,31 @@ pub(crate) async fn show(
 /// Sends rows in messages of bounded size, waiting for a slow client.
 pub(crate) async fn send_rows(events: &Events, rows: &RecordBatch) -> Result<(), Stop> {
     for batches in encode_streams(rows)? {
-        send(events, Event::Rows(Rows { batches })).await?;
+        send(events, Event::Rows(Rows { batches: counted(batches)? })).await?;
     }
     Ok(())
+}
+
+/// Makes the message of a very wide row count against the memory limit while it waits for its client.
+fn counted(message: Bytes) -> Result<Bytes, Error> {
+    const UNCOUNTED_BYTES_MAX: usize = 2 << 20;
+
+    struct Counted {
+        message: Bytes,
+        _memory: Reservation,
+    }
+
+    impl AsRef<[u8]> for Counted {
+        fn as_ref(&self) -> &[u8] {
+            &self.message
+        }
+    }
+
+    if message.len() <= UNCOUNTED_BYTES_MAX {
+        return Ok(message);
+    }
+    let memory = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Result", message.len())?;
+    Ok(Bytes::from_owner(Counted { message, _memory: memory }))
 }
 
 pub(crate) fn rows_started(

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
 use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_engine::memory::generated::charging_to;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, TimedStep};
@@ -27,7 +28,8 @@ static THREADS: Semaphore = Semaphore::const_new(16);
 /// Runs a function on a new planning thread, once there is room for one.
 ///
 /// # Errors
-/// `Io` if the thread cannot be started, `Internal` if the function panics.
+/// `Io` if the thread cannot be started, `Internal` if the function panics, `ProcessMemory` if it
+/// generates a value that does not fit.
 pub(crate) async fn on_thread<T: Send + 'static>(
     function: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T> {
@@ -35,10 +37,13 @@ pub(crate) async fn on_thread<T: Send + 'static>(
     let (sender, result) = oneshot::channel();
     let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
     let work = move || {
+        // Planning computes constants.
+        let function = || charging_to(None, function);
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
         drop(permit);
         // The caller may have stopped waiting.
-        let _ = sender.send(result.map_err(|panic| Error::of_panic("the planner", &*panic)));
+        let _ = sender
+            .send(result.unwrap_or_else(|panic| Err(Error::of_panic("the planner", &*panic))));
     };
     thread.spawn(work).map_err(|error| Error::io("start a planning thread", error))?;
     result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?

@@ -22,6 +22,7 @@ mod logs;
 mod master;
 mod masters;
 mod members;
+mod memory_cap;
 mod monitor;
 mod nexmark;
 mod overwrite;

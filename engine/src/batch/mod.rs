@@ -5,6 +5,7 @@ pub(crate) mod map_entries;
 mod row_kind;
 pub mod size;
 pub mod views;
+pub(crate) mod wide;
 
 use std::sync::Arc;
 

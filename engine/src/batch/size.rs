@@ -56,6 +56,26 @@ pub fn held_bytes(rows: &RecordBatch) -> usize {
     buffers.bytes
 }
 
+/// Like [`held_bytes`], for one column.
+pub(crate) fn retained_bytes(column: &ArrayRef) -> usize {
+    let mut sizes = HashMap::new();
+    each_buffer(std::slice::from_ref(column), &mut |buffer, _| {
+        sizes.insert(address(buffer), buffer.capacity());
+    });
+    sizes.into_values().sum()
+}
+
+/// Returns the largest allocation that a column uses.
+pub(crate) fn largest_buffer(column: &ArrayRef) -> Option<Buffer> {
+    let mut largest: Option<Buffer> = None;
+    each_buffer(std::slice::from_ref(column), &mut |buffer, _| {
+        if largest.as_ref().is_none_or(|it| it.capacity() < buffer.capacity()) {
+            largest = Some(buffer.clone());
+        }
+    });
+    largest
+}
+
 /// Returns the size of a batch's own rows, ignoring the rest of any buffers that they slice. This
 /// is the measure for rows in transit.
 #[must_use]

@@ -25,6 +25,7 @@ use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
 use crate::cancellation::check;
+use crate::memory::generated;
 
 /// Adds a check after each batch of `rows`.
 pub(super) fn checked_rows(
@@ -91,7 +92,7 @@ impl fmt::Display for CheckedPredicate {
 impl PhysicalExpr for CheckedPredicate {
     fn evaluate(&self, rows: &RecordBatch) -> Result<ColumnarValue> {
         check(&self.cancelled)?;
-        self.predicate.evaluate(rows)
+        generated::evaluate(&self.predicate, rows)
     }
 
     fn return_field(&self, schema: &Schema) -> Result<FieldRef> {

@@ -1,4 +1,5 @@
-//! Wraps the expressions of a physical plan so that their errors name them, as in streaming mode.
+//! Wraps the expressions of a physical plan so that their errors name them, and their values count
+//! against the memory budget, as in streaming mode.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
@@ -23,7 +24,9 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use tokio_util::sync::CancellationToken;
 
 use super::cancel::{checked_join, checked_rows};
+use super::wide_rows::Reader;
 use crate::Error;
+use crate::memory::{MemoryBudget, generated};
 
 /// The plan's orderings have determined its operators, so they must not be recomputed.
 const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
@@ -34,10 +37,23 @@ const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropert
 /// # Errors
 /// Fails if DataFusion rejects the changed plan.
 pub(super) fn instrument(
-    mut plan: Arc<dyn ExecutionPlan>,
+    plan: Arc<dyn ExecutionPlan>,
     cancelled: &CancellationToken,
+    memory: &Arc<MemoryBudget>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let inputs = plan.children().into_iter().map(|input| instrument(Arc::clone(input), cancelled));
+    // The result is encoded for a client or a sink.
+    wrapped(plan, Reader::Copying, cancelled, memory)
+}
+
+fn wrapped(
+    mut plan: Arc<dyn ExecutionPlan>,
+    reader: Reader,
+    cancelled: &CancellationToken,
+    memory: &Arc<MemoryBudget>,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    let inputs = plan.children().into_iter().zip(Reader::of_inputs(&plan));
+    let inputs =
+        inputs.map(|(input, reader)| wrapped(Arc::clone(input), reader, cancelled, memory));
     let inputs = inputs.collect::<Result<Vec<_>>>()?;
     if !inputs.is_empty() {
         plan = plan.replace_children(inputs, KEEP)?;
@@ -45,21 +61,22 @@ pub(super) fn instrument(
     let named: Arc<dyn ExecutionPlan> =
         if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
             let exprs = projection.expr().iter().map(|column| ProjectionExpr {
-                expr: expression(&column.expr),
+                expr: expression(&column.expr, memory),
                 alias: column.alias.clone(),
             });
             Arc::new(ProjectionExec::try_new(exprs, Arc::clone(projection.input()))?)
         } else if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-            let predicate = expression(filter.predicate());
+            let predicate = expression(filter.predicate(), memory);
             Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?)
         } else if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-            let calls: Vec<_> = aggregate.aggr_expr().iter().map(call).collect();
+            let calls: Vec<_> = aggregate.aggr_expr().iter().map(|it| call(it, memory)).collect();
             Arc::new(aggregate.with_new_aggr_exprs(calls))
         } else {
             checked_join(Arc::clone(&plan), cancelled)?
         };
     let properties = Arc::clone(plan.properties());
-    Ok(Arc::new(WithProperties { plan: named, properties, cancelled: cancelled.clone() }))
+    let (cancelled, memory) = (cancelled.clone(), Arc::clone(memory));
+    Ok(Arc::new(WithProperties { plan: named, properties, reader, cancelled, memory }))
 }
 
 /// Returns a node without the wrapper that [`instrument`] put around it.
@@ -69,11 +86,13 @@ pub(super) fn unwrapped(node: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan
 
 /// A node that keeps its original properties, such as orderings and constant columns, which
 /// DataFusion cannot derive from the wrapped expressions.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct WithProperties {
     plan: Arc<dyn ExecutionPlan>,
     properties: Arc<PlanProperties>,
+    reader: Reader,
     cancelled: CancellationToken,
+    memory: Arc<MemoryBudget>,
 }
 
 impl DisplayAs for WithProperties {
@@ -107,12 +126,7 @@ impl ExecutionPlan for WithProperties {
         mut children: Vec<Arc<dyn ExecutionPlan>>,
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let properties = Arc::clone(&self.properties);
-        Ok(Arc::new(Self {
-            plan: children.swap_remove(0),
-            properties,
-            cancelled: self.cancelled.clone(),
-        }))
+        Ok(Arc::new(Self { plan: children.swap_remove(0), ..Self::clone(&self) }))
     }
 
     fn with_new_children(
@@ -127,14 +141,18 @@ impl ExecutionPlan for WithProperties {
         partition: usize,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        Ok(checked_rows(self.plan.execute(partition, context)?, self.cancelled.clone()))
+        let rows = self.reader.guard(self.plan.execute(partition, context)?, &self.memory);
+        Ok(checked_rows(rows, self.cancelled.clone()))
     }
 }
 
 /// Wraps the arguments of a call. A reversed call is left alone, because it would lose that flag.
-fn call(call: &Arc<AggregateFunctionExpr>) -> Arc<AggregateFunctionExpr> {
+fn call(
+    call: &Arc<AggregateFunctionExpr>,
+    memory: &Arc<MemoryBudget>,
+) -> Arc<AggregateFunctionExpr> {
     let all = call.all_expressions();
-    let args = all.args.iter().map(expression).collect();
+    let args = all.args.iter().map(|arg| expression(arg, memory)).collect();
     let named = call.with_new_expressions(args, all.order_by_exprs);
     match named.filter(|_| !call.is_reversed()) {
         Some(named) => Arc::new(named),
@@ -142,16 +160,22 @@ fn call(call: &Arc<AggregateFunctionExpr>) -> Arc<AggregateFunctionExpr> {
     }
 }
 
-fn expression(expr: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalExpr> {
-    if expr.is::<Column>() || expr.is::<Literal>() {
+fn expression(expr: &Arc<dyn PhysicalExpr>, memory: &Arc<MemoryBudget>) -> Arc<dyn PhysicalExpr> {
+    // A constant is copied for each row unless it is a string, which functions may also inspect.
+    let is_cheap = |literal: &Literal| {
+        literal.value().data_type().is_string() || !generated::is_wide_literal(expr)
+    };
+    if expr.is::<Column>() || expr.downcast_ref::<Literal>().is_some_and(is_cheap) {
         return Arc::clone(expr);
     }
-    Arc::new(Named(Arc::clone(expr)))
+    Arc::new(Named(Arc::clone(expr), Arc::clone(memory)))
 }
 
-/// An expression whose errors include its SQL text.
-#[derive(Debug, Eq)]
-struct Named(Arc<dyn PhysicalExpr>);
+/// An expression whose errors include its SQL text, with the budget for its values.
+#[derive(Debug)]
+struct Named(Arc<dyn PhysicalExpr>, Arc<MemoryBudget>);
+
+impl Eq for Named {}
 
 impl PartialEq for Named {
     fn eq(&self, other: &Self) -> bool {
@@ -173,13 +197,8 @@ impl fmt::Display for Named {
 
 impl PhysicalExpr for Named {
     fn evaluate(&self, rows: &RecordBatch) -> Result<ColumnarValue> {
-        self.0.evaluate(rows).map_err(|error| {
-            DataFusionError::External(Box::new(Error::expression(
-                &self.0,
-                rows.schema_ref(),
-                error,
-            )))
-        })
+        let value = generated::charging_to(Some(&self.1), || generated::evaluate(&self.0, rows))?;
+        Ok(value.map_err(|error| Error::expression(&self.0, rows.schema_ref(), error))?)
     }
 
     fn return_field(&self, schema: &Schema) -> Result<FieldRef> {
@@ -194,7 +213,7 @@ impl PhysicalExpr for Named {
         self: Arc<Self>,
         mut children: Vec<Arc<dyn PhysicalExpr>>,
     ) -> Result<Arc<dyn PhysicalExpr>> {
-        Ok(Arc::new(Self(children.swap_remove(0))))
+        Ok(Arc::new(Self(children.swap_remove(0), Arc::clone(&self.1))))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

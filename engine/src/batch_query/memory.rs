@@ -94,6 +94,7 @@ impl MemoryPool for BudgetPool {
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         let (before, now) = (reservation.size(), reservation.size() + additional);
         let may_spill = self.may_spill(reservation);
+        self.memory.release_results();
         let resized = self.resize(reservation, before, now).and_then(|()| {
             // Operators that cannot spill need room too.
             let is_large =

@@ -17,6 +17,7 @@ mod source;
 mod table;
 mod table_counts;
 mod threads;
+mod wide_rows;
 mod window_memory;
 
 use std::collections::BTreeMap;
@@ -225,7 +226,7 @@ async fn start(
         .with_target_partitions(query.parallelism)
         .with_round_robin_repartition(!in_order);
     let disk = disk::configure(&mut config, &memory);
-    let pool = Arc::new(BudgetPool::new(memory, query.parallelism.max(1)));
+    let pool = Arc::new(BudgetPool::new(Arc::clone(&memory), query.parallelism.max(1)));
     let runtime = RuntimeEnvBuilder::new()
         .with_memory_pool(Arc::clone(&pool) as _)
         .with_disk_manager_builder(disk);
@@ -248,7 +249,7 @@ async fn start(
     // This also records the query's start time.
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
-    let plan = error_context::instrument(window_memory::counted(plan)?, &cancelled)?;
+    let plan = error_context::instrument(window_memory::counted(plan)?, &cancelled, &memory)?;
     let rows = execute_stream(Arc::clone(&plan), state.task_ctx())?;
     let schema = rows.schema();
     let rows = AssertUnwindSafe(rows).catch_unwind().map(|rows| {

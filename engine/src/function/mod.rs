@@ -16,7 +16,7 @@ mod aggregate;
 mod derived;
 mod internal;
 mod nested;
-mod overrides;
+pub(crate) mod overrides;
 mod pattern_cache;
 mod registry;
 mod scalar;

@@ -1,6 +1,8 @@
 //! Memory budgets for operator state: one per job on a worker, within one for the whole process.
 
 mod disk;
+#[doc(hidden)]
+pub mod generated;
 mod machine;
 mod process;
 mod spiller;
@@ -10,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use self::disk::SpillDisk;
 pub(crate) use self::disk::{Extent, SpillFile, lock};
+use self::generated::WideResults;
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
 pub(crate) use self::spiller::Spiller;
@@ -32,6 +35,7 @@ pub struct MemoryBudget {
     /// The limit by which operators decide to spill.
     spill_limit_bytes: usize,
     spillers: Spillers,
+    wide_results: WideResults,
 }
 
 #[derive(Debug, Default)]
@@ -122,6 +126,7 @@ impl MemoryBudget {
             disk: Arc::clone(SpillDisk::global()),
             spill_limit_bytes: limit_bytes,
             spillers: Spillers::default(),
+            wide_results: WideResults::default(),
         }
     }
 

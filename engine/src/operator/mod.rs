@@ -430,6 +430,11 @@ impl Output {
         std::iter::from_fn(|| self.batches.pop_front().map(|(batch, _)| batch))
     }
 
+    /// Puts rows that were removed back in front.
+    pub(crate) fn put_back(&mut self, batch: Batch) {
+        self.batches.push_front((batch, None));
+    }
+
     /// Returns whether there are no pending batches and the operator is not paused.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -9,6 +9,7 @@ use crate::batch::Batch;
 use crate::connector::{ErrorPolicy, Origin, Origins, RejectedRow, RowDetails};
 use crate::function::with_current_time;
 use crate::graph::{RowCheck, SourceSpec};
+use crate::memory::generated;
 use crate::time::TimestampMs;
 use crate::wording::reason;
 use crate::{Error, Result};
@@ -74,7 +75,9 @@ impl Screen {
         now: TimestampMs,
     ) -> Result<Batch> {
         self.reject(details.rejected, now)?;
-        let mut failures = with_current_time(now, || self.failures(&rows));
+        let failures = || with_current_time(now, || self.failures(&rows));
+        // A lack of memory is no reason to reject a row.
+        let mut failures = generated::charging_to(None, failures)?;
         let has_changes = details.weights.is_some();
         let batch = match details.weights {
             Some(weights) => Batch::changes(rows, weights)?,
@@ -160,7 +163,8 @@ impl Screen {
         range: Range<usize>,
         failures: &mut Vec<(usize, String)>,
     ) {
-        let Err(error) = check.expr.evaluate(&rows.slice(range.start, range.len())) else { return };
+        let some = rows.slice(range.start, range.len());
+        let Err(error) = generated::evaluate(&check.expr, &some) else { return };
         if range.len() == 1 {
             let text = format!("{} of table '{}': {}", check.subject, self.table, reason(&error));
             return failures.push((range.start, text));

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Ope
 use rainstorm_engine::function::{
     CHECKED_CONCAT, checked_concat, has_size_limit, sql_name, with_size_limit,
 };
+use rainstorm_engine::memory::generated::reserve_constants;
 
 use super::constants::constant_value;
 use super::over_limit::over_limit;
@@ -115,6 +116,11 @@ fn of_call(mut expr: Expr, constant_bytes: &Cell<usize>) -> Result<Transformed<E
              not supported"
         );
         return Err(over_limit(message, "generate fewer or shorter values"));
+    }
+    if bytes.is_some() {
+        let reserved = reserve_constants(constant_bytes.get());
+        reserved
+            .map_err(|error| over_limit(error.to_string(), "generate fewer or shorter values"))?;
     }
     Ok(Transformed::new_transformed(expr, changed))
 }

@@ -13,6 +13,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 
 use super::columns::adapt_fields;
+use crate::memory::generated;
 use crate::{Error, Result};
 
 /// A pushed-down predicate.
@@ -45,7 +46,8 @@ impl Predicate {
         let columns =
             adapt_fields(rows.columns(), rows.schema_ref().fields(), self.schema.fields())?;
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;
-        let met = self.expr.evaluate(&rows).and_then(|met| met.into_array(rows.num_rows()))?;
+        let met = generated::evaluate(&self.expr, &rows)
+            .and_then(|met| met.into_array(rows.num_rows()))?;
         let met = met.as_boolean();
         Ok(if met.null_count() == 0 { met.clone() } else { prep_null_mask_filter(met) })
     }

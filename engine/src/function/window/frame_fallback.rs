@@ -3,7 +3,8 @@
 //! DataFusion assumes that neither bound of a frame ever moves backwards, and that an aggregate can
 //! retract the rows that leave the frame. But a month before March 31 at 1:00 is earlier than a
 //! month before March 30 at noon, and BIT_OR has no inverse. Such a call is replaced by a function
-//! over the whole partition that computes the frames itself.
+//! over the whole partition that computes the frames itself. So is a call whose results may each be
+//! as large as the partition, because DataFusion does not count their memory.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::cancellation::check_cancelled;
 use crate::function::aggregate::sliding;
 use crate::function::scalar::datetime::calendar::months_later;
 use crate::function::{aggregate_name, interval_length, is_counted};
+use crate::memory::generated::Tally;
 use crate::time::{DAY_MS, nanos_of_unit};
 
 /// A window function call with its frame. The fallback function takes the call's arguments, then
@@ -50,7 +52,12 @@ impl FramedCall {
                 let retracts = matches!(name, "count" | "min" | "max")
                     || is_counted(function)
                     || sliding::has(name);
-                self.has_months() || !self.frame.is_ever_expanding() && (self.distinct || !retracts)
+                // DataFusion shares one string among the rows whose frame is the whole partition.
+                let is_wide = name == "array_agg"
+                    || name == "string_agg" && !self.frame.end_bound.is_unbounded();
+                is_wide
+                    || self.has_months()
+                    || !self.frame.is_ever_expanding() && (self.distinct || !retracts)
             }
             WindowFunctionDefinition::WindowUDF(_) => {
                 self.has_months() && matches!(name, "first_value" | "last_value" | "nth_value")
@@ -230,7 +237,7 @@ fn aggregated(
         let taken = taken.slice(rows.start, rows.len());
         args.iter().map(|it| Ok(filter(&it.slice(rows.start, rows.len()), &taken)?)).collect()
     };
-    let (mut accumulator, mut held) = (fresh()?, 0..0);
+    let (mut accumulator, mut held, mut results) = (fresh()?, 0..0, Tally::default());
     let of_frame = |frame: &Range<usize>| {
         check_cancelled()?;
         if frame.is_empty() {
@@ -247,7 +254,10 @@ fn aggregated(
             accumulator.retract_batch(&part(held.start..frame.start)?)?;
         }
         held = frame.clone();
-        accumulator.evaluate()
+        let result = accumulator.evaluate()?;
+        // The column of all results is a second copy.
+        results.add(2 * (result.size() - size_of::<ScalarValue>()))?;
+        Ok(result)
     };
     frames.iter().map(of_frame).collect()
 }

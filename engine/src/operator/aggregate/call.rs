@@ -12,6 +12,7 @@ use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::function::is_counted;
 use crate::graph::AggregateCall;
+use crate::memory::generated;
 use crate::operator::window::slicing::RowSelection;
 use crate::wording::aggregate_sql;
 use crate::{Error, Result};
@@ -78,7 +79,7 @@ impl Aggregate {
     /// Computes the arguments for all rows of a batch.
     pub(crate) fn arguments(&self, rows: &RecordBatch) -> Result<Arguments> {
         let evaluate = |expr: &Arc<dyn PhysicalExpr>| {
-            expr.evaluate(rows)
+            generated::evaluate(expr, rows)
                 .and_then(|value| value.into_array(rows.num_rows()))
                 .map_err(|error| Error::expression(expr, rows.schema_ref(), error))
         };
@@ -167,6 +168,6 @@ impl Aggregate {
 
 /// Expands a literal to a full batch of values; `None` for other expressions.
 fn constant(expr: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<Option<ArrayRef>> {
-    let literal = expr.downcast_ref::<Literal>();
+    let literal = expr.downcast_ref::<Literal>().filter(|_| !generated::is_wide_literal(expr));
     literal.map(|literal| literal.value().to_array_of_size(TARGET_BATCH_ROWS)).transpose()
 }

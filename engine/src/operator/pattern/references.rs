@@ -15,6 +15,7 @@ use super::trail::MatchView;
 use crate::batch::columns::cast_to_field;
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{AggregateCall, ChangelogMode, MatchRecognizeSpec, Reference, RowOfMatch};
+use crate::memory::generated;
 use crate::operator::aggregate::accumulators::{column, update_filtered};
 use crate::operator::aggregate::call::Aggregate;
 use crate::state::table::timed_rows::TimedRows;
@@ -87,7 +88,7 @@ impl Evaluator {
             }
         });
         let rows = record_batch(Arc::clone(schema), columns.collect(), matches.len());
-        let result = condition.evaluate(&rows.map_err(failed)?);
+        let result = generated::evaluate(condition, &rows.map_err(failed)?);
         let result = result.and_then(|value| value.into_array(matches.len()));
         let result = result.map_err(|error| Error::expression(condition, schema, error))?;
         Ok(Some(result.as_boolean().clone()))

@@ -11,6 +11,7 @@ use arrow::row::{RowConverter, SortField};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
 use crate::hash::{hash_columns, hash_keys, key_group};
+use crate::memory::generated;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
@@ -81,7 +82,8 @@ impl Materialize {
 
     fn evaluate(&mut self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let values = self.spec.values.iter().map(|expr| {
-            let value = expr.evaluate(rows).and_then(|value| value.into_array(rows.num_rows()));
+            let value =
+                generated::evaluate(expr, rows).and_then(|value| value.into_array(rows.num_rows()));
             value.map_err(|error| Error::expression(expr, rows.schema_ref(), error))
         });
         let numbers = self.arrivals..self.arrivals + rows.num_rows() as i64;

@@ -6,6 +6,7 @@ use arrow::array::{Array, AsArray};
 use datafusion::physical_expr::PhysicalExpr;
 
 use crate::batch::Batch;
+use crate::memory::generated;
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 
@@ -24,9 +25,7 @@ impl Filter {
 
 impl Transform for Filter {
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
-        let mask = self
-            .predicate
-            .evaluate(batch.rows())
+        let mask = generated::evaluate(&self.predicate, batch.rows())
             .and_then(|value| value.into_array(batch.num_rows()))
             .map_err(|error| {
                 Error::expression(&self.predicate, batch.rows().schema_ref(), error)

@@ -9,6 +9,7 @@ use datafusion::common::ScalarValue;
 use datafusion::physical_expr::PhysicalExpr;
 
 use crate::batch::{Batch, record_batch};
+use crate::memory::generated;
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 
@@ -54,8 +55,7 @@ impl Transform for Project {
         let rows = batch.rows();
         let mut columns = Vec::with_capacity(self.exprs.len());
         for (expr, field) in self.exprs.iter().zip(self.schema.fields()) {
-            let column = expr
-                .evaluate(rows)
+            let column = generated::evaluate(expr, rows)
                 .and_then(|value| value.into_array(rows.num_rows()))
                 .or_else(|error| {
                     let weights = batch.weights().filter(|_| self.has_deletions).ok_or(error)?;

@@ -7,7 +7,8 @@ use arrow::compute::take;
 use arrow::datatypes::SchemaRef;
 
 use super::adapter::Expansion;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::wide::copied_row_bytes;
+use crate::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::graph::UnnestSpec;
 use crate::operator::Output;
 use crate::{Error, Result};
@@ -79,8 +80,17 @@ impl Expansion for Unnest {
             let first = if row == first_row { first_place } else { 0 };
             (first..lengths.max().unwrap_or(0)).map(move |place| (row, place))
         });
-        let some: Vec<Element> = elements.by_ref().take(TARGET_BATCH_ROWS).collect();
+        let (mut some, mut bytes) = (Vec::new(), 0);
+        let row_bytes = copied_row_bytes(batch.rows(), &self.spec.arrays);
+        while some.len() < TARGET_BATCH_ROWS
+            && bytes < TARGET_BATCH_BYTES
+            && let Some(element) = elements.next()
+        {
+            bytes += row_bytes(element.0);
+            some.push(element);
+        }
         let next = elements.next();
+        drop(row_bytes);
         if !some.is_empty() {
             out.push(self.gather(&batch, &arrays, &some)?)?;
         }

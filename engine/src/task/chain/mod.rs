@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::Meter;
 use arrow::array::RecordBatch;
 
-use crate::batch::Batch;
+use crate::batch::{Batch, views, wide};
 use crate::function;
-use crate::graph::OperatorNode;
-use crate::memory::{MemoryBudget, MemoryUsage};
+use crate::graph::{OperatorNode, OperatorSpec};
+use crate::memory::{MemoryBudget, MemoryUsage, generated};
 use crate::migration::Upgrader;
 use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
 use crate::reject::{DeadLetter, late_letters};
@@ -24,6 +24,8 @@ pub(crate) struct Chain {
     links: Vec<Link>,
     follows_clock: bool,
     subtask: usize,
+    /// The budget for the values that the operators generate.
+    memory: Option<Arc<MemoryBudget>>,
     /// The processing time of the current step.
     now: TimestampMs,
     /// The rest of the current step, and the operator that receives it next.
@@ -81,6 +83,8 @@ struct Link {
     operator: Box<dyn Operator>,
     /// Whether the operator is wrapped in [`Spilling`], which charges the budget itself.
     spills: bool,
+    /// Whether the operator only evaluates expressions, whose wide results the budget knows.
+    is_expression: bool,
     output: Output,
     /// The watermark of the output.
     watermark: Watermark,
@@ -139,6 +143,10 @@ impl Chain {
                 name,
                 operator,
                 spills,
+                is_expression: matches!(
+                    node.spec,
+                    OperatorSpec::Project(_) | OperatorSpec::Filter(_)
+                ),
                 output,
                 watermark: Watermark::MIN,
                 meter: Arc::default(),
@@ -147,6 +155,7 @@ impl Chain {
         Ok(Self {
             links,
             subtask: context.subtask,
+            memory: Some(Arc::clone(memory)),
             now: 0,
             rest: None,
             follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
@@ -198,6 +207,11 @@ impl Chain {
     /// Continues the step until it has an output; `None` at its end. The last operator with pending
     /// output is served first, so that little is buffered between operators.
     pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
+        let memory = self.memory.clone();
+        generated::charging_to(memory.as_ref(), || self.next_output())?
+    }
+
+    fn next_output(&mut self) -> Result<Option<Emitted>> {
         loop {
             let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
                 Some(index) => self.forward(index)?,
@@ -232,7 +246,7 @@ impl Chain {
     /// Forwards one pending batch of an operator to the next, or resumes the operator if it has
     /// none.
     fn forward(&mut self, index: usize) -> Result<Option<Emitted>> {
-        let Link { operator, output, meter, .. } = &mut self.links[index];
+        let Link { operator, output, meter, is_expression, .. } = &mut self.links[index];
         let Some(batch) = output.drain().next() else {
             if let Some(keys) = output.take_lookup() {
                 return Ok(Some(Emitted::Lookup(index, keys)));
@@ -241,6 +255,9 @@ impl Chain {
             meter.time(|| function::with_current_time(self.now, || operator.resume(output)))?;
             return Ok(Some(Emitted::Pause));
         };
+        let may_be_wide =
+            !*is_expression || self.memory.as_ref().is_some_and(|it| it.has_wide_results());
+        let batch = if may_be_wide { first_part(batch, output)? } else { batch };
         meter.output.count(&batch);
         self.deliver(Step::Rows(0, batch), index + 1)
     }
@@ -319,6 +336,19 @@ impl Chain {
         self.links.iter().for_each(|link| counts += link.operator.counts());
         counts
     }
+}
+
+/// Returns the first rows of a batch of wide rows, and leaves the others in `output`. Any other batch
+/// is returned whole.
+fn first_part(batch: Batch, output: &mut Output) -> Result<Batch> {
+    let Some(mut count) = wide::first_rows(batch.rows()) else { return Ok(batch) };
+    // The two rows of an update stay together.
+    count += usize::from(batch.weights().is_some_and(|weights| weights.value(count - 1) < 0));
+    if count < batch.num_rows() {
+        output.put_back(batch.slice(count, batch.num_rows() - count));
+    }
+    let first = batch.slice(0, count);
+    first.with_rows(views::compact(first.rows()))
 }
 
 impl Link {

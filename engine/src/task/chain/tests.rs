@@ -109,6 +109,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         watermark: Watermark::MIN,
         meter: Arc::default(),
         spills: false,
+        is_expression: false,
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
     Chain { links, ..Chain::default() }

@@ -17,6 +17,7 @@ use super::{MAX_LENGTH, check_sizes, element_bytes, string_argument};
 use crate::batch::size::array_bytes;
 use crate::function::scalar::regexp::compiled;
 use crate::function::udf::{Integers, Strings};
+use crate::memory::generated;
 pub use crate::wording::function_names::CHECKED_CONCAT;
 
 /// The functions that [`check`] knows.
@@ -58,8 +59,9 @@ fn check_sum(name: &str, args: &ScalarFunctionArgs, copies: impl Fn(usize) -> i6
         };
         (bytes as i64).saturating_mul(copies(index))
     };
-    if args.args.iter().enumerate().map(in_batch).fold(0, i64::saturating_add) <= MAX_LENGTH {
-        return Ok(());
+    let total = args.args.iter().enumerate().map(in_batch).fold(0, i64::saturating_add);
+    if total <= MAX_LENGTH {
+        return generated::charge(total as usize);
     }
     let mut sizes = vec![0_i64; computed_rows(args)];
     for (index, argument) in args.args.iter().enumerate() {

@@ -1,9 +1,9 @@
 //! Limits the size of the values that a function can return.
 //!
 //! DataFusion allocates whatever an argument asks for, as in `REPEAT(s, n)`, and a failed
-//! allocation aborts the process. Rainstorm checks the size first and fails the query. It also
-//! clamps array indexes to 32 bits, because DataFusion fails on larger ones instead of treating
-//! them as out of bounds.
+//! allocation aborts the process. Rainstorm first checks the size against fixed limits, and charges
+//! it to the memory budget. It also clamps array indexes to 32 bits, because DataFusion fails on
+//! larger ones instead of treating them as out of bounds.
 
 pub(crate) mod estimate;
 
@@ -18,6 +18,7 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use self::estimate::ESTIMATED;
 use crate::batch::size::array_bytes;
 use crate::function::udf::{Integers, Strings, is_wrapped, with_invoke};
+use crate::memory::generated;
 
 /// Functions that generate a series of numbers or times.
 const SERIES: &[&str] = &["generate_series", "range"];
@@ -36,6 +37,9 @@ pub const MAX_LENGTH: i64 = 100_000_000;
 
 /// The maximum total size of the values of a batch, which have 32-bit offsets.
 const BATCH_BYTES_MAX: i64 = i32::MAX as i64;
+
+/// Values that are checked one by one are charged to the memory budget in steps of this size.
+const BYTES_PER_CHARGE: usize = 1 << 20;
 
 /// Adds the checks to a function if it needs them.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
@@ -60,7 +64,11 @@ pub fn with_size_limit(function: &Arc<ScalarUDF>) -> Option<Arc<ScalarUDF>> {
     lacks_check.then(|| with_invoke(call, Arc::clone(function)))
 }
 
-fn call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    generated::counting(|| checked_call(inner, args))
+}
+
+fn checked_call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
     if WITH_INDEX.contains(&inner.name()) {
         for place in args.args.iter_mut().skip(1).take(2) {
             *place = of_an_array(place)?;
@@ -175,8 +183,12 @@ fn check_rows(
 
 /// Checks the size of each value that a function would return for a batch, and their sum.
 pub(crate) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> Result<()> {
-    let mut check = SizeCheck::new(name);
-    sizes.into_iter().try_for_each(|bytes| check.add(usize::try_from(bytes).unwrap_or(0)))
+    let mut all = SizeCheck::new(name);
+    for bytes in sizes.into_iter().map(|bytes| usize::try_from(bytes).unwrap_or(0)) {
+        all.check(bytes)?;
+        all.total += bytes;
+    }
+    all.check_total()
 }
 
 /// The bytes that a string costs as an element of an array, in addition to its own.
@@ -186,11 +198,13 @@ pub(crate) const ELEMENT_BYTES: usize = 16;
 pub(crate) struct SizeCheck<'a> {
     function: &'a str,
     total: usize,
+    /// The part of the total that has been charged to the memory budget.
+    charged: usize,
 }
 
 impl<'a> SizeCheck<'a> {
     pub(crate) const fn new(function: &'a str) -> Self {
-        Self { function, total: 0 }
+        Self { function, total: 0, charged: 0 }
     }
 
     /// Checks the size of a value, which may still grow.
@@ -206,8 +220,15 @@ impl<'a> SizeCheck<'a> {
     pub(crate) fn add(&mut self, bytes: usize) -> Result<()> {
         self.check(bytes)?;
         self.total += bytes;
+        if self.total - self.charged < BYTES_PER_CHARGE { Ok(()) } else { self.check_total() }
+    }
+
+    fn check_total(&mut self) -> Result<()> {
+        // The charge comes first, because it can make the caller try again with fewer rows.
+        let charged = generated::charge(self.total - self.charged);
+        self.charged = self.total;
         if self.total <= BATCH_BYTES_MAX as usize {
-            return Ok(());
+            return charged;
         }
         exec_err!(
             "{} would produce more than the limit of {BATCH_BYTES_MAX} bytes for one batch of rows",

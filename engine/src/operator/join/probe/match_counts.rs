@@ -10,6 +10,7 @@ use datafusion::physical_expr::PhysicalExprRef;
 use super::comparison::{Comparison, NullMask, is_plain};
 use crate::batch::columns::cast_to_field;
 use crate::hash::hash_columns;
+use crate::memory::generated;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result, work};
@@ -52,7 +53,7 @@ struct Divided {
 }
 
 fn evaluate(expr: &PhysicalExprRef, rows: &RecordBatch) -> Result<ArrayRef> {
-    let values = expr.evaluate(rows).and_then(|it| it.into_array(rows.num_rows()));
+    let values = generated::evaluate(expr, rows).and_then(|it| it.into_array(rows.num_rows()));
     values.map_err(|error| Error::expression(expr, rows.schema_ref(), error))
 }
 

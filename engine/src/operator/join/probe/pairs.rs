@@ -5,6 +5,8 @@ use std::ops::Range;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{interleave, take};
 
+use crate::batch::wide::{copied_bytes, is_copied};
+use crate::memory::generated::Tally;
 use crate::operator::join::store::table::RowTable;
 use crate::{Error, Result};
 
@@ -115,8 +117,23 @@ impl<'a> SelectedRows<'a> {
         }
     }
 
+    /// Returns the size of the arrays that gathering a column copies.
+    fn copied_bytes(&self, index: usize) -> usize {
+        let bytes = |batch: usize, row| copied_bytes(self.batches[batch].column(index), row);
+        let has_arrays = |batch: &&RecordBatch| is_copied(batch.column(index).data_type());
+        match &self.rows {
+            _ if !self.batches.first().is_some_and(has_arrays) => 0,
+            Places::All => 0,
+            Places::One(rows) => rows.values().iter().map(|row| bytes(0, *row as usize)).sum(),
+            Places::Many(rows) => rows.iter().map(|(batch, row)| bytes(*batch, *row)).sum(),
+        }
+    }
+
     /// Gathers a column.
     pub(crate) fn column(&self, index: usize) -> Result<ArrayRef> {
+        let mut copies = Tally::default();
+        // The buffer doubles as it grows.
+        copies.add(2 * self.copied_bytes(index))?;
         let gathered = match &self.rows {
             Places::All => return Ok(self.batches[0].column(index).clone()),
             Places::One(rows) => take(self.batches[0].column(index), rows, None),

@@ -15,6 +15,7 @@ use super::match_counts::MatchCounts;
 use super::pairs::{Pairs, SelectedRows, Stored};
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{OperatorNode, OperatorSpec};
+use crate::memory::generated;
 use crate::operator::Output;
 use crate::operator::join::store::table::RowTable;
 use crate::{Error, Result, work};
@@ -369,7 +370,8 @@ impl PairFilter {
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let rows = record_batch(self.schema.clone(), columns, count)
             .map_err(|error| Error::compute("gather the rows of a join", error))?;
-        let result = self.expr.evaluate(&rows).and_then(|value| value.into_array(count));
+        let result =
+            generated::evaluate(&self.expr, &rows).and_then(|value| value.into_array(count));
         Ok(result.map_err(failed)?.as_boolean().clone())
     }
 }

@@ -9,6 +9,7 @@ use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::batch::{Batch, record_batch};
+use crate::memory::generated;
 use crate::state::table::timed_rows::TimedRows;
 use crate::{Error, Result};
 
@@ -57,7 +58,8 @@ impl Pairing {
 }
 
 fn evaluate(predicate: &PhysicalExprRef, rows: &RecordBatch) -> Result<BooleanArray> {
-    let result = predicate.evaluate(rows).and_then(|value| value.into_array(rows.num_rows()));
+    let result =
+        generated::evaluate(predicate, rows).and_then(|value| value.into_array(rows.num_rows()));
     let result = result.map_err(|error| Error::expression(predicate, rows.schema_ref(), error))?;
     Ok(result.as_boolean().clone())
 }

@@ -10,7 +10,9 @@ use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::{PhysicalSortExpr, expressions};
 
 use crate::batch::columns::cast_to_field;
+use crate::batch::size::array_bytes;
 use crate::graph::{ChangelogMode, RunningCall, is_order_sensitive};
+use crate::memory::generated::Tally;
 use crate::operator::aggregate::accumulators::{GroupAccumulator, column, with_frame};
 use crate::operator::aggregate::call::Aggregate;
 use crate::{Error, Result};
@@ -90,13 +92,16 @@ impl Call {
             let rows = rounds.order.values().iter().map(|row| *row as usize);
             rows.map(|row| i8::from(filter.is_valid(row) && filter.value(row))).collect()
         });
-        let mut results = Vec::with_capacity(rounds.ranges.len());
+        let (mut results, mut tally) = (Vec::with_capacity(rounds.ranges.len()), Tally::default());
         for round in &rounds.ranges {
             let ids = &rounds.ids[round.clone()];
             let values: Vec<_> =
                 values.iter().map(|it| it.slice(round.start, round.len())).collect();
             self.column.update(ids, &values, weights.as_ref().map(|it| &it[round.clone()]))?;
-            results.push(cast_to_field(self.column.read(ids)?, output)?);
+            let result = cast_to_field(self.column.read(ids)?, output)?;
+            // The results are concatenated, and then put in order.
+            tally.add(3 * array_bytes(&result))?;
+            results.push(result);
         }
         let results = concat(&results.iter().map(AsRef::as_ref).collect::<Vec<_>>());
         let results = results.and_then(|all| take(&all, &rounds.places, None)).map_err(failed)?;

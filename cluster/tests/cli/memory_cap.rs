@@ -1,0 +1,104 @@
+//! Queries that generate far more bytes than the memory limit, on nodes with a hard memory cap.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+use crate::{Ran, run};
+
+const MEMORY_LIMIT: &str = "128 mb";
+/// An allocation beyond this size aborts a node. It includes the unused stacks of its threads.
+const CAP_KIB: usize = 1536 << 10;
+/// The resident memory that a node may reach, with its code and its caches.
+const RESIDENT_KIB_MAX: usize = 640 << 10;
+
+/// `REPEAT(s, 100000)` has a megabyte in each row.
+const TABLE: &str = "CREATE TABLE t (n BIGINT, s STRING);
+INSERT INTO t SELECT v, CAST(v + 1000000000 AS STRING) FROM UNNEST(GENERATE_SERIES(1, 2000)) AS u(v)";
+
+/// Queries whose wide values are needed only for a moment, and their results.
+const ANSWERED: &[(&str, &str)] = &[
+    ("SELECT MAX(OCTET_LENGTH(REPEAT(s, 50000) || REPEAT(s, 50001))) FROM t", "1000010"),
+    ("SELECT COUNT(*) FROM t WHERE OCTET_LENGTH(REPEAT(s, 100000)) > 999999 + n / 1001", "1000"),
+];
+
+/// Queries that need all their wide values at once.
+const REFUSED: &[&str] = &[
+    "SELECT COUNT(DISTINCT REPEAT(s, 100000)) FROM t",
+    "SELECT OCTET_LENGTH(REPEAT(s, 9000000)) FROM t WHERE n = 1",
+];
+
+/// A master and a worker, each under the cap.
+struct Cluster {
+    directory: TempDir,
+    nodes: [Child; 2],
+    address: String,
+}
+
+async fn capped(directory: &Path, arguments: &[&str]) -> (Child, String) {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("ulimit -d {CAP_KIB} && exec \"$@\""), "sh"]);
+    command.arg(env!("CARGO_BIN_EXE_rainstorm")).args(arguments);
+    command.args(["--memory-limit", MEMORY_LIMIT]).env_remove("RAINSTORM_MASTER");
+    command.current_dir(directory).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut node = command.kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
+    let line = lines.next_line().await.unwrap().unwrap();
+    (node, line.rsplit(' ').next().unwrap().to_owned())
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let here = directory.path();
+        let (master, address) = capped(here, &["master", "--listen", "127.0.0.1:0"]).await;
+        let (worker, _) = capped(here, &["worker", "--slots", "1", "--master", &address]).await;
+        Self { directory, nodes: [master, worker], address }
+    }
+
+    async fn sql(&self, mode: &str, text: &str) -> Ran {
+        let text = format!("SET 'execution.runtime-mode' = '{mode}'; {text}");
+        let arguments = ["sql", "--format", "csv", "--master", &self.address, "-c", &text];
+        let ran = run(self.directory.path(), &arguments).await;
+        for node in &self.nodes {
+            let peak = peak_resident_kib(node).unwrap_or_else(|| panic!("a node died of {text}"));
+            assert!(peak <= RESIDENT_KIB_MAX, "{text} took a node to {peak} KiB");
+        }
+        ran
+    }
+}
+
+/// Returns `None` if the process has ended.
+fn peak_resident_kib(node: &Child) -> Option<usize> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.id()?)).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    line.split_whitespace().next()?.parse().ok()
+}
+
+async fn check_mode(mode: &str) {
+    let cluster = Cluster::start().await;
+    let created = cluster.sql("batch", TABLE).await;
+    assert_eq!(created.code, Some(0), "{}", created.stderr);
+    for query in REFUSED {
+        let Ran { code, stderr, .. } = cluster.sql(mode, query).await;
+        assert!(code == Some(1) && stderr.contains("--memory-limit"), "{query}: {stderr}");
+    }
+    // These need the memory that the failed queries must have released.
+    for (query, expected) in ANSWERED {
+        let Ran { stdout, stderr, .. } = cluster.sql(mode, query).await;
+        assert_eq!(stdout.lines().last(), Some(*expected), "{query}: {stderr}");
+    }
+}
+
+#[tokio::test]
+async fn generated_values_stay_within_the_memory_limit_of_a_master() {
+    check_mode("batch").await;
+}
+
+#[tokio::test]
+async fn generated_values_stay_within_the_memory_limit_of_a_worker() {
+    check_mode("streaming").await;
+}
