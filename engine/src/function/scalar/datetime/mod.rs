@@ -8,7 +8,6 @@ pub(crate) mod fields;
 pub(crate) mod formatting;
 pub(crate) mod java_pattern;
 pub(crate) mod parsing;
-mod postgres_field;
 mod postgres_pattern;
 pub(crate) mod variants;
 mod zones;

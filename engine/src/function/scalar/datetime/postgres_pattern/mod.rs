@@ -1,13 +1,15 @@
 //! PostgreSQL date and time patterns, such as `YYYY-MM-DD HH24:MI:SS.MS`.
 
+mod field;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 
+use self::field::{Case, Field, Part};
 use super::calendar::{DateTimeParts, MICROS_PER_DAY, Moment, Pattern};
-use super::postgres_field::{Case, Field, Part};
 use crate::function::pattern_cache::PatternCache;
 
 /// A compiled pattern.
