@@ -209,8 +209,9 @@ fn with_sources(plan: LogicalPlan, rejects: &Rejects) -> Result<LogicalPlan> {
             return internal_err!("table '{}' is not in the catalog", scan.table_name);
         };
         let declared = DFSchema::try_from(table.physical_schema())?;
-        let filters = std::mem::take(&mut scan.filters);
-        let filters = filters.iter().map(|filter| physical(filter, &declared));
+        // The source applies the filters. The scan keeps them too, because DataFusion compares scans
+        // without their sources, and evaluates equal subqueries once.
+        let filters = scan.filters.iter().map(|filter| physical(filter, &declared));
         let mut spec = SourceSpec {
             id: OperatorId(0),
             table: table.name.clone(),
