@@ -41,8 +41,10 @@ impl SemanticsVersion {
     pub const V1: Self = Self(1);
     /// `TIMESTAMP_LTZ` is a type of its own, and decimal arithmetic and some functions are corrected.
     pub const V2: Self = Self(2);
+    /// Date patterns and correlated subqueries are corrected.
+    pub const V3: Self = Self(3);
     /// The version of new queries.
-    pub const CURRENT: Self = Self::V2;
+    pub const CURRENT: Self = Self::V3;
 }
 
 impl Default for SemanticsVersion {

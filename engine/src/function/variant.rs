@@ -4,6 +4,7 @@
 //! contain that name. Another meaning is therefore another function, and a [`Variant`] says when a
 //! call in SQL means it.
 
+use super::scalar::datetime::pattern::CORRECTIONS;
 use crate::semantics::{Semantics, SemanticsVersion};
 
 /// The condition under which a variant replaces a function.
@@ -45,6 +46,7 @@ const FORMS: &[(&str, &str)] = &[
     (super::ENCODE_CHARSET, "encode"),
     (super::INSTR_FROM, "instr"),
     (super::TO_TIMESTAMP_IN_ZONE, "to_timestamp"),
+    (super::TO_TIMESTAMP_IN_ZONE_V3, "to_timestamp"),
 ];
 
 /// The variants, by family.
@@ -89,6 +91,8 @@ pub fn function_for(sql_name: &str, semantics: Semantics) -> &str {
 /// Returns the name in SQL of a registered function.
 #[must_use]
 pub fn sql_name(function: &str) -> &str {
+    let corrected = CORRECTIONS.iter().find(|(_, corrected, _)| *corrected == function);
+    let function = corrected.map_or(function, |(earlier, ..)| earlier);
     let variant = variants().find(|variant| variant.function == function);
     let form = || FORMS.iter().find(|(known, _)| *known == function).map(|(_, name)| *name);
     variant.and_then(|variant| variant.sql_names.first().copied()).or_else(form).unwrap_or(function)

@@ -1,5 +1,5 @@
 //! Plans the syntax for dates and times that depends on the dialect or on types: EXTRACT, OVERLAPS,
-//! the addition of an interval to a DATE or TIME, and the precision of TO_TIMESTAMP_LTZ.
+//! the addition of an interval to a DATE or TIME, and the functions that parse with a pattern.
 
 use std::sync::Arc;
 
@@ -9,11 +9,13 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, Operator, ScalarUDF, binary_expr, when};
-use rainstorm_engine::function::{EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits};
+use rainstorm_engine::function::{
+    CorrectedCall, EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits,
+};
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use sqlparser::ast::{
-    BinaryOperator, CastKind, Expr as SqlExpr, FunctionArg, FunctionArgExpr, FunctionArguments,
-    Value, VisitMut,
+    BinaryOperator, CastKind, Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArguments, Ident, Spanned, Value, VisitMut,
 };
 use sqlparser::tokenizer::Span;
 
@@ -131,32 +133,35 @@ fn cast(expr: Expr, to: DataType) -> Expr {
     Expr::Cast(Cast::new(Box::new(expr), to))
 }
 
-/// Appends a NULL of the result's unit to each call of TO_TIMESTAMP_LTZ whose literal precision or
-/// pattern has more than three digits. The type then does not depend on constant folding.
-pub(super) fn declare_precisions(node: &mut impl VisitMut, semantics: Semantics) {
+/// Prepares the calls of the functions that parse or convert to times.
+///
+/// A call whose pattern is read differently since version 3 gets the corrected function. A call
+/// whose literal precision or pattern has more than three digits gets a NULL of the result's unit as
+/// its last argument. The type then does not depend on constant folding.
+pub(super) fn prepare_conversions(node: &mut impl VisitMut, semantics: Semantics) {
     if semantics.version < SemanticsVersion::V2 {
         return;
     }
     change_expressions(node, |expr| {
         let SqlExpr::Function(call) = expr else { return };
-        let FunctionArguments::List(list) = &mut call.args else { return };
-        let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Value(second)))) =
-            list.args.get(1)
-        else {
-            return;
-        };
-        if !call.name.to_string().eq_ignore_ascii_case("to_timestamp_ltz") {
-            return;
-        }
-        let digits = match &second.value {
-            Value::Number(digits, _) => digits.parse().unwrap_or(0),
-            Value::SingleQuotedString(pattern) => fraction_digits(pattern),
+        let (name, corrected) = (call.name.to_string(), corrected_call(call, semantics));
+        let is_named = |wanted: &str| name.eq_ignore_ascii_case(wanted);
+        let digits = match (corrected.and_then(|it| it.postgres_digits), second_literal(call)) {
+            (Some(digits), _) if is_named("to_timestamp") || is_named("to_timestamp_ltz") => {
+                digits.into()
+            }
+            _ if !is_named("to_timestamp_ltz") => 0,
+            (_, Some(Value::Number(digits, _))) => digits.parse().unwrap_or(0),
+            (_, Some(Value::SingleQuotedString(pattern))) => fraction_digits(pattern),
             _ => 0,
         };
-        let unit = match digits {
-            0..=3 => return,
-            4..=6 => TimeUnit::Microsecond,
-            _ => TimeUnit::Nanosecond,
+        if let Some(corrected) = corrected {
+            call.name = Ident::with_span(call.name.span(), corrected.function).into();
+        }
+        let (unit, list) = match (digits, &mut call.args) {
+            (4..=6, FunctionArguments::List(list)) => (TimeUnit::Microsecond, list),
+            (7.., FunctionArguments::List(list)) => (TimeUnit::Nanosecond, list),
+            _ => return,
         };
         let null = FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Cast {
             kind: CastKind::Cast,
@@ -170,4 +175,26 @@ pub(super) fn declare_precisions(node: &mut impl VisitMut, semantics: Semantics)
             list.args.push(null);
         }
     });
+}
+
+/// Returns the correction that a call needs, if it parses with a pattern.
+pub(crate) fn corrected_call(call: &Function, semantics: Semantics) -> Option<CorrectedCall> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let pattern = match second_literal(call) {
+        Some(Value::SingleQuotedString(pattern)) => Some(pattern.as_str()),
+        None if list.args.len() > 1 => None,
+        _ => return None,
+    };
+    CorrectedCall::of(&call.name.to_string(), pattern, semantics)
+}
+
+/// Returns the second argument of a call, if it is a number, a plain string or NULL.
+fn second_literal(call: &Function) -> Option<&Value> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Value(second))) = list.args.get(1)?
+    else {
+        return None;
+    };
+    let value = &second.value;
+    matches!(value, Value::Number(..) | Value::SingleQuotedString(_) | Value::Null).then_some(value)
 }

@@ -1,13 +1,15 @@
 //! Applies the options of `table /*+ OPTIONS(…) */` to the table's scan.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use datafusion::common::TableReference;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
-use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
+use rainstorm_engine::semantics::SemanticsVersion;
 use sqlparser::ast::TableFactor;
 
 use crate::catalog::CatalogTable;
@@ -16,7 +18,36 @@ use crate::statement::TableOption;
 
 /// Plans tables with OPTIONS hints, which name resolution has already validated.
 #[derive(Debug)]
-pub(super) struct HintedTablePlanner;
+pub(super) struct HintedTablePlanner {
+    version: SemanticsVersion,
+    /// The distinct hints of the query so far, as keys and values.
+    known: Mutex<Vec<Vec<(String, String)>>>,
+}
+
+impl HintedTablePlanner {
+    pub(super) fn new(version: SemanticsVersion) -> Self {
+        Self { version, known: Mutex::default() }
+    }
+
+    /// Makes a plan unequal to those that read the table with other options.
+    ///
+    /// DataFusion compares scans without their sources, and evaluates equal subqueries once. An alias
+    /// takes part in the comparison, and a second one restores the table's name.
+    fn distinguished(&self, plan: LogicalPlan, options: &[TableOption]) -> Result<LogicalPlan> {
+        let table = plan.schema().iter().find_map(|(table, _)| table.cloned());
+        let Some(table) = table.filter(|_| self.version >= SemanticsVersion::V3) else {
+            return Ok(plan);
+        };
+        let own: Vec<_> = options.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = known.iter().position(|hint| *hint == own).unwrap_or(known.len());
+        if index == known.len() {
+            known.push(own);
+        }
+        let name = TableReference::bare(format!("options {}", index + 1));
+        LogicalPlanBuilder::from(plan).alias(name)?.alias(table)?.build()
+    }
+}
 
 impl RelationPlanner for HintedTablePlanner {
     fn plan_relation(
@@ -32,7 +63,8 @@ impl RelationPlanner for HintedTablePlanner {
         }
         let options = hint::options(&std::mem::take(with_hints));
         let alias = alias.take();
-        let plan = with_options(context.plan(relation)?, &options)?;
+        let plan =
+            self.distinguished(with_options(context.plan(relation)?, &options)?, &options)?;
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias))))
     }
 }

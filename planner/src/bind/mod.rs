@@ -55,6 +55,7 @@ use rainstorm_engine::time::Zone;
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
+pub(crate) use self::dates::corrected_call;
 pub(crate) use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
 pub(crate) use self::probe::Probes;
@@ -180,7 +181,7 @@ impl<'a> Binder<'a> {
             options: options(),
             expr_planners,
             relation_planners: vec![
-                Arc::new(hinted::HintedTablePlanner),
+                Arc::new(hinted::HintedTablePlanner::new(context.semantics().version)),
                 Arc::new(state_ttl::StateTtlPlanner),
                 Arc::new(window_table::WindowTablePlanner(context.semantics())),
                 Arc::new(temporal::TemporalTablePlanner {
@@ -234,7 +235,7 @@ impl<'a> Binder<'a> {
         group_window::rewrite(&mut query, names)?;
         explicit::make_explicit(&mut query);
         strings::rewrite(&mut query, self.context);
-        dates::declare_precisions(&mut query, self.context.semantics());
+        dates::prepare_conversions(&mut query, self.context.semantics());
         time_zones::rewrite(&mut query, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut query);
@@ -257,7 +258,7 @@ impl<'a> Binder<'a> {
         rewrite_json(self.context, &mut expr);
         self.pinned.extract(self.context, &mut expr);
         strings::rewrite(&mut expr, self.context);
-        dates::declare_precisions(&mut expr, self.context.semantics());
+        dates::prepare_conversions(&mut expr, self.context.semantics());
         time_zones::rewrite(&mut expr, self.context.semantics())?;
         if self.context.semantics().is_flink() {
             flink_types::apply_flink_types(&mut expr);

@@ -22,6 +22,7 @@ use rainstorm_jobs::record::Definitions;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
+use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
@@ -60,6 +61,8 @@ pub(crate) struct Planned {
     pub(crate) timeouts: Vec<Option<Duration>>,
     /// The semantics of each of its jobs.
     pub(crate) semantics: Vec<Semantics>,
+    /// Whether it keeps results of an earlier release that have been corrected since.
+    pub(crate) keeps_old_results: bool,
     /// The session time zone of each step.
     pub(crate) zones: Vec<Zone>,
     /// The name that `pipeline.name` gives it.
@@ -160,6 +163,7 @@ pub(crate) struct ScriptPlanner {
     pub(crate) users: Arc<Users>,
     pub(crate) locations: Locations,
     workers: Workers,
+    members: MembershipRef,
     files: Arc<dyn ObjectStore>,
     /// The stores of the tables whose columns are inferred.
     storage: Storage,
@@ -181,6 +185,7 @@ impl ScriptPlanner {
             clock: Arc::clone(&node.clock),
             locations: Locations::new(&files, &node.connectors.storage, &node.writer),
             workers: workers.clone(),
+            members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone(),
             writer: node.writer.clone(),
             planner,
@@ -340,6 +345,7 @@ impl ScriptPlanner {
             steps,
             timeouts,
             semantics,
+            keeps_old_results: false,
             zones,
             job_name,
             settings,

@@ -153,7 +153,9 @@ impl Scripts {
             // Its stored submission does not need it.
             request.variables.remove(RUN_ID);
         }
-        script.warn_of_old_semantics(events).await?;
+        if planned.keeps_old_results {
+            script.warn_of_old_semantics(events).await?;
+        }
         script.warn_of_location(events).await?;
         if request.detached {
             let submission = resumed.map_or_else(|| unique_id().to_string(), |it| it.submission);
@@ -315,6 +317,11 @@ impl ScriptRun {
             let plural = if skipped == 1 { "query is" } else { "queries are" };
             let text = format!("{skipped} {plural} not run: a submitted script shows no rows");
             send(events, Event::Warning(text)).await?;
+        }
+        for step in &steps {
+            if let Step::Warning { message } = step {
+                send(events, Event::Warning(message.clone())).await?;
+            }
         }
         // The events of a detached script are discarded.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
@@ -66,14 +65,12 @@ impl ScriptRun {
         Listing { name, user, state: JobState::Running, delay: LISTING_DELAY, rows_out }
     }
 
-    /// Warns if the script was planned with an earlier version of SQL semantics.
+    /// Warns that the script was planned with an earlier version of SQL semantics.
     pub(super) async fn warn_of_old_semantics(&self, events: &Events) -> Result<(), Stop> {
-        if self.semantics.iter().all(|it| it.version == SemanticsVersion::CURRENT) {
-            return Ok(());
-        }
+        let remedy = if self.is_view { "REFRESH its view" } else { "start it with --fresh" };
         let text = format!(
             "job {} was started by an earlier release and keeps that release's types and results, \
-             some of which have been corrected since; start it with --fresh to adopt the corrections",
+             some of which have been corrected since; {remedy} to adopt the corrections",
             self.name
         );
         if self.is_resumed {

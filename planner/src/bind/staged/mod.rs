@@ -185,6 +185,8 @@ impl PartialEq for StagedExpression {
         self.typing.is_some() == other.typing.is_some()
             && self.description() == other.description()
             && self.definition.steps == other.definition.steps
+            && self.definition.session.settings.semantics()
+                == other.definition.session.settings.semantics()
     }
 }
 

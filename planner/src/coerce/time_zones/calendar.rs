@@ -16,8 +16,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Operator, WindowFrameBound, WindowFrameUnits, lit,
 };
 use rainstorm_engine::function::{
-    ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, TO_TIMESTAMP_IN_ZONE, is_of_days,
-    sql_name,
+    ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, TO_TIMESTAMP_IN_ZONE,
+    TO_TIMESTAMP_IN_ZONE_V3, is_of_days, sql_name,
 };
 use rainstorm_engine::semantics::Semantics;
 use rainstorm_engine::time::{Zone, instant_type, is_instant, without_instants};
@@ -96,7 +96,8 @@ impl Calendar<'_> {
             {
                 local()
             }
-            "to_timestamp_v2" => return self.parsed_in_zone(call, schema),
+            "to_timestamp_v2" => return self.parsed_in_zone(call, TO_TIMESTAMP_IN_ZONE, schema),
+            "to_timestamp_v3" => return self.parsed_in_zone(call, TO_TIMESTAMP_IN_ZONE_V3, schema),
             "range" | "generate_series" if is_of_instants() => {
                 let step = call.args.get(2).and_then(interval_of);
                 if step.is_some_and(|step| step.months == 0 && step.days == 0) {
@@ -113,15 +114,25 @@ impl Calendar<'_> {
     }
 
     /// Makes TO_TIMESTAMP convert a string with an offset to local time.
-    fn parsed_in_zone(&self, call: &ScalarFunction, schema: &DFSchema) -> Result<Option<Expr>> {
+    fn parsed_in_zone(
+        &self,
+        call: &ScalarFunction,
+        function: &str,
+        schema: &DFSchema,
+    ) -> Result<Option<Expr>> {
         let is_text = |arg: &Expr| arg.get_type(schema).is_ok_and(|of| of.is_string());
         // A call with other arguments is left to coercion, and so are its errors.
-        if !(1..=2).contains(&call.args.len()) || !call.args.iter().all(is_text) {
+        let written = match call.args.split_last() {
+            // The last argument declares the precision of the result.
+            Some((Expr::Cast(_), texts @ [_, _])) if function == TO_TIMESTAMP_IN_ZONE_V3 => texts,
+            _ => &call.args[..],
+        };
+        if !(1..=2).contains(&written.len()) || !written.iter().all(is_text) {
             return Ok(None);
         }
         let mut args = call.args.clone();
         args.push(lit(self.semantics.zone.to_string()));
-        Ok(Some(self.functions.udf(TO_TIMESTAMP_IN_ZONE)?.call(args)))
+        Ok(Some(self.functions.udf(function)?.call(args)))
     }
 
     /// Passes the times of a call as UTC readings, whose differences are elapsed time.

@@ -12,6 +12,7 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use super::calendar::{MICROS_PER_SECOND, counts_of_numbers};
 use super::java_pattern::{JavaPattern, Style};
 use super::parsing::{Parsing, StandardForm, YEARS};
+use super::pattern::{DatePattern, Rules};
 use super::zones::{ZONE, Zones};
 use crate::function::internal::floor_cast::{floor_cast, per_second};
 use crate::function::udf::{Body, Check, Integers, Returns, SimpleUdf};
@@ -20,6 +21,9 @@ use crate::time::instant_type;
 /// `to_timestamp_in_zone(string [, pattern], zone)` is TO_TIMESTAMP in a session outside UTC. It
 /// converts a string with an offset to the local time of the zone, which must be a constant.
 pub const TO_TIMESTAMP_IN_ZONE: &str = "to_timestamp_in_zone";
+/// The same for a pattern that version 3 of SQL semantics reads differently.
+#[doc(hidden)]
+pub const TO_TIMESTAMP_IN_ZONE_V3: &str = "to_timestamp_in_zone_v3";
 
 pub(crate) const TEXT: DataType = DataType::Utf8View;
 pub(crate) const MILLIS: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
@@ -47,39 +51,65 @@ pub(super) fn pattern_check(style: Style) -> Check {
     }
 }
 
+/// The rules of the functions, by dialect and version.
+const V1: Rules = Rules::earlier(Style::V1);
+const V2: Rules = Rules::earlier(Style::V2);
+const V3: Rules = Rules::corrected(Style::V2);
+const JAVA_TIME: Rules = Rules::earlier(Style::JavaTime);
+const JAVA_TIME_V3: Rules = Rules::corrected(Style::JavaTime);
+const JAVA_TEXT: Rules = Rules::earlier(Style::JavaText);
+const JAVA_TEXT_V3: Rules = Rules::corrected(Style::JavaText);
+
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
-    use Style::{JavaText, JavaTime, V1, V2};
     let texts: &[&[DataType]] = &[&[TEXT], &[TEXT, TEXT]];
     let numbers: &[&[DataType]] = &[&[INTEGER], &[DECIMAL], &[DOUBLE]];
     let days: &[&[DataType]] = &[&[DataType::Date32], &[MILLIS], &[MICROS], &[NANOS]];
-    let function = |name, style, takes: &[&[DataType]], returns: Returns, body: Body| {
+    let function = |name, rules: Rules, takes: &[&[DataType]], returns: Returns, body: Body| {
+        let check: Check = match rules {
+            V3 => |pattern, _| DatePattern::cached(pattern, V3).map(drop),
+            _ => pattern_check(rules.style),
+        };
         let function = SimpleUdf::strict(name, &[texts, takes].concat(), returns, body);
-        function.checking(1, pattern_check(style)).checking(2, ZONE).udf()
+        function.checking(1, check).checking(2, ZONE).udf()
     };
-    let timestamp = |name, style, body| function(name, style, numbers, timestamp_type, body);
-    let date = |name, style, body| function(name, style, days, |_| DataType::Date32, body);
+    let timestamp = |name, rules, body| function(name, rules, numbers, timestamp_type, body);
+    let date = |name, rules, body| function(name, rules, days, |_| DataType::Date32, body);
     let forms = instant_forms();
     let forms: Vec<_> = numbers.iter().copied().chain(forms.iter().map(Vec::as_slice)).collect();
-    let instant = |name, style, body| function(name, style, &forms, type_of_instant, body);
-    let zoned: &[&[DataType]] = &[&[TEXT, TEXT], &[TEXT, TEXT, TEXT]];
+    let instant = |name, rules, body| function(name, rules, &forms, type_of_instant, body);
+    let zoned: &[&[DataType]] = &[&[TEXT, TEXT], &[TEXT, TEXT, TEXT], &[TEXT, TEXT, MICROS, TEXT]];
+    let in_zone = |name, body| SimpleUdf::strict(name, zoned, timestamp_type, body).udf();
+    let finer: &[&[DataType]] = &[&[TEXT, TEXT, MICROS]];
     vec![
-        SimpleUdf::strict(TO_TIMESTAMP_IN_ZONE, zoned, |_| MILLIS, to_timestamp_in_zone).udf(),
+        in_zone(TO_TIMESTAMP_IN_ZONE, |args| to_timestamp_in_zone(args, V2)),
+        in_zone(TO_TIMESTAMP_IN_ZONE_V3, |args| to_timestamp_in_zone(args, V3)),
         timestamp("to_timestamp", V1, |args| to_timestamp(args, V1)),
         timestamp("to_timestamp_v2", V2, |args| to_timestamp(args, V2)),
-        timestamp("flink_to_timestamp", JavaTime, |args| to_timestamp(args, JavaTime)),
+        function("to_timestamp_v3", V3, finer, timestamp_type, |args| to_timestamp(args, V3)),
+        timestamp("flink_to_timestamp", JAVA_TIME, |args| to_timestamp(args, JAVA_TIME)),
+        timestamp("flink_to_timestamp_v3", JAVA_TIME, |args| to_timestamp(args, JAVA_TIME_V3)),
         function("to_timestamp_ltz", V1, &forms, |_| MILLIS, |args| to_timestamp_ltz(args, V1)),
         instant("to_timestamp_ltz_v2", V2, |args| to_timestamp_ltz(args, V2)),
-        instant("flink_to_timestamp_ltz", JavaTime, |args| to_timestamp_ltz(args, JavaTime)),
+        instant("to_timestamp_ltz_v3", V3, |args| to_timestamp_ltz(args, V3)),
+        instant("flink_to_timestamp_ltz", JAVA_TIME, |args| to_timestamp_ltz(args, JAVA_TIME)),
+        instant("flink_to_timestamp_ltz_v3", JAVA_TIME, |args| {
+            to_timestamp_ltz(args, JAVA_TIME_V3)
+        }),
         date("to_date", V1, |args| to_date(args, V1)),
         date("to_date_v2", V2, |args| to_date(args, V2)),
-        date("flink_to_date", JavaText, |args| to_date(args, JavaText)),
+        date("to_date_v3", V3, |args| to_date(args, V3)),
+        date("flink_to_date", JAVA_TEXT, |args| to_date(args, JAVA_TEXT)),
+        date("flink_to_date_v3", JAVA_TEXT, |args| to_date(args, JAVA_TEXT_V3)),
     ]
 }
 
-/// Fractional seconds may be more precise than milliseconds.
+/// Fractional seconds may be more precise than milliseconds. So may a PostgreSQL pattern, to which
+/// the planner then appends a NULL timestamp in microseconds.
 fn timestamp_type(types: &[DataType]) -> DataType {
     match types {
-        [DataType::Float64 | DataType::Decimal128(..)] => MICROS,
+        [DataType::Float64 | DataType::Decimal128(..)] | [_, _, DataType::Timestamp(..), ..] => {
+            MICROS
+        }
         _ => MILLIS,
     }
 }
@@ -121,6 +151,13 @@ pub(crate) fn micros_of_numbers(
     counts_of_numbers(&array, TimeUnit::Microsecond, width)
 }
 
+fn unit_of_result(args: &ScalarFunctionArgs) -> TimeUnit {
+    match args.return_field.data_type() {
+        DataType::Timestamp(unit, _) => *unit,
+        _ => TimeUnit::Millisecond,
+    }
+}
+
 /// Returns counts of a unit since 1970 as the result of a call.
 fn as_result(counts: &Int64Array, unit: TimeUnit, args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let DataType::Timestamp(_, zone) = args.return_field.data_type() else {
@@ -131,20 +168,20 @@ fn as_result(counts: &Int64Array, unit: TimeUnit, args: &ScalarFunctionArgs) -> 
 }
 
 /// TO_TIMESTAMP(string [, pattern]); TO_TIMESTAMP(seconds since 1970).
-fn to_timestamp(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+fn to_timestamp(args: &ScalarFunctionArgs, rules: Rules) -> Result<ArrayRef> {
     if args.args[0].data_type().is_numeric() {
         let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
         return as_result(&micros, TimeUnit::Microsecond, args);
     }
     let parsing = Parsing {
-        keeps_local_time: style.is_flink(),
-        ..Parsing::new(style, TimeUnit::Millisecond)
+        keeps_local_time: rules.style.is_flink(),
+        ..Parsing::new(rules, unit_of_result(args))
     };
     as_result(&parsing.parse(args)?, parsing.unit, args)
 }
 
 /// See [`TO_TIMESTAMP_IN_ZONE`].
-fn to_timestamp_in_zone(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+fn to_timestamp_in_zone(args: &ScalarFunctionArgs, rules: Rules) -> Result<ArrayRef> {
     let last = args.args.len() - 1;
     let Zones::Scalar(Some(converts_to)) = Zones::new(args, last)? else {
         return exec_err!("the time zone of TO_TIMESTAMP must be a constant");
@@ -152,18 +189,15 @@ fn to_timestamp_in_zone(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let mut written = args.clone();
     written.args.truncate(last);
     written.arg_fields.truncate(last);
-    let parsing = Parsing { converts_to, ..Parsing::new(Style::V2, TimeUnit::Millisecond) };
+    let parsing = Parsing { converts_to, ..Parsing::new(rules, unit_of_result(args)) };
     as_result(&parsing.parse(&written)?, parsing.unit, args)
 }
 
 /// TO_TIMESTAMP_LTZ(string [, pattern [, zone]]); TO_TIMESTAMP_LTZ(number [, precision]).
-fn to_timestamp_ltz(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
-    let unit = match args.return_field.data_type() {
-        DataType::Timestamp(unit, _) => *unit,
-        _ => TimeUnit::Millisecond,
-    };
+fn to_timestamp_ltz(args: &ScalarFunctionArgs, rules: Rules) -> Result<ArrayRef> {
+    let unit = unit_of_result(args);
     if !args.args[0].data_type().is_numeric() {
-        return as_result(&Parsing::new(style, unit).parse(args)?, unit, args);
+        return as_result(&Parsing::new(rules, unit).parse(args)?, unit, args);
     }
     let precisions = match args.args.len() {
         1 => Integers::Scalar(Some(3)),
@@ -180,7 +214,7 @@ fn to_timestamp_ltz(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef>
     }
     let width = |row| precisions.get(row).map(|precision| 10_i64.pow((digits - precision) as u32));
     let mut numbers = args.args[0].to_array(args.number_rows)?;
-    if !style.is_flink() {
+    if !rules.style.is_flink() {
         return as_result(&counts_of_numbers(&numbers, unit, width)?, unit, args);
     }
     if numbers.data_type().is_decimal() {
@@ -196,20 +230,23 @@ fn to_timestamp_ltz(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef>
 }
 
 /// TO_DATE(string [, pattern]); TO_DATE(time).
-fn to_date(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+fn to_date(args: &ScalarFunctionArgs, rules: Rules) -> Result<ArrayRef> {
     let day = |seconds: i64| i32::try_from(seconds.div_euclid(86_400)).ok();
     if args.args.len() > 1 {
-        let seconds = Parsing::new(style, TimeUnit::Second).parse(args)?;
+        let seconds = Parsing::new(rules, TimeUnit::Second).parse(args)?;
         return Ok(Arc::new(seconds.unary_opt::<_, Date32Type>(day)));
     }
     let values = args.args[0].to_array(args.number_rows)?;
-    let Some(texts) = values.as_string_view_opt().filter(|_| style != Style::V1) else {
+    let Some(texts) = values.as_string_view_opt().filter(|_| rules != V1) else {
         return Ok(cast(&values, &DataType::Date32)?);
     };
-    let (form, known) = if style.is_flink() {
+    let (form, known) = if rules.style.is_flink() {
         (StandardForm::date()?, Date32Array::new_null(texts.len()))
     } else {
-        (StandardForm::timestamp(style)?, cast(texts, &DataType::Date32)?.as_primitive().clone())
+        (
+            StandardForm::timestamp(rules.style)?,
+            cast(texts, &DataType::Date32)?.as_primitive().clone(),
+        )
     };
     let parse = |(known, text): (Option<i32>, Option<&str>)| {
         known.or_else(|| day(form.parse(text?)?.local))
@@ -218,10 +255,10 @@ fn to_date(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
 }
 
 /// UNIX_TIMESTAMP(string [, pattern [, zone]]); UNIX_TIMESTAMP(time).
-pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs, style: Style) -> Result<ArrayRef> {
+pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs, rules: Rules) -> Result<ArrayRef> {
     let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);
     let seconds: Int64Array = if args.args[0].data_type().is_string() {
-        Parsing::new(style, TimeUnit::Microsecond).parse(args)?.unary(seconds)
+        Parsing::new(rules, TimeUnit::Microsecond).parse(args)?.unary(seconds)
     } else {
         timestamps(args, 0)?.as_primitive::<TimestampMicrosecondType>().unary(seconds)
     };

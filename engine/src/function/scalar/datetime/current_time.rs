@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
 use super::java_pattern::Style;
+use super::pattern::Rules;
 use crate::function::udf::coerce_strictly;
 use crate::function::variant::{Applies, Variant};
 use crate::semantics::SemanticsVersion;
@@ -31,7 +32,7 @@ enum Part {
     /// TIME
     Time,
     /// Seconds since 1970: of the arguments if there are any, and otherwise of the current time.
-    Seconds(Style),
+    Seconds(Rules),
 }
 
 /// Names and what they return.
@@ -45,9 +46,11 @@ const FUNCTIONS: &[(&str, Part)] = &[
     ("today", Part::Date),
     ("current_time", Part::Time),
     ("localtime", Part::Time),
-    ("unix_timestamp", Part::Seconds(Style::V1)),
-    ("unix_timestamp_v2", Part::Seconds(Style::V2)),
-    ("flink_unix_timestamp", Part::Seconds(Style::JavaText)),
+    ("unix_timestamp", Part::Seconds(Rules::earlier(Style::V1))),
+    ("unix_timestamp_v2", Part::Seconds(Rules::earlier(Style::V2))),
+    ("unix_timestamp_v3", Part::Seconds(Rules::corrected(Style::V2))),
+    ("flink_unix_timestamp", Part::Seconds(Rules::earlier(Style::JavaText))),
+    ("flink_unix_timestamp_v3", Part::Seconds(Rules::corrected(Style::JavaText))),
     ("current_timestamp_v2", Part::Instant),
     ("now_v2", Part::Instant),
     ("current_row_timestamp_v2", Part::Instant),
@@ -172,8 +175,8 @@ impl ScalarUDFImpl for CurrentTime {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if let (Part::Seconds(style), [_, ..]) = (self.part, args.args.as_slice()) {
-            return epoch_seconds(&args, style).map(ColumnarValue::Array);
+        if let (Part::Seconds(rules), [_, ..]) = (self.part, args.args.as_slice()) {
+            return epoch_seconds(&args, rules).map(ColumnarValue::Array);
         }
         let now_ms = BATCH_TIME.get().unwrap_or_else(|| self.clock.now_ms());
         Ok(ColumnarValue::Scalar(match self.part {

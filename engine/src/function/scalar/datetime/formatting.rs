@@ -20,6 +20,7 @@ use super::conversion::{
 };
 use super::java_pattern::{JavaPattern, Style};
 use super::parsing::Parsing;
+use super::pattern::Rules;
 use super::postgres_pattern::PostgresPattern;
 use super::zones::{ZONE, Zones};
 use crate::format::TimestampFormatter;
@@ -191,7 +192,7 @@ fn reformat(
 ) -> Result<ArrayRef> {
     let compiled = |pattern: &str| JavaPattern::cached(pattern, Style::JavaText);
     let (texts, default) = (Strings::new(args, 0)?, compiled(DEFAULT_PATTERN)?);
-    let parsing = Parsing::new(Style::JavaText, TimeUnit::Microsecond);
+    let parsing = Parsing::new(Rules::earlier(Style::JavaText), TimeUnit::Microsecond);
     let moment = |row| {
         let instant = parsing.count(default.parse(texts.get(row)?)?, from.get(row)?)?;
         Some(Moment::of_instant(instant, to.get(row)?))

@@ -8,6 +8,7 @@ pub(crate) mod fields;
 pub(crate) mod formatting;
 pub(crate) mod java_pattern;
 pub(crate) mod parsing;
+pub(crate) mod pattern;
 mod postgres_pattern;
 pub(crate) mod variants;
 mod zones;

@@ -9,7 +9,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::ScalarFunctionArgs;
 
 use super::calendar::DEFAULT_PATTERN;
-use super::java_pattern::{JavaPattern, ParsedTime, Style};
+use super::java_pattern::{JavaPattern, Mismatch, ParsedTime, Style};
+use super::pattern::{DatePattern, Rules};
 use super::zones::{Zones, later_offset};
 use crate::function::internal::floor_cast::per_second;
 use crate::function::udf::Strings;
@@ -55,7 +56,7 @@ pub(super) const YEARS: std::ops::Range<i64> = -62_167_219_200..253_402_300_800;
 /// How parsed times become numbers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Parsing {
-    pub(super) style: Style,
+    pub(super) rules: Rules,
     /// The unit of the numbers, which count from 1970.
     pub(super) unit: TimeUnit,
     /// Whether an offset in the string is ignored instead of converted.
@@ -65,25 +66,26 @@ pub(super) struct Parsing {
 }
 
 impl Parsing {
-    pub(super) fn new(style: Style, unit: TimeUnit) -> Self {
-        Self { style, unit, keeps_local_time: false, converts_to: Zone::UTC }
+    pub(super) fn new(rules: Rules, unit: TimeUnit) -> Self {
+        Self { rules, unit, keeps_local_time: false, converts_to: Zone::UTC }
     }
 
     /// Parses the arguments `(string [, pattern [, zone]])`. A string that does not match gives
     /// NULL.
     pub(super) fn parse(self, args: &ScalarFunctionArgs) -> Result<Int64Array> {
         let (texts, zones) = (Strings::new(args, 0)?, Zones::new(args, 2)?);
-        let patterns = match (args.args.len(), self.style) {
+        let patterns = match (args.args.len(), self.rules.style) {
             (2.., _) => Strings::new(args, 1)?,
             (_, Style::JavaText) => Strings::Scalar(Some(DEFAULT_PATTERN)),
             _ => return self.without_pattern(args),
         };
         let literal = match patterns {
-            Strings::Scalar(Some(pattern)) => Some(JavaPattern::cached(pattern, self.style)?),
+            Strings::Scalar(Some(pattern)) => Some(DatePattern::cached(pattern, self.rules)?),
             _ => None,
         };
         // Flink tries the standard form if the pattern does not match.
-        let standard = (self.style == Style::JavaTime).then(|| StandardForm::timestamp(self.style));
+        let standard = (self.rules.style == Style::JavaTime)
+            .then(|| StandardForm::timestamp(self.rules.style));
         let standard = standard.transpose()?;
         let parse = |row: usize| {
             let (Some(text), Some(pattern)) = (texts.get(row), patterns.get(row)) else {
@@ -91,9 +93,12 @@ impl Parsing {
             };
             let time = match &literal {
                 Some(pattern) => pattern.parse(text),
-                None => JavaPattern::cached(pattern, self.style)?.parse(text),
+                None => DatePattern::cached(pattern, self.rules)?.parse(text),
             };
-            let time = time.or_else(|| standard.as_ref()?.parse(text.trim()));
+            let time = match time {
+                Err(Mismatch::Form) => standard.as_ref().and_then(|form| form.parse(text.trim())),
+                time => time.ok(),
+            };
             Ok(time.and_then(|time| self.count(time, zones.get(row)?)))
         };
         (0..args.number_rows).map(parse).collect()
@@ -102,11 +107,11 @@ impl Parsing {
     /// The default dialect takes what a cast takes, and then the standard form.
     fn without_pattern(self, args: &ScalarFunctionArgs) -> Result<Int64Array> {
         let texts = args.args[0].to_array(args.number_rows)?;
-        let cast = (!self.style.is_flink()).then(|| self.by_cast(&texts)).transpose()?;
-        if let Some(cast) = cast.as_ref().filter(|_| self.style == Style::V1) {
+        let cast = (!self.rules.style.is_flink()).then(|| self.by_cast(&texts)).transpose()?;
+        if let Some(cast) = cast.as_ref().filter(|_| self.rules.style == Style::V1) {
             return Ok(cast.clone());
         }
-        let standard = StandardForm::timestamp(self.style)?;
+        let standard = StandardForm::timestamp(self.rules.style)?;
         let mut known = cast.iter().flatten();
         let parse = |text: Option<&str>| {
             known.next().flatten().or_else(|| self.count(standard.parse(text?)?, Zone::UTC))
@@ -142,7 +147,7 @@ impl Parsing {
             Some(offset) => {
                 offset - self.converts_to.offset_at(time.local.checked_sub(offset.into())?)
             }
-            None if self.style == Style::JavaText => later_offset(zone, time.local),
+            None if self.rules.style == Style::JavaText => later_offset(zone, time.local),
             None => zone.offset_of_local(time.local),
         };
         ParsedTime { local: time.local.checked_sub(offset.into())?, ..time }.count(self.unit)

@@ -5,6 +5,7 @@
 
 mod format;
 mod parse;
+mod redundancy;
 #[cfg(test)]
 mod tests;
 
@@ -16,7 +17,7 @@ use std::str::Chars;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 
-pub(crate) use self::parse::ParsedTime;
+pub(crate) use self::parse::{Mismatch, ParsedTime, numeric_offset, set};
 use crate::function::pattern_cache::PatternCache;
 
 /// The longest run of one letter, which is the widest field that Rust's formatter pads.

@@ -24,18 +24,48 @@ pub(crate) struct ParsedTime {
     pub(crate) offset: Option<i32>,
 }
 
+/// Why a string is not a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    /// It does not match the pattern, or is not a valid date.
+    Form,
+    /// Its fields contradict each other.
+    Contradiction,
+}
+
+/// Stores the value of a field. Returns `false` if the field had another.
+pub(crate) fn set<T: Copy + PartialEq>(field: &mut Option<T>, value: T) -> bool {
+    field.replace(value).is_none_or(|earlier| earlier == value)
+}
+
 impl JavaPattern {
     /// Parses a string. Returns `None` if it does not match the pattern or is not a valid date.
     pub(crate) fn parse(&self, text: &str) -> Option<ParsedTime> {
+        self.read(text, &mut Fields::default())
+    }
+
+    /// Like [`parse`](Self::parse), but no field is ignored in favor of another.
+    ///
+    /// # Errors
+    /// Why the string is not a time.
+    pub(crate) fn parse_consistent(&self, text: &str) -> Result<ParsedTime, Mismatch> {
         let mut fields = Fields::default();
-        let rest = Reader { style: self.style, fields: &mut fields }.items(&self.items, text)?;
+        let time = self.read(text, &mut fields).ok_or(Mismatch::Form)?;
+        let agrees = !fields.is_contradictory
+            && fields.date(self.style).is_some_and(|date| fields.agree_with_date(date))
+            && fields.agree_with_time(time);
+        if agrees { Ok(time) } else { Err(Mismatch::Contradiction) }
+    }
+
+    fn read(&self, text: &str, fields: &mut Fields) -> Option<ParsedTime> {
+        let rest = Reader { style: self.style, fields }.items(&self.items, text)?;
         if !rest.is_empty() && self.style != Style::JavaText {
             return None;
         }
         let midnight = fields.date(self.style)?.and_time(NaiveTime::MIN).and_utc().timestamp();
         let local = midnight.checked_add(fields.seconds_of_day(self.style)?)?;
         let offset = fields.offset.or_else(|| Some(fields.zone?.offset_of_local(local)));
-        Some(ParsedTime { local, nanos: fields.nanos, offset })
+        Some(ParsedTime { local, nanos: fields.nanos.unwrap_or(0), offset })
     }
 }
 
@@ -44,6 +74,7 @@ impl JavaPattern {
 struct Fields {
     year: Option<i64>,
     is_before_christ: bool,
+    quarter: Option<i64>,
     month: Option<i64>,
     day: Option<i64>,
     day_of_year: Option<i64>,
@@ -57,12 +88,18 @@ struct Fields {
     hour: i64,
     /// The letter that the hour was read by.
     clock: Option<char>,
+    /// The hour of a 24-hour clock, from 0 to 23.
+    hour_of_day: Option<i64>,
+    /// The hour of a 12-hour clock, from 0 to 11.
+    hour_of_half: Option<i64>,
     is_afternoon: Option<bool>,
-    minute: i64,
-    second: i64,
-    nanos: i64,
+    minute: Option<i64>,
+    second: Option<i64>,
+    nanos: Option<i64>,
     offset: Option<i32>,
     zone: Option<Zone>,
+    /// Whether a field was read twice, with different values.
+    is_contradictory: bool,
 }
 
 /// The numeric fields that touch a field in its pattern.
@@ -153,7 +190,8 @@ impl Reader<'_> {
         let fields = &mut *self.fields;
         if letter == 'S' && (self.style != Style::V1 || digits.parse::<i64>().is_ok()) {
             let digits = &digits[..digits.len().min(9)];
-            fields.nanos = digits.parse::<i64>().ok()? * 10_i64.pow(9 - digits.len() as u32);
+            let nanos = digits.parse::<i64>().ok()? * 10_i64.pow(9 - digits.len() as u32);
+            fields.is_contradictory |= !set(&mut fields.nanos, nanos);
             return Some(());
         }
         let value: i64 = digits.parse().ok()?;
@@ -165,29 +203,43 @@ impl Reader<'_> {
             _ => value,
         };
         let is_weekday = (1..=7).contains(&value);
-        match letter {
-            'u' if self.style == Style::JavaText => fields.weekday = Some(value % 7),
-            'y' | 'u' => fields.year = Some(year),
-            'Y' => fields.week_year = Some(year),
-            'M' | 'L' => fields.month = Some(value),
-            'd' => fields.day = Some(value),
-            'D' => fields.day_of_year = Some(value),
-            'w' => fields.week = Some(value),
-            'W' => fields.week_of_month = Some(value),
-            'F' => fields.weekday_in_month = Some(value),
-            'e' | 'c' => fields.weekday = Some(is_weekday.then_some(value - 1)?),
-            'H' | 'k' | 'h' | 'K' => (fields.hour, fields.clock) = (value, Some(letter)),
-            'm' => fields.minute = value,
-            's' => fields.second = value,
-            'n' => fields.nanos = (value < 1_000_000_000).then_some(value)?,
+        fields.is_contradictory |= !match letter {
+            'u' if self.style == Style::JavaText => set(&mut fields.weekday, value % 7),
+            'y' | 'u' => set(&mut fields.year, year),
+            'Y' => set(&mut fields.week_year, year),
+            'Q' | 'q' => set(&mut fields.quarter, value),
+            'M' | 'L' => set(&mut fields.month, value),
+            'd' => set(&mut fields.day, value),
+            'D' => set(&mut fields.day_of_year, value),
+            'w' => set(&mut fields.week, value),
+            'W' => set(&mut fields.week_of_month, value),
+            'F' => set(&mut fields.weekday_in_month, value),
+            'e' | 'c' => set(&mut fields.weekday, is_weekday.then_some(value - 1)?),
+            'H' | 'k' => {
+                (fields.hour, fields.clock) = (value, Some(letter));
+                set(&mut fields.hour_of_day, value % 24)
+            }
+            'h' | 'K' => {
+                (fields.hour, fields.clock) = (value, Some(letter));
+                set(&mut fields.hour_of_half, value % 12)
+            }
+            'm' => set(&mut fields.minute, value),
+            's' => set(&mut fields.second, value),
+            'n' => set(&mut fields.nanos, (value < 1_000_000_000).then_some(value)?),
             'N' | 'A' => {
                 let nanos = if letter == 'A' { value.checked_mul(1_000_000)? } else { value };
                 let seconds = nanos / 1_000_000_000;
-                (fields.hour, fields.minute) = (seconds / 3600, seconds / 60 % 60);
-                (fields.second, fields.nanos) = (seconds % 60, nanos % 1_000_000_000);
+                fields.hour = seconds / 3600;
+                let agreements = [
+                    set(&mut fields.hour_of_day, fields.hour),
+                    set(&mut fields.minute, seconds / 60 % 60),
+                    set(&mut fields.second, seconds % 60),
+                    set(&mut fields.nanos, nanos % 1_000_000_000),
+                ];
+                !agreements.contains(&false)
             }
-            _ => {}
-        }
+            _ => true,
+        };
         Some(())
     }
 
@@ -213,13 +265,17 @@ impl Reader<'_> {
             'G' => find(&["AD", "BC", "Anno Domini", "Before Christ"], usize::MAX),
             _ => find(&["Q1", "Q2", "Q3", "Q4"], usize::MAX),
         }?;
-        match letter {
-            'M' | 'L' => self.fields.month = Some(index + 1),
-            'E' | 'e' | 'c' => self.fields.weekday = Some((index + 1) % 7),
-            'a' => self.fields.is_afternoon = Some(index == 1),
-            'G' => self.fields.is_before_christ = index % 2 == 1,
-            _ => {}
-        }
+        let fields = &mut *self.fields;
+        fields.is_contradictory |= !match letter {
+            'M' | 'L' => set(&mut fields.month, index + 1),
+            'E' | 'e' | 'c' => set(&mut fields.weekday, (index + 1) % 7),
+            'a' => set(&mut fields.is_afternoon, index == 1),
+            'G' => {
+                fields.is_before_christ = index % 2 == 1;
+                true
+            }
+            _ => set(&mut fields.quarter, index + 1),
+        };
         Some(rest)
     }
 
@@ -230,13 +286,13 @@ impl Reader<'_> {
         }
         let after_prefix = ["GMT", "UTC"].into_iter().find_map(|name| text.strip_prefix(name));
         if let Some((offset, rest)) = numeric_offset(after_prefix.unwrap_or(text)) {
-            self.fields.offset = Some(offset);
+            self.fields.is_contradictory |= !set(&mut self.fields.offset, offset);
             return Some(rest);
         }
         let letters = text.bytes().take_while(u8::is_ascii_alphabetic).count();
         let is_region = text[letters..].starts_with('/');
         if !is_region && let Some(offset) = abbreviated_offset(&text[..letters]) {
-            self.fields.offset = Some(offset);
+            self.fields.is_contradictory |= !set(&mut self.fields.offset, offset);
             return Some(&text[letters..]);
         }
         let in_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(byte);
@@ -247,7 +303,7 @@ impl Reader<'_> {
 }
 
 /// Reads `+h`, `+hh`, `+hhmm` or `+hh:mm` as seconds.
-fn numeric_offset(text: &str) -> Option<(i32, &str)> {
+pub(crate) fn numeric_offset(text: &str) -> Option<(i32, &str)> {
     fn number(text: &str, least: usize) -> Option<(i32, &str)> {
         let length = text.bytes().take(2).take_while(u8::is_ascii_digit).count();
         let (digits, rest) = text.split_at(length);
@@ -293,6 +349,40 @@ impl Fields {
         (!is_checked || !contradicts).then_some(date)
     }
 
+    /// Returns whether a date has all the fields that were read. A field is not compared if the
+    /// others leave it open, as a day and a month without a year do the day of the week.
+    fn agree_with_date(&self, date: NaiveDate) -> bool {
+        let is = |read: Option<i64>, value: u32| read.is_none_or(|read| read == i64::from(value));
+        let has_year = self.year.or(self.week_year).is_some();
+        let has_day = self.day_of_year.or(self.day.and(self.month)).is_some();
+        // `SimpleDateFormat` carries February 30 over to March, which is no contradiction.
+        let is_by_month = self.day_of_year.is_none()
+            && (self.day.is_some() || self.week.and(self.weekday).is_none());
+        // A week belongs to the year of its Saturday.
+        let saturday = later(date, 6 - after_sunday(date)).unwrap_or(date);
+        let first_weekday = (after_sunday(date) as u32 + 35 - date.day0()) % 7;
+        let of_week = is(self.weekday, after_sunday(date) as u32)
+            && is(self.week, saturday.ordinal0() / 7 + 1)
+            && is(self.week_of_month, (date.day0() + first_weekday) / 7 + 1)
+            && is(self.weekday_in_month, date.day0() / 7 + 1)
+            // Without a week or another year, 'YYYY' is read as the calendar year.
+            && (self.year.or(self.week).is_none() || is(self.week_year, saturday.year() as u32));
+        (is_by_month || is(self.month, date.month()) && is(self.day, date.day()))
+            && (self.month.or(self.day_of_year).is_none() || is(self.quarter, date.quarter()))
+            && (!(has_year && has_day) || of_week)
+    }
+
+    fn agree_with_time(&self, time: ParsedTime) -> bool {
+        let hour = time.local.div_euclid(3600).rem_euclid(24);
+        let is_in_zone = |(zone, offset): (Zone, i32)| {
+            zone.offset_at(time.local.saturating_sub(offset.into())) == offset
+        };
+        let has_two_clocks = self.hour_of_day.and(self.hour_of_half).is_some();
+        (!has_two_clocks || (self.hour_of_day, self.hour_of_half) == (Some(hour), Some(hour % 12)))
+            && self.clock.and(self.is_afternoon).is_none_or(|is_late| is_late == (hour >= 12))
+            && self.zone.zip(self.offset).is_none_or(is_in_zone)
+    }
+
     /// Returns the weekday that was read, or else Sunday, in a week. Week 1 contains `first`.
     fn in_week(&self, first: NaiveDate, week: i64) -> Option<NaiveDate> {
         let in_first_week = later(first, self.weekday.unwrap_or(0) - after_sunday(first))?;
@@ -300,7 +390,9 @@ impl Fields {
     }
 
     fn seconds_of_day(&self, style: Style) -> Option<i64> {
-        let Self { hour, minute, second, .. } = *self;
+        let hour = self.hour;
+        let [minute, second, nanos] =
+            [self.minute, self.second, self.nanos].map(|it| it.unwrap_or(0));
         let noon = if self.is_afternoon == Some(true) { 12 } else { 0 };
         let hour = match (self.clock, style) {
             (Some('k'), _) if hour == 24 || style == Style::V1 => hour % 24,
@@ -311,7 +403,7 @@ impl Fields {
             (Some('h' | 'K'), _) => return None,
             _ => hour,
         };
-        let is_end_of_day = (hour, minute, second, self.nanos) == (24, 0, 0, 0);
+        let is_end_of_day = (hour, minute, second, nanos) == (24, 0, 0, 0);
         let is_valid = style == Style::JavaText
             || (hour < 24 && minute < 60 && second < 60)
             || (is_end_of_day && style == Style::JavaTime);

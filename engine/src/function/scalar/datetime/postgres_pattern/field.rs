@@ -68,18 +68,18 @@ pub(crate) enum Part {
     /// The offset from UTC, which is always zero.
     Offset,
     OffsetMinutes,
-    /// `FX`, which only affects parsing and prints nothing.
+    /// `FX`, which prints and reads nothing.
     Exact,
 }
 
-const ROMAN: [&str; 12] =
+pub(super) const ROMAN: [&str; 12] =
     ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
 
 /// Names are padded to the length of the longest one.
 const NAME_WIDTH: usize = 9;
 
 /// The Julian day of 1970-01-01.
-const JULIAN_1970: i64 = 2_440_588;
+pub(super) const JULIAN_1970: i64 = 2_440_588;
 
 impl Part {
     /// Returns whether the part is a name, whose keyword may also be in title case.
@@ -101,7 +101,7 @@ impl Part {
     }
 
     /// Returns the value of a numeric part, and its minimum number of digits.
-    fn number(self, time: &DateTimeParts) -> Option<(i64, usize)> {
+    pub(super) fn number(self, time: &DateTimeParts) -> Option<(i64, usize)> {
         let second_of_day = time.hour * 3600 + time.minute * 60 + time.second;
         Some(match self {
             Self::Year(digits) => of_year(written_year(time.year), digits),

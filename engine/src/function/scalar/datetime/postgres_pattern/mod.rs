@@ -1,6 +1,7 @@
 //! PostgreSQL date and time patterns, such as `YYYY-MM-DD HH24:MI:SS.MS`.
 
 mod field;
+mod parse;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -117,7 +118,7 @@ impl PostgresPattern {
             if first.is_ascii_alphabetic() {
                 let letters: String = rest.chars().take_while(char::is_ascii_alphabetic).collect();
                 return exec_err!(
-                    "TO_CHAR pattern '{pattern}' has the unknown keyword '{letters}'; put literal \
+                    "date pattern '{pattern}' has the unknown keyword '{letters}'; put literal \
                      text in double quotes"
                 );
             }
@@ -131,21 +132,46 @@ impl PostgresPattern {
 
     /// Returns whether the pattern has a date field.
     pub(crate) fn has_date(&self) -> bool {
-        self.items.iter().any(|item| match item {
-            Item::Field(field) => field.part.span() == MICROS_PER_DAY,
-            Item::Literal(_) => false,
+        self.fields().any(|field| field.part.span() == MICROS_PER_DAY)
+    }
+
+    /// Returns whether the pattern has a keyword that is not a run of one letter, such as `HH24`.
+    /// Java reads such a keyword as several fields.
+    pub(crate) fn has_own_keyword(&self) -> bool {
+        use Part::{
+            Day, DayOfWeek, DayOfYear, Hour12, Month, Quarter, Second, SecondOfDay, Week,
+            WeekOfMonth, Year,
+        };
+        let runs = [Quarter, Month, WeekOfMonth, Week, Day, DayOfYear, DayOfWeek];
+        let is_run =
+            |part| runs.contains(&part) || matches!(part, Year(_) | Hour12 | Second | SecondOfDay);
+        self.fields().any(|field| !field.fill || !is_run(field.part))
+    }
+
+    /// Returns whether `MM` or `mm` occurs twice, as in Java's `MMMM` or `MM-dd HH:mm`.
+    pub(crate) fn repeats_month(&self) -> bool {
+        self.fields().filter(|field| field.part == Part::Month).count() > 1
+    }
+
+    /// Returns the digits of the longest fraction of a second.
+    pub(crate) fn fraction_digits(&self) -> u8 {
+        let digits =
+            |field: &Field| if let Part::Fraction(digits) = field.part { digits } else { 0 };
+        self.fields().map(digits).max().unwrap_or(0)
+    }
+
+    fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.items.iter().filter_map(|item| match item {
+            Item::Field(field) => Some(field),
+            Item::Literal(_) => None,
         })
     }
 }
 
 impl Pattern for PostgresPattern {
     fn resolution_micros(&self) -> i64 {
-        let spans = self.items.iter().filter_map(|item| match item {
-            Item::Field(field) if field.part == Part::Exact => None,
-            Item::Field(field) => Some(field.part.span()),
-            Item::Literal(_) => None,
-        });
-        spans.min().unwrap_or(MICROS_PER_DAY)
+        let parts = self.fields().map(|field| field.part).filter(|part| *part != Part::Exact);
+        parts.map(Part::span).min().unwrap_or(MICROS_PER_DAY)
     }
 
     fn format(&self, Moment { micros, .. }: Moment, out: &mut String) {
