@@ -43,7 +43,7 @@ use crate::normalize::{
 use crate::options::options;
 use crate::session::QueryContext;
 use crate::stream::{Pinned, Sealed, TemporalTable, node_of, plan_of};
-use crate::subquery::{by_key, extract, lateral, predicates, scalar};
+use crate::subquery::{by_key, dependent, extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
 use crate::walk::{has_expression, walk, with_outer_types};
 
@@ -71,6 +71,11 @@ pub(crate) fn prepare(
         &[&extract::extract_subqueries],
         &[&|expr, _| predicates::rename_shadowing_columns(expr)],
     )?)?;
+    let plan = if semantics.version >= SemanticsVersion::V3 {
+        dependent::join_dependent_subqueries(plan, functions)?
+    } else {
+        plan
+    };
     let plan = walk(plan, &[&|plan| by_key::join_by_key(plan, functions)], &[])?;
     let plan = quotients::round_crowding_quotients(plan, context);
     let equality = Equality::new(functions)?;

@@ -7,22 +7,23 @@
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
-    BinaryExpr, Distinct, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder, Operator,
-    SortExpr, binary_expr, ident, lit,
+    Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder,
+    Operator, SortExpr, binary_expr, ident, lit,
 };
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
 
+use super::references::{has_independent_subqueries, is_dependent};
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
 use crate::visit::Rewrite;
-use crate::walk::{has_expression, is_correlated};
+use crate::walk::{has_expression, is_correlated, is_subquery};
 
 /// A subquery without outer references.
 pub(super) struct Decorrelated {
@@ -49,9 +50,46 @@ pub(super) fn correlated_nodes(
     Ok((nodes, plan))
 }
 
-fn refusal(what: &str) -> DataFusionError {
+pub(super) fn refusal(what: &str) -> DataFusionError {
     let message = format!("a correlated subquery with {what} is not supported in this form");
     fail(unsupported(Span::empty(), message).with_help("use a join"))
+}
+
+/// Returns the predicate that two values are equal or both NULL.
+pub(super) fn is_same(one: Expr, other: Expr) -> Expr {
+    binary_expr(one, Operator::IsNotDistinctFrom, other)
+}
+
+pub(super) fn has_grouping_sets(groups: &Aggregate) -> bool {
+    groups.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_)))
+}
+
+/// Returns whether a [`Rebuilder`] can repeat a node.
+pub(super) fn is_rebuilt(node: &LogicalPlan) -> bool {
+    match node {
+        LogicalPlan::Aggregate(groups) => {
+            !groups.group_expr.is_empty() && !has_grouping_sets(groups)
+        }
+        LogicalPlan::Filter(_)
+        | LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Distinct(Distinct::All(_))
+        | LogicalPlan::Sort(_)
+        | LogicalPlan::Limit(_) => true,
+        _ => false,
+    }
+}
+
+/// Returns whether a subquery has a form that [`decorrelate`] handles.
+pub(super) fn is_chain(subquery: &LogicalPlan) -> bool {
+    let Ok((nodes, base)) = correlated_nodes(subquery) else { return false };
+    let has_subquery = |node: &&LogicalPlan| {
+        node.expressions().iter().any(|it| it.exists(|part| Ok(is_subquery(part))).unwrap_or(true))
+    };
+    !is_dependent(base)
+        && is_correlated(base).is_ok_and(|is_correlated| !is_correlated)
+        && nodes.iter().all(|node| is_rebuilt(node) && has_independent_subqueries(node))
+        && (equalities_of(&nodes).is_some() || !nodes.iter().any(has_subquery))
 }
 
 /// Decorrelates a subquery whose outer references are columns of `outer`.
@@ -84,7 +122,7 @@ pub(super) fn decorrelate(
             .unzip();
         let rows = conjunction(rest).into_iter().try_fold(base, LogicalPlanBuilder::filter)?;
         let rows = rows.project(own_columns.chain(values))?;
-        let rebuilder = Rebuilder { keys: &keys, outer: &[], functions };
+        let rebuilder = Rebuilder { keys: &keys, outer: &[], allows_subqueries: true, functions };
         let rows = rebuilder.rebuild(rows, &nodes[..nodes.len() - 1])?;
         return Ok(Decorrelated { rows, keys, on });
     }
@@ -95,9 +133,9 @@ pub(super) fn decorrelate(
     let pairs = || referenced.iter().cloned().map(Expr::Column).zip(&keys);
     let values = LogicalPlanBuilder::from(Arc::clone(outer));
     let values = values.project(pairs().map(|(column, key)| column.alias(key)))?.distinct()?;
-    let on =
-        pairs().map(|(it, key)| binary_expr(it, Operator::IsNotDistinctFrom, ident(key))).collect();
-    let rebuilder = Rebuilder { keys: &keys, outer: &referenced, functions };
+    let on = pairs().map(|(it, key)| is_same(it, ident(key))).collect();
+    let rebuilder =
+        Rebuilder { keys: &keys, outer: &referenced, allows_subqueries: false, functions };
     let rows = rebuilder.rebuild(base.cross_join(values.build()?)?, &nodes)?;
     Ok(Decorrelated { rows, keys, on })
 }
@@ -144,11 +182,13 @@ fn equalities_of(nodes: &[&LogicalPlan]) -> Option<(Equalities, Vec<Expr>)> {
 }
 
 /// Repeats the nodes of a subquery over rows that have keys.
-struct Rebuilder<'a> {
-    keys: &'a [String],
+pub(super) struct Rebuilder<'a> {
+    pub(super) keys: &'a [String],
     /// The outer columns whose values the keys are, if the nodes refer to any.
-    outer: &'a [Column],
-    functions: &'a Registry,
+    pub(super) outer: &'a [Column],
+    /// Whether subqueries in the nodes can stay as they are.
+    pub(super) allows_subqueries: bool,
+    pub(super) functions: &'a Registry,
 }
 
 impl Rebuilder<'_> {
@@ -168,7 +208,7 @@ impl Rebuilder<'_> {
             | Expr::InSubquery(_)
             | Expr::ScalarSubquery(_)
             | Expr::SetComparison(_)
-                if !self.outer.is_empty() =>
+                if !self.allows_subqueries =>
             {
                 Err(refusal("a further subquery and more than equalities"))
             }
@@ -186,7 +226,7 @@ impl Rebuilder<'_> {
     }
 
     /// Adds the nodes, which are given from the top down.
-    fn rebuild(
+    pub(super) fn rebuild(
         &self,
         mut rows: LogicalPlanBuilder,
         nodes: &[&LogicalPlan],

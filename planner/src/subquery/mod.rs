@@ -5,9 +5,13 @@
 
 pub(crate) mod by_key;
 mod correlation;
+pub(crate) mod dependent;
 pub(crate) mod extract;
+mod keyed;
 pub(crate) mod lateral;
 pub(crate) mod mark_joins;
 pub(crate) mod outer_join;
 pub(crate) mod predicates;
+mod pull_up;
+mod references;
 pub(crate) mod scalar;

@@ -85,7 +85,7 @@ fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuil
 }
 
 /// Returns whether the rows of a plan are independent of randomness, the clock and arrival order.
-fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
+pub(super) fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     let mut varies = false;
     plan.apply_with_subqueries(|node| {
         varies |= matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Window(_));
