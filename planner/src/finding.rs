@@ -16,6 +16,8 @@ pub enum FindingKind {
     Setting,
     /// Another property of a job, such as an input that cannot be read again.
     Job,
+    /// Valid SQL probably means something else than its author expects.
+    Meaning,
 }
 
 impl FindingKind {
@@ -34,6 +36,7 @@ impl FindingKind {
             Self::Dialect => "dialect",
             Self::Setting => "setting",
             Self::Job => "job",
+            Self::Meaning => "meaning",
         }
     }
 }

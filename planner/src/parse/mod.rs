@@ -51,6 +51,7 @@ pub(crate) use source::Source;
 pub(crate) use split::{is_complete, split};
 pub(crate) use table_argument::PARTITION;
 pub(crate) use template::{Template, next_place, variable};
+pub(crate) use tokens::has_bare_decimal;
 pub(crate) use tree::{call, custom_type, named_type};
 pub(crate) use types::{FlinkTypePlanner, type_from_text};
 
@@ -59,12 +60,24 @@ pub(crate) use types::{FlinkTypePlanner, type_from_text};
 /// # Errors
 /// One error for each statement that has a syntax error.
 pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors> {
+    Ok(parse_annotated(text, |_| ())?.into_iter().map(|(statement, ())| statement).collect())
+}
+
+/// Parses a script, and returns each statement with what `annotate` finds in its tokens.
+///
+/// # Errors
+/// One error for each statement that has a syntax error.
+pub(crate) fn parse_annotated<T>(
+    text: &str,
+    annotate: fn(&[TokenWithSpan]) -> T,
+) -> Result<Vec<(ParsedStatement, T)>, SqlErrors> {
     let source = Source::new(text);
     let mut errors = Vec::new();
     let mut statements = Vec::new();
     for tokens in split(text)? {
+        let annotation = annotate(&tokens);
         match parse_tokens(&source, tokens) {
-            Ok(statement) => statements.push(statement),
+            Ok(statement) => statements.push((statement, annotation)),
             Err(error) => errors.push(error),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use super::{Planner, ScriptPlanner};
+use super::{Planner, ScriptPlanner, advice};
 use crate::differences::{Place, differences};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::finding::{Finding, FindingKind};
@@ -66,7 +66,10 @@ impl Checker<'_> {
         };
         for attempt in &attempts {
             let checked = match &attempt.parsed {
-                Ok(parsed) => self.statement(parsed),
+                Ok(parsed) => {
+                    self.advise(parsed, &attempt.tokens);
+                    self.statement(parsed)
+                }
                 Err(error) => Err(error.clone().into()),
             };
             if let Err(errors) = checked {
@@ -77,6 +80,13 @@ impl Checker<'_> {
             self.fail(last, errors);
         }
         std::mem::take(&mut self.findings)
+    }
+
+    fn advise(&mut self, parsed: &ParsedStatement, tokens: &[TokenWithSpan]) {
+        let semantics = self.planner.session.settings.semantics();
+        for message in advice::warnings(parsed, parse::has_bare_decimal(tokens), semantics) {
+            self.warn(FindingKind::Meaning, parsed.span, message);
+        }
     }
 
     fn statement(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {

@@ -1,5 +1,6 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
+mod advice;
 mod authorize;
 mod check;
 mod directories;
@@ -93,14 +94,18 @@ impl Planner {
         begin(session.settings.statement_timeout().map(|timeout| timeout.max(PARSE_TIMEOUT_MIN)));
         let template = Template::new(&script.text, &script.variables)?;
         let plan = || {
-            let statements = parse::parse_script(template.text())?;
+            let statements = parse::parse_annotated(template.text(), parse::has_bare_decimal)?;
             let mut run = ScriptPlanner::new(self, session.clone(), &script.base_directory);
             run.run_id = script.variables.get(RUN_ID).map(String::as_str);
             let user = User::of(&script.variables);
-            for statement in &statements {
+            for (statement, has_bare_decimal) in &statements {
                 let place = |error| parse::placed(error, template.text(), statement.span);
                 check_cancelled()?;
                 begin(run.timeout_of(&statement.statement));
+                let semantics = run.session.settings.semantics();
+                for message in advice::warnings(statement, *has_bare_decimal, semantics) {
+                    run.push(Step::Warning { message });
+                }
                 run.statement_of(user.as_ref(), statement)
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }

@@ -1,6 +1,7 @@
 //! Flink's syntax that is recognised on tokens, because sqlparser has no hook for it.
 
 mod as_of;
+mod decimal;
 mod pattern;
 mod qualified;
 mod refusal;
@@ -9,6 +10,7 @@ mod values;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+pub(crate) use self::decimal::has_bare_decimal;
 pub(super) use self::refusal::name_unsupported;
 pub(super) use self::values::with_parenthesized_values;
 use crate::error::SqlError;
