@@ -199,7 +199,7 @@ fn spill_bytes(random: &mut Random) -> [usize; 2] {
 }
 
 /// Returns what a message says, without what differs from query to query.
-fn said(message: &str) -> String {
+pub(crate) fn said(message: &str) -> String {
     let said = message.split_once("message: \"").map_or(message, |(_, said)| said);
     said.chars().take(70).filter(|letter| !letter.is_ascii_digit()).collect()
 }

@@ -3,19 +3,22 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Int64Type, TimeUnit, TimestampMicrosecondType};
 use async_trait::async_trait;
-use rainstorm_engine::Epoch;
+use futures::TryStreamExt;
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::storage::Storage;
 use rainstorm_engine::task::ClientSink;
 use rainstorm_engine::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
+use rainstorm_engine::{Epoch, batch_query};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
@@ -42,6 +45,34 @@ pub(crate) struct Emitted {
 /// # Errors
 /// What the planner says, or how it panicked.
 pub(crate) fn plan(script: &str, parallelism: usize) -> Result<JobGraph, String> {
+    let job = steps(script, parallelism)?.into_iter().find_map(|step| match step {
+        Step::Job(job) => Some(job.graph),
+        _ => None,
+    });
+    job.ok_or_else(|| "the query is no job".to_owned())
+}
+
+/// Runs the last statement of a script with the batch engine, over the files in a directory.
+///
+/// # Errors
+/// What the planner says, or what the query failed with.
+pub(crate) fn run_batch(script: &str, directory: &Path) -> Result<Changes, String> {
+    let steps = steps(&format!("SET 'execution.runtime-mode' = 'batch';\n{script}"), 2)?;
+    let Some(Step::Batch { query, .. }) = steps.last() else {
+        return Err("the query is not for the batch engine".to_owned());
+    };
+    let storage = Storage::local(directory).expect("a directory");
+    let connectors = ConnectorContext { storage, clock: Arc::new(SimulatedClock::new(START_MS)) };
+    let (skipped, memory) = (Arc::default(), Arc::new(MemoryBudget::new(AMPLE_BYTES)));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let batches = runtime.expect("a runtime").block_on(async {
+        batch_query::run(query, &connectors, &skipped, &memory).await?.try_collect::<Vec<_>>().await
+    });
+    let batches = batches.map_err(|error| error.to_string())?;
+    Ok(batches.into_iter().flat_map(|rows| changes(&Batch::insert(rows))).collect())
+}
+
+fn steps(script: &str, parallelism: usize) -> Result<Vec<Step>, String> {
     let clock: ClockRef = Arc::new(SimulatedClock::new(START_MS));
     let text = format!("SET 'parallelism.default' = '{parallelism}';\n{script}");
     let script = Script { text, base_directory: "/".to_owned(), variables: BTreeMap::default() };
@@ -49,12 +80,7 @@ pub(crate) fn plan(script: &str, parallelism: usize) -> Result<JobGraph, String>
         Planner::new(&clock).plan(&mut Session::default(), &script)
     }));
     let steps = planned.map_err(|_| "the planner panicked".to_owned())?;
-    let steps = steps.map_err(|errors| format!("{errors:?}"))?;
-    let job = steps.into_iter().find_map(|step| match step {
-        Step::Job(job) => Some(job.graph),
-        _ => None,
-    });
-    job.ok_or_else(|| "the query is no job".to_owned())
+    steps.map_err(|errors| format!("{errors:?}"))
 }
 
 /// Runs a job to its end.

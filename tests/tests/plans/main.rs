@@ -16,6 +16,7 @@ mod named;
 mod ordered;
 mod random;
 mod shrink;
+mod subqueries;
 mod table;
 mod text;
 mod tree;
