@@ -30,6 +30,7 @@ use crate::stream::{
     AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
 };
 use crate::visit::Rewrite;
+use crate::walk::is_subquery;
 
 /// A query planned for the batch engine.
 #[derive(Debug, Clone)]
@@ -140,7 +141,13 @@ fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
                         schema.has_column_with_unqualified_name(name)
                             || names.values().any(|taken| taken == name)
                     };
-                    let name = free_name(part_name(&alias.expr, &schema)?, is_taken);
+                    let has_subquery = alias.expr.exists(|part| Ok(is_subquery(part)))?;
+                    let name = if has_subquery {
+                        "subquery".to_owned()
+                    } else {
+                        part_name(&alias.expr, &schema)?
+                    };
+                    let name = free_name(name, is_taken);
                     names.insert(alias.name, name.clone());
                     Ok(Transformed::yes(alias.expr.alias(name)))
                 }
