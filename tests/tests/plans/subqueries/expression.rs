@@ -109,6 +109,10 @@ impl Generator {
         (self.random, self.shift) = (start, self.shift + 1);
         let right = self.scalar(place);
         (self.is_closed, self.shift) = (was_closed, self.shift - 1);
+        if self.is_simple {
+            let sql = format!("({} - {})", left.sql, right.sql);
+            return Part::new(sql, move |scope| Some(left.of(scope)? - right.of(scope)?));
+        }
         Part::new(
             format!("(COALESCE({}, 9) - COALESCE({}, 9))", left.sql, right.sql),
             move |scope| Some(left.of(scope).unwrap_or(9) - right.of(scope).unwrap_or(9)),
@@ -118,7 +122,7 @@ impl Generator {
     /// Compares a column with an outer value.
     pub(super) fn correlation(&mut self, place: Place) -> Condition {
         let (own, comparison) = (self.column(place), *self.random.pick(&COMPARISONS));
-        compared(own, comparison, self.outer_value(place))
+        compared(own, if self.is_simple { EQUALS } else { comparison }, self.outer_value(place))
     }
 
     /// Equates columns of the two sides of a join.

@@ -1,4 +1,4 @@
-//! Random queries with subqueries in any position, which may refer to any enclosing query.
+//! Random queries with subqueries in any position, which may refer to enclosing queries.
 //!
 //! The batch engine runs each over Parquet files, and the streaming engine over unbounded tables.
 //! The reference evaluates each subquery again for each outer row.
@@ -67,6 +67,19 @@ struct Generator {
     subqueries: usize,
     /// Whether the current subquery reads no enclosing query.
     is_closed: bool,
+    /// Whether the statement keeps to common forms: equalities, and `SELECT *` in derived tables.
+    /// Rare forms are planned in another way, and would hide faults in the planning of common ones.
+    is_simple: bool,
+}
+
+impl Generator {
+    fn new(seed: u64) -> Self {
+        let mut random = Random::new(seed.wrapping_mul(0x1000_0001));
+        let tables = TABLES.iter().map(|_| table(&mut random)).collect();
+        let is_simple = random.percent(50);
+        let subqueries = if is_simple { 1 } else { 3 };
+        Self { random, tables, shift: 0, subqueries, is_closed: false, is_simple }
+    }
 }
 
 fn table(random: &mut Random) -> Vec<Row> {
@@ -132,9 +145,7 @@ struct Found {
 }
 
 fn check(seed: u64, found: &mut Found) {
-    let mut random = Random::new(seed.wrapping_mul(0x1000_0001));
-    let tables: Vec<_> = TABLES.iter().map(|_| table(&mut random)).collect();
-    let mut generator = Generator { random, tables, shift: 0, subqueries: 3, is_closed: false };
+    let mut generator = Generator::new(seed);
     let query = generator.statement();
     let expected = copies(query.of(&[]).into_iter().map(|row| (row, 1)));
     let directory = tempfile::tempdir().expect("a directory");

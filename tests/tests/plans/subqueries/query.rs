@@ -60,7 +60,7 @@ impl Generator {
     /// Makes a query that has at least one subquery.
     pub(super) fn statement(&mut self) -> Query {
         let (from, place) = self.tables(Place { outer: 0, all: 0, depth: 2 }, 25);
-        self.subqueries -= 1;
+        self.subqueries = self.subqueries.saturating_sub(1);
         if self.random.percent(60) {
             return projected(vec![self.column(place), self.number_of_subquery(place)], from);
         }
@@ -70,7 +70,7 @@ impl Generator {
 
     /// Makes a query with this number of columns.
     pub(super) fn query(&mut self, place: Place, width: usize) -> Query {
-        match self.random.below(20) {
+        match self.random.below(if self.is_simple { 15 } else { 20 }) {
             0..10 => self.rows(place, width),
             10 => {
                 let rows = self.rows(place, width);
@@ -87,7 +87,7 @@ impl Generator {
 
     /// Makes a query with one column and at most one row.
     pub(super) fn one_row(&mut self, place: Place) -> Query {
-        if self.random.percent(80) {
+        if self.is_simple || self.random.percent(70) {
             return self.total(place, 1);
         }
         first_rows(self.rows(place, 1), 1, self.random.below(2), 1)
@@ -96,6 +96,15 @@ impl Generator {
     fn rows(&mut self, place: Place, width: usize) -> Query {
         let (input, place) = self.input(place);
         projected((0..width).map(|_| self.number(place)).collect(), input)
+    }
+
+    /// Makes `SELECT *` with a predicate that usually refers to an enclosing query.
+    fn whole_rows(&mut self, place: Place) -> Query {
+        let (from, place) = self.tables(Place { depth: 0, ..place }, 0);
+        let input = filtered(from, self.correlation(place));
+        Part::new(format!("SELECT * {}", input.sql), move |scope| {
+            input.of(scope).into_iter().filter_map(|mut tables| tables.pop()).collect()
+        })
     }
 
     fn call(&mut self, place: Place) -> Call {
@@ -186,7 +195,12 @@ impl Generator {
     /// Makes a table, or a derived one so many times in a hundred. It sees the tables of `place`.
     fn table(&mut self, place: Place, percent: usize) -> Query {
         if place.depth > 0 && self.random.percent(percent) {
-            let query = self.query(place.inside(), 2);
+            let is_plain = self.is_simple || self.random.percent(25);
+            let query = if is_plain {
+                self.whole_rows(place.inside())
+            } else {
+                self.query(place.inside(), 2)
+            };
             return Part { sql: format!("({})", query.sql), ..query };
         }
         let index = self.random.below(TABLES.len());
