@@ -256,6 +256,20 @@ class Corrections(Streams):
         return Scenario.is_enough(self, job, state)
 
 
+class CorrectionsIn3(Streams):
+    """Jobs whose results version 3 of SQL semantics corrects. One is cancelled."""
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if part == inputs.LAST_PART - 1 and will_stop:
+            cancel(cluster, semantics.DATES)
+
+    def restores(self) -> list[Command]:
+        return [submit(semantics.DATES, "--restore")]
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        return Scenario.is_enough(self, job, state)
+
+
 class Dialects(Streams):
     """Jobs and definitions in the Flink dialect and in another time zone than UTC."""
 
@@ -690,6 +704,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         RunningViews("running_views"),
         Restores("restores"),
         Corrections("corrections"),
+        CorrectionsIn3("patterns_and_subqueries", semantics.CORRECTED_IN_3),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),

@@ -80,6 +80,48 @@ INSTANTS = Job(
 FORKED = replace(INSTANTS, name="forked", inserts=[instant_windows("forked", "json")])
 CORRECTED = [DECIMALS, FUNCTIONS, INSTANTS]
 
+DAY = "CONCAT('2031-11-0', CAST(id % 5 + 1 AS STRING))"
+DATES = Job(
+    "dates",
+    "GroupAggregate",
+    [
+        changelog(
+            "dates",
+            "parsed STRING, n BIGINT",
+            f"SELECT CAST(TO_DATE({DAY}, 'YYYY-MM-DD') AS STRING), COUNT(*)\n"
+            "FROM changes GROUP BY 1",
+        )
+    ],
+)
+WEEKDAYS = Job(
+    "weekdays",
+    "GroupAggregate",
+    [
+        changelog(
+            "weekdays",
+            "parsed STRING, n BIGINT",
+            f"SELECT CAST(TO_DATE(CONCAT('Mon ', {DAY}), 'EEE yyyy-MM-dd') AS STRING), COUNT(*)\n"
+            "FROM changes GROUP BY 1",
+        )
+    ],
+    {"table.sql-dialect": "flink"},
+)
+CORRELATED = Job(
+    "correlated",
+    "GroupAggregate",
+    [
+        changelog(
+            "correlated",
+            "id INT, n BIGINT",
+            "SELECT id, (SELECT COUNT(*) FROM payments AS p\n"
+            "  LEFT JOIN (SELECT * FROM changes WHERE k = e.k) AS c ON c.id = p.id)\n"
+            "FROM events AS e WHERE id % 10 < 2",
+        )
+    ],
+)
+# The jobs whose results version 3 corrects.
+CORRECTED_IN_3 = [DATES, WEEKDAYS, CORRELATED]
+
 FLINK = Job(
     "flink",
     "GroupAggregate",
