@@ -28,8 +28,6 @@ pub(crate) struct Cluster {
     pub(crate) has_users: bool,
     /// Where the first master serves them, with `USER` in place of a name.
     user_url: Option<String>,
-    /// The port at which it serves PostgreSQL clients.
-    postgres_port: String,
     directory: TempDir,
 }
 
@@ -42,7 +40,6 @@ impl Cluster {
             addresses: Vec::new(),
             has_users: false,
             user_url: None,
-            postgres_port: String::new(),
             directory,
         }
     }
@@ -57,7 +54,7 @@ impl Cluster {
     }
 
     /// Prepares a command that uses the first node, if one runs. After a first word `@NAME`, it runs
-    /// as that user, whose password is `NAME-password`. `PG_PORT` stands for the master's own.
+    /// as that user, whose password is `NAME-password`.
     pub(crate) fn command(&self, arguments: &[impl AsRef<str>]) -> Command {
         let program = std::env::var_os(PROGRAM);
         let mut command =
@@ -73,8 +70,7 @@ impl Cluster {
             command.env("RAINSTORM_MASTER", self.user_url.as_ref().unwrap().replace("USER", user));
             command.env("RAINSTORM_PASSWORD", format!("{user}-password"));
         }
-        command.current_dir(self.path());
-        command.args(words.map(|word| word.replace("PG_PORT", &self.postgres_port)));
+        command.current_dir(self.path()).args(words);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
         command
@@ -91,7 +87,7 @@ impl Cluster {
         if role == "worker" {
             command.args(["--slots", "2"]);
         } else if self.has_users {
-            command.args(["--http-listen", "127.0.0.1:0", "--pg-listen", "127.0.0.1:0"]);
+            command.args(["--http-listen", "127.0.0.1:0"]);
         }
         let errors = self.path().join(format!("{name}.stderr"));
         let mut node = command.stderr(File::create(&errors).unwrap()).spawn().unwrap();
@@ -105,8 +101,6 @@ impl Cluster {
             let errors = fs::read_to_string(errors).unwrap();
             self.user_url =
                 errors.split_whitespace().find(|it| it.contains("USER@")).map(Into::into);
-            let psql = errors.lines().find(|line| line.contains("psql -h"));
-            self.postgres_port.extend(psql.and_then(|line| line.rsplit(' ').next()));
         }
     }
 

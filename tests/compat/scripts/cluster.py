@@ -45,7 +45,6 @@ class Cluster:
         self.addresses: list[str] = []
         # Where the first master serves users, with USER in place of a name.
         self.user_url = ""
-        self.postgres_port = ""
         # Nodes of adb8e90 have no names, and its workers have no data directory.
         self.has_names = "--name" in self.run("worker", "--help")
 
@@ -55,7 +54,7 @@ class Cluster:
         for name in masters:
             join = ["--join", self.addresses[0]] if self.addresses else []
             named = ["--name", name] if self.has_names else []
-            public = ["--http-listen", LISTEN, "--pg-listen", "127.0.0.1:0"] if has_users else []
+            public = ["--http-listen", LISTEN] if has_users else []
             self.start_node("master", "--data", name, *named, *join, *public)
         self.environment["RAINSTORM_MASTER"] = self.addresses[0]
         named = ["--name", "w1", "--data", "w1"] if self.has_names else []
@@ -77,10 +76,8 @@ class Cluster:
             self.nodes.append(node)
             assert node.stdout is not None
             line = node.stdout.readline()
-            words = Path(errors.name).read_text().split()
-            if not self.user_url and "psql" in words:
-                self.user_url = next(word for word in words if "USER@" in word)
-                self.postgres_port = words[words.index("-p") + 1]
+            urls = (word for word in Path(errors.name).read_text().split() if "USER@" in word)
+            self.user_url = self.user_url or next(urls, "")
         if not line:
             raise RuntimeError(f"rainstorm {' '.join(arguments)} did not start")
         self.addresses.append(line.split()[1])
@@ -119,7 +116,7 @@ class Cluster:
             environment["RAINSTORM_MASTER"] = self.user_url.replace("USER", user)
             environment["RAINSTORM_PASSWORD"] = f"{user}-password"
         return subprocess.run(
-            [self.binary, *(word.replace("PG_PORT", self.postgres_port) for word in arguments)],
+            [self.binary, *arguments],
             cwd=self.directory,
             env=environment,
             stdin=subprocess.DEVNULL,

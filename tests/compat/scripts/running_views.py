@@ -4,8 +4,9 @@ import json
 
 ACCESS = """
 CREATE USER wes PASSWORD 'wes-password' ROLE writer; CREATE USER rae PASSWORD 'rae-password';
-CREATE USER sam PASSWORD 'kept in a secret'; CREATE SECRET of_sam AS 'kept in a secret'
 """
+# This fails if the secret exists with another value.
+SECRET = "CREATE SECRET shop AS 'kept in a secret'"
 
 CLICKS = "CREATE TABLE clicks (page STRING NOT NULL, ms INT) WITH ('connector' = 'http')"
 # With this many requests, the log has a segment and a file of keys beside its head.
@@ -24,13 +25,17 @@ QUERIES = {
     "keyless": "SELECT COUNT(*) AS n FROM orders GROUP BY k",
     "appended": "SELECT k, amount / 3 AS third, ordered_at FROM orders WHERE amount > 2",
     "stacked": "SELECT COUNT(*) AS ks, SUM(total) AS total, MIN(total) AS smallest FROM keyed",
+    "on_keyless": "SELECT SUM(n) AS n, MAX(n) AS most FROM keyless",
+    "on_appended": "SELECT k, COUNT(*) AS n FROM appended GROUP BY k",
+    "named": "SELECT name, total FROM keyed JOIN names ON keyed.k = names.k",
     "joined": "SELECT name, amount FROM orders LEFT JOIN names ON orders.k = names.k",
     "paused": "SELECT k, MAX(amount) AS most FROM orders GROUP BY k",
     "pages": "SELECT page, COUNT(*) AS n, SUM(ms) AS ms FROM {clicks} GROUP BY page",
     "history": "SELECT k, SUM(n) AS total FROM events GROUP BY k",
 }
 # The operator whose state each view's checkpoint must have.
-OPERATORS = dict.fromkeys(QUERIES, "GroupAggregate") | {"appended": "", "joined": "ChangelogJoin"}
+OPERATORS = dict.fromkeys(QUERIES, "GroupAggregate") | {"appended": ""}
+OPERATORS |= dict.fromkeys(["named", "joined"], "ChangelogJoin")
 
 EARLIER_ROWS = "INSERT INTO orders VALUES ('ant', 4, '2026-01-02 10:00:00'), ('dog', 5, NULL)"
 ROWS_WHILE_SUSPENDED = "INSERT INTO orders VALUES ('bee', 6, NULL)"
@@ -45,18 +50,13 @@ EARLIER_HISTORY = ["ant,1", "bee,2", "k,total"]
 LATER_EVENTS = '{"k": "ant", "n": 10}\n'
 LATER_HISTORY = ["ant,11", "bee,2", "k,total"]
 
-# Logs in at the cluster's own PostgreSQL port, which takes the secret's value.
-THROUGH_SECRET = """
-CREATE TEMPORARY TABLE remote (k STRING, name STRING) WITH ('connector' = 'jdbc',
-  'url' = 'jdbc:postgresql://127.0.0.1:PG_PORT/rainstorm', 'table-name' = 'names',
-  'username' = 'sam', 'password' = '{{secret:of_sam}}');
-SELECT * FROM remote
-"""
-
 
 def stored_rows(table: str) -> str:
     """Returns a FROM item that reads the rows in the log of an http table, and ends."""
     return f"{table} /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"
+
+
+BATCH_QUERIES = {name: it.format(clicks=stored_rows("clicks")) for name, it in QUERIES.items()}
 
 
 def clicks_of(request: int) -> str:

@@ -597,11 +597,8 @@ class RunningViews(Views):
     crashes = True
     compacts = False
     operators = running_views.OPERATORS
-    queries = {
-        name: select.format(clicks=running_views.stored_rows("clicks"))
-        for name, select in running_views.QUERIES.items()
-    }
-    over_orders = ("keyed", "keyless", "appended", "stacked", "joined")
+    queries = running_views.BATCH_QUERIES
+    over_orders = tuple(name for name in queries if name not in ("paused", "pages", "history"))
     token = ""
 
     def post(self, table: str, body: str, *headers: str) -> Command:
@@ -626,7 +623,7 @@ class RunningViews(Views):
         def sql(text: str) -> str:
             return cluster.run("@wes", *query(text))
 
-        cluster.sql(running_views.ACCESS)
+        cluster.sql(running_views.ACCESS + running_views.SECRET)
         self.token = sql("CREATE TOKEN ingest").split()[-1]
         sql(running_views.CLICKS)
         self.store_keys(cluster)
@@ -651,12 +648,13 @@ class RunningViews(Views):
         return [self.post("clicks", running_views.clicks_of(1000))]
 
     def stored_checks(self) -> dict[str, Command]:
-        checks = self.final_checks()
+        checks = self.final_checks() | {"secrets": query("SHOW SECRETS")}
         return {name: checks[name] for name in checks if name not in ("pages", "clicks")}
 
     def restores(self) -> list[Command]:
         """Repeats a request whose key is in a file of keys, and one whose key is in the head."""
-        return [self.click(0), self.click(running_views.KEYED_REQUESTS - 1)]
+        repeated = [self.click(0), self.click(running_views.KEYED_REQUESTS - 1)]
+        return [*repeated, query(running_views.SECRET)]
 
     def commands(self) -> list[Command]:
         return [
@@ -673,10 +671,7 @@ class RunningViews(Views):
         selects = {name: f"SELECT * FROM {name}" for name in ["orders", *self.queries]}
         selects["clicks"] = self.queries["pages"]
         checks = {name: ["@rae", *query(select)] for name, select in selects.items()}
-        return checks | {
-            "builds": query(views.BUILDS),
-            "secret": query(running_views.THROUGH_SECRET),
-        }
+        return checks | {"builds": query(views.BUILDS)}
 
 
 def scenarios(is_adb8e90: bool) -> list[Scenario]:
