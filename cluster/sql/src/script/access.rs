@@ -12,10 +12,10 @@ use rainstorm_planner::user::{RESTRICTED, TokenAction, USER, User, UserCommand, 
 use rainstorm_proto::client::{ExecuteRequest, Job};
 
 use super::Scripts;
-use super::views::VIEW_VARIABLE;
 use crate::events::Stop;
 use crate::job_names;
 use crate::planning::Planned;
+use crate::planning::VIEW_VARIABLE;
 use crate::users::{check_owner, denied, logged_name};
 
 impl Scripts {
