@@ -137,6 +137,10 @@ macro_rules! items {
 
 items! {
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",
+    windows_of_0_2_0_resume: "6becdf2b/windows",
+    joins_of_0_2_0_resume: "6becdf2b/joins",
+    top_n_and_over_of_0_2_0_resume: "6becdf2b/ranks",
+    backup_of_0_2_0_restores: "6becdf2b/backup",
     jobs_of_0_2_0_keep_results_that_were_corrected: "6becdf2b/patterns_and_subqueries",
     temporal_joins_and_patterns_of_0_2_0_resume: "0.2.0-patterns/ordered",
     views_users_and_owners_of_0_2_0_are_kept: "0.2.0-views/views",
