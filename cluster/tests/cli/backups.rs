@@ -80,7 +80,7 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
     let count = count.lines().nth(1).unwrap();
     shows(&old, &format!("SELECT COUNT(*) > {count} OR COUNT(*) = 20000 FROM outside"), "true")
         .await;
-    for name in Vec::from_iter(old.running.keys().cloned()) {
+    for name in old.running.keys().cloned().collect::<Vec<_>>() {
         old.kill(&name).await;
     }
 

@@ -172,7 +172,6 @@ fn check(seed: u64, found: &mut Found) {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "a test tells its seed")]
 fn subqueries_in_any_position_are_evaluated_for_each_outer_row() {
     let (seed, cases) =
         (variable("RAINSTORM_PLANS_SEED", SEED), variable("RAINSTORM_PLANS_CASES", 200));
