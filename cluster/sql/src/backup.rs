@@ -265,6 +265,10 @@ impl Outside {
                     }
                 }
                 Step::Maintain(sink, _) => effects.extend(self.note_sink(sink)),
+                // A script repeats its COPY statements when it resumes.
+                Step::Copy(file) if !is_in_sdfs(file.path()) => {
+                    effects.insert(format!("writes to {}", file.path()));
+                }
                 _ => {}
             }
         }
@@ -298,9 +302,13 @@ fn place_outside(connector: &str, options: &Options) -> Option<String> {
         return None;
     }
     match options.get("path") {
-        Some(path) => Some(path.clone()).filter(|path| !path.starts_with("sdfs:")),
+        Some(path) => Some(path.clone()).filter(|path| !is_in_sdfs(path)),
         None => {
             connector::data_identity(connector, options).map(|it| format!("{connector} ({it})"))
         }
     }
+}
+
+fn is_in_sdfs(path: &str) -> bool {
+    path.starts_with("sdfs:")
 }

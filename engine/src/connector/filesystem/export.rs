@@ -52,6 +52,13 @@ impl ExportSpec {
         }
         Ok(Self { given, options, format, schema })
     }
+
+    /// Returns the URL of the file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn path(&self) -> &str {
+        &self.options.path
+    }
 }
 
 /// A file that is being written. It appears, and replaces any file of its name, only when it is
