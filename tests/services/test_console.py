@@ -10,6 +10,7 @@ import pytest
 from api import Api, result
 from broker import TIMEOUT_SECONDS, wait_until
 from playwright.sync_api import expect, sync_playwright
+from test_view_history import STORED
 
 MARKUP = "<img src=x onerror=alert(1)>"
 COUNT_PER_MINUTE = """CREATE TABLE nowhere (n BIGINT) WITH ('connector' = 'blackhole');
@@ -234,6 +235,21 @@ def test_a_window_that_does_not_fire_names_its_quiet_partition(rainstorm, broker
     expect(rows(page, "Sources").locator("td").nth(1)).to_have_text("1")
     expect(page.get_by_text("is held back by")).to_contain_text(f"{topic}-1, which has had no rows")
     picture(page, "held")
+
+
+def test_a_stale_view_is_shown_as_a_warning(rainstorm, page):
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("""CREATE TABLE t (n INT) WITH ('connector' = 'http', 'retention' = '1 s');
+        CREATE TABLE shops (name STRING); INSERT INTO shops VALUES ('north');
+        CREATE MATERIALIZED VIEW v AS SELECT name, n FROM t CROSS JOIN shops""")
+    result(api.post("t", '{"n": 1}'))
+    wait_until("the row expires", lambda: api.sql(f"SELECT * FROM t {STORED}") == [])
+    api.sql("INSERT OVERWRITE shops VALUES ('south')")
+    page.goto(api.url)
+    page.get_by_role("link", name="Tables").click()
+    expect(rows(page, "Tables and views").locator(".badge.warn")).to_have_text("stale")
+    picture(page, "stale")
 
 
 def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):

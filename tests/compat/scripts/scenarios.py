@@ -674,6 +674,29 @@ class RunningViews(Views):
         return checks | {"builds": query(views.BUILDS)}
 
 
+class Tokens(Scenario):
+    """A restricted and an ordinary token, and a stopped job whose record names its user."""
+
+    has_users = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""CREATE USER ada PASSWORD 'ada-password' ROLE admin;
+            CREATE TOKEN console FOR ada RESTRICTED; CREATE TOKEN program FOR ada;
+            CREATE TABLE numbers (n INT)""")
+        cluster.write("scripts/once.sql", "INSERT INTO numbers VALUES (1);\n")
+        cluster.run("@ada", "submit", "scripts/once.sql")
+        wait_until("the job ends", lambda: cluster.job("once")["state"] == "finished")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {"tokens": ["@ada", *query("SHOW TOKENS")], "jobs": query("SHOW JOBS")}
+
+    def commands(self) -> list[Command]:
+        return [["@ada", *query("DROP JOB once; DROP TOKEN console; DROP TOKEN program")]]
+
+    def final_checks(self) -> dict[str, Command]:
+        return self.stored_checks()
+
+
 def scenarios(is_adb8e90: bool) -> list[Scenario]:
     """Returns the items that a release can produce."""
     every_release = [Catalog("catalog"), InsideFiles("inside_files", jobs.LONG_FILES)]
@@ -697,6 +720,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
         Views("views"),
         RunningViews("running_views"),
+        Tokens("tokens"),
         Restores("restores"),
         Corrections("corrections"),
         CorrectionsIn3("patterns_and_subqueries", semantics.CORRECTED_IN_3),
