@@ -10,8 +10,9 @@ use tokio::process::{Child, Command};
 use crate::{Ran, run};
 
 const MEMORY_LIMIT: &str = "128 mb";
-/// An allocation beyond this size aborts a node. It includes the unused stacks of its threads.
-const CAP_KIB: usize = 1536 << 10;
+/// An allocation beyond this size aborts a node. It includes the unused stacks of its threads, of
+/// which a planning thread alone has 256 MiB.
+const CAP_KIB: usize = 1280 << 10;
 /// The resident memory that a node may reach, with its code and its caches.
 const RESIDENT_KIB_MAX: usize = 640 << 10;
 
@@ -43,6 +44,8 @@ async fn capped(directory: &Path, arguments: &[&str]) -> (Child, String) {
     command.args(["-c", &format!("ulimit -d {CAP_KIB} && exec \"$@\""), "sh"]);
     command.arg(env!("CARGO_BIN_EXE_rainstorm")).args(arguments);
     command.args(["--memory-limit", MEMORY_LIMIT]).env_remove("RAINSTORM_MASTER");
+    // By default the allocator reserves a gigabyte at a time, which counts against the cap.
+    command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
     command.current_dir(directory).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut node = command.kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();

@@ -23,6 +23,8 @@ pub use crate::wording::function_names::CHECKED_CONCAT;
 /// The functions that [`check`] knows.
 pub(crate) const ESTIMATED: &[&str] = &[
     "array_concat",
+    "array_replace_all",
+    "array_replace_n",
     "array_to_string",
     "concat",
     "concat_ws",
@@ -40,6 +42,7 @@ pub(crate) fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
     match name {
         "replace" => check_replace(args),
         "regexp_replace" => check_regexp_replace(args),
+        "array_replace_all" | "array_replace_n" => check_array_replace(name, args),
         "array_to_string" => check_array_to_string(args),
         "encode" => check_sum(name, args, |index| if index == 0 { 2 } else { 0 }),
         "concat_ws" => {
@@ -123,14 +126,30 @@ fn replaced_bytes(text: &str, pattern: &str, to: &str, flags: &str) -> Option<us
     }))
 }
 
-fn check_array_to_string(args: &ScalarFunctionArgs) -> Result<()> {
+/// Returns the length of each array of the first argument; `None` if that has another type.
+fn array_lengths(args: &ScalarFunctionArgs) -> Result<Option<ColumnarValue>> {
     let Some(arrays) = args.args.first().filter(|it| matches!(it.data_type(), DataType::List(_)))
     else {
+        return Ok(None);
+    };
+    let counts = ColumnarValue::Array(length(&arrays.to_array(computed_rows(args))?)?);
+    counts.cast_to(&DataType::Int64, None).map(Some)
+}
+
+/// Assumes that every element is replaced. A value of a fixed size cannot make an array larger.
+fn check_array_replace(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
+    let Some(to) = args.args.get(2).filter(|it| !it.data_type().is_primitive()) else {
         return Ok(());
     };
-    let rows = computed_rows(args);
-    let counts = ColumnarValue::Array(length(&arrays.to_array(rows)?)?);
-    let counts = counts.cast_to(&DataType::Int64, None)?;
+    let Some(counts) = array_lengths(args)? else { return Ok(()) };
+    let (counts, most) = (Integers::of(&counts)?, Integers::or(args, 3, i64::MAX)?);
+    let bytes = element_bytes(to)?.into_iter().cycle().take(computed_rows(args));
+    let count = |row| counts.get(row).min(most.get(row)).unwrap_or_default();
+    check_sizes(name, bytes.enumerate().map(|(row, bytes)| count(row).saturating_mul(bytes)))
+}
+
+fn check_array_to_string(args: &ScalarFunctionArgs) -> Result<()> {
+    let Some(counts) = array_lengths(args)? else { return Ok(()) };
     let counts = Integers::of(&counts)?;
     let (separator, null) = (string_argument(args, 1, "")?, string_argument(args, 2, "")?);
     let added = [Strings::of(&separator)?, Strings::of(&null)?];
@@ -138,7 +157,7 @@ fn check_array_to_string(args: &ScalarFunctionArgs) -> Result<()> {
         let each: usize = added.iter().map(|text| text.get(row).map_or(0, str::len)).sum();
         counts.get(row).unwrap_or_default().saturating_mul(each as i64)
     };
-    check_sizes("array_to_string", (0..rows).map(bytes))
+    check_sizes("array_to_string", (0..computed_rows(args)).map(bytes))
 }
 
 fn saturated(bytes: Option<usize>) -> i64 {

@@ -6,6 +6,7 @@
 //! larger ones instead of treating them as out of bounds.
 
 pub(crate) mod estimate;
+mod time_series;
 
 use std::sync::Arc;
 
@@ -104,6 +105,7 @@ fn count(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         check_sizes(inner.name(), (0..args.number_rows).map(|row| bytes(row).unwrap_or(0)))?;
         return inner.invoke_with_args(args);
     }
+    time_series::check(inner.name(), &args)?;
     let (rows, given) = (args.number_rows, args.args.clone());
     let series = inner.invoke_with_args(args)?.to_array(rows)?;
     if series.logical_null_count() > 0 {
