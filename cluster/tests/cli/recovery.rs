@@ -1,15 +1,18 @@
 //! Recovery of masters whose disks are new, corrupt, wiped or lost.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Stdio;
 
 use object_store::{Error, ObjectStoreExt as _};
 use rainstorm_cluster::fs::{FsError, FsErrorKind};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
+use crate::clusters::serving;
 use crate::quorum::{Quorum, eventually};
+use crate::run;
 
 /// Flips a bit in the first frame of a file.
 fn flip_bit(path: &Path) {
@@ -209,10 +212,9 @@ async fn of_five_masters_three_vote_once_one_is_removed() {
     assert_eq!(roles, ["leader", "learner", "voter", "voter"]);
 }
 
-/// The disk is a small `tmpfs` in a namespace of the master's own, where the system allows for one.
-#[tokio::test]
-async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
-    let quorum = Quorum::new();
+/// Starts a master whose data directory `disk` is a small `tmpfs` in its own namespace, if the system
+/// allows that. Returns it with its first line, `master ADDRESS`.
+async fn master_on_small_disk(quorum: &Quorum) -> Option<(Child, String)> {
     fs::create_dir(quorum.path("disk")).unwrap();
     let on_small_disk = |line: &str| {
         let mut command = Command::new("unshare");
@@ -222,12 +224,48 @@ async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
         command
     };
     if !on_small_disk("true").status().await.is_ok_and(|status| status.success()) {
-        return eprintln!("not tested: this system has no namespaces for users");
+        eprintln!("not tested: this system has no namespaces for users");
+        return None;
     }
     let mut master =
         on_small_disk(r#""$0" master --listen 127.0.0.1:0 --data disk"#).spawn().unwrap();
     let by =
         BufReader::new(master.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
+    Some((master, by))
+}
+
+#[tokio::test]
+async fn drop_and_truncate_delete_files_on_a_full_disk() {
+    let quorum = Quorum::new();
+    let Some((master, by)) = master_on_small_disk(&quorum).await else { return };
+    let (here, address) = (quorum.path(""), by.rsplit(' ').next().unwrap());
+    let _worker = serving(&here, &["worker", "--data", "w", "--join", address]).await;
+    let sql = async |text: &str| {
+        let ran = run(&here, &["sql", "--master", address, "--format", "csv", "-c", text]).await;
+        if ran.code == Some(0) { Ok(ran.stdout) } else { Err(ran.stderr) }
+    };
+    let tables = ["a", "b", "c"].map(|name| format!("CREATE TABLE {name} AS SELECT 1 AS n;"));
+    sql(&tables.concat()).await.unwrap();
+
+    // Another program fills the disk, up to a part of its reserve.
+    let path = format!("/proc/{}/cwd/disk/other", master.id().unwrap());
+    let mut other = fs::File::create(path).unwrap();
+    other.write_all(&vec![1; 8 << 20]).unwrap_err();
+    other.set_len(other.metadata().unwrap().len() - (300 << 10)).unwrap();
+    let refusal = sql("CREATE TABLE d (n INT)").await.unwrap_err();
+    assert!(refusal.contains("disk is full"), "{refusal}");
+
+    sql("DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c").await.unwrap();
+    let kept =
+        "SELECT SUBSTRING(path, 9, 1) AS name FROM rainstorm.files WHERE path LIKE '%.parquet%'";
+    assert_eq!(sql(kept).await.unwrap(), "name\nc\n");
+    assert_eq!(sql("SELECT COUNT(*) AS n FROM b").await.unwrap(), "n\n0\n");
+}
+
+#[tokio::test]
+async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
+    let quorum = Quorum::new();
+    let Some((_master, by)) = master_on_small_disk(&quorum).await else { return };
     for name in ["x", "y"] {
         fs::write(quorum.path(name), name.repeat(4 << 20)).unwrap();
     }
