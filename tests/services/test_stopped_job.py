@@ -75,3 +75,14 @@ def test_a_stopped_job_reads_the_rest_of_an_http_table(rainstorm, entry):
     rainstorm.run("submit", "copy.sql", "--restore")
     rows = ROWS + ROWS_PER_REQUEST
     wait_until("the job has each row once", lambda: api.sql(COUNT) == [[rows, rows]])
+
+
+@pytest.mark.parametrize("entry", ["0.3.0-views"])
+def test_a_view_knows_the_offset_at_which_it_began(rainstorm, entry):
+    archive = HERE.parent / "compat" / entry / "origins.tar.xz"
+    subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
+    (rainstorm.directory / "m1" / "original").unlink()
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    assert api.sql("SELECT * FROM total") == [[6]]
+    assert api.sql("REFRESH MATERIALIZED VIEW total; SELECT * FROM total") == [[6]]

@@ -196,9 +196,10 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
     assert_eq!(data.sql(state).await, "state\nfailed\n");
     // A master looks for the jobs of dropped views when it starts.
     let (mut master, address) = serving(data.0.path(), &["local", "--listen", "127.0.0.1:0"]).await;
-    let other = "CREATE MATERIALIZED VIEW w AS SELECT n FROM t; DROP MATERIALIZED VIEW w";
-    let ran = run(data.0.path(), &["sql", "--master", &address, "-c", other]).await;
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    for other in ["CREATE MATERIALIZED VIEW w AS SELECT n FROM t", "DROP MATERIALIZED VIEW w"] {
+        let ran = run(data.0.path(), &["sql", "--master", &address, "-c", other]).await;
+        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    }
     master.kill().await.unwrap();
 
     data.put(&data.text().await.replace(r#"later\":1,\""#, "")).await;

@@ -1,0 +1,44 @@
+"""Makes the corpus item of a view's origins: a view that began after rows of its log had expired.
+
+    python tests/services/stopped_view.py BINARY tests/compat/ENTRY/origins.tar.xz
+
+test_stopped_job.py refreshes the view, which is refused unless its origins can be read.
+"""
+
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from api import Api, json_lines, result
+from broker import wait_until
+from program import Rainstorm
+
+STORED = "SELECT * FROM posted /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"
+
+
+def fill(rainstorm: Rainstorm) -> None:
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("CREATE TABLE posted (n BIGINT) WITH ('connector' = 'http', 'retention' = '1 s')")
+    result(api.post("posted", json_lines(range(100, 105))))
+    wait_until("the rows expire", lambda: api.sql(STORED) == [])
+    api.sql("""ALTER TABLE posted SET ('retention' = '36500 d');
+        CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM posted""")
+    result(api.post("posted", json_lines(range(4))))
+    wait_until("the view has the rows", lambda: api.sql("SELECT * FROM total") == [[6]])
+
+
+def main(binary: str, archive: str) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        rainstorm = Rainstorm(Path(binary).resolve(), Path(directory))
+        try:
+            fill(rainstorm)
+        finally:
+            rainstorm.close()
+        names = ["--exclude=logs", "m1", "w1"]
+        subprocess.run(["tar", "-cJf", Path(archive).resolve(), *names], cwd=directory, check=True)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
