@@ -1,6 +1,6 @@
 """The stopped Kafka, PostgreSQL and HTTP jobs of the compatibility corpus resume.
 
-stopped_job.py, stopped_postgres_job.py and stopped_http_job.py describe them.
+stopped_job.py, stopped_postgres_job.py, stopped_http_job.py and stopped_view.py describe them.
 """
 
 import json

@@ -57,15 +57,26 @@ def test_a_view_keeps_the_history_of_an_http_table(rainstorm):
 
 def test_a_build_reads_the_backlog_of_an_http_table_and_of_files(rainstorm):
     rainstorm.start_cluster()
-    api, rows = Api.of(rainstorm), 100_000
+    api, rows = Api.of(rainstorm), 50_000
     (rainstorm.directory / "log.json").write_text(json_lines(range(rows)) + '{"n": ')
     (rainstorm.directory / "once.json").write_text(json_lines(range(rows)))
     file = "'connector' = 'filesystem', 'format' = 'json', 'path'"
     rainstorm.sql(f"""CREATE TABLE posted (n BIGINT) WITH ('connector' = 'http');
         CREATE TABLE log (n BIGINT) WITH ({file} = 'log.json', 'source.follow' = 'true');
+        CREATE TABLE watched (n BIGINT) WITH ({file} = 'new', 'source.monitor-interval' = '1 s');
+        CREATE TABLE changes (n BIGINT) WITH ({file.replace("json", "debezium-json")} = 'changes',
+          'source.monitor-interval' = '1 s');
         CREATE TABLE once (n BIGINT) WITH ({file} = 'once.json')""")
     result(api.post("posted", json_lines(range(rows))))
-    for table in ("posted", "log", "once"):
+    files = {
+        "watched": ("new", json_lines(range(rows))),
+        "changes": ("changes", "".join(f'{{"op":"c","after":{{"n":{n}}}}}\n' for n in range(rows))),
+    }
+    for table in ("posted", "log", "once", *files):
+        if table in files:
+            directory, text = files[table]
+            (rainstorm.directory / directory).mkdir()
+            (rainstorm.directory / directory / "rows.json").write_text(text)
         create = f"CREATE MATERIALIZED VIEW v {FRESH} AS SELECT {SLOW_COUNT} AS c FROM {table}"
         for build in (create, "REFRESH MATERIALIZED VIEW v"):
             assert api.sql(f"{build}; SELECT * FROM v") == [[rows]], build

@@ -40,6 +40,7 @@ pub(crate) async fn report(
         counts,
         source_counts,
         alignment,
+        has_backlog,
     } = gathered;
     chain.add_spilled(spilled);
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
@@ -71,6 +72,7 @@ pub(crate) async fn report(
             .collect(),
         progress: Some(Progress { sources: source_counts, ..progress::to_wire(counts) }),
         alignment_ms: alignment.as_millis() as u64,
+        has_backlog,
     })
 }
 

@@ -281,11 +281,8 @@ impl Connector for Filesystem {
         let files = Arc::new(FilesystemSource::from_spec(lines.as_ref().unwrap_or(spec), context)?);
         let is_ordered = files.has_changes() || lines.is_some() || spec.feeds_lookups();
         // A pipe is one split already.
-        let source: SourceRef = if is_ordered && !files.waits() {
-            Arc::new(FileSequence::new(files).announcing_catch_up(spec.feeds_lookups()))
-        } else {
-            files
-        };
+        let source: SourceRef =
+            if is_ordered && !files.waits() { Arc::new(FileSequence::new(files)) } else { files };
         Ok(match lines {
             Some(_) => Arc::new(Upserts { lines: source, schema: Arc::clone(&spec.schema) }),
             None => source,

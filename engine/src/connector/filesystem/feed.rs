@@ -87,42 +87,9 @@ pub fn has_read(splits: &[SplitState], end: u64) -> bool {
 
 /// Returns the commits of the files that have been discovered and not finished.
 fn unread_commits(splits: &[SplitState]) -> impl Iterator<Item = u64> {
-    unfinished_files(splits).filter(|(_, it)| it.is_committed).map(|(_, it)| place_of(it.rank).0)
-}
-
-/// Returns the id and the position of each split that is a file with unread rows.
-fn unfinished_files(splits: &[SplitState]) -> impl Iterator<Item = (&str, Position)> {
-    let unfinished = splits.iter().filter(|state| !state.finished).map(|state| &state.split);
-    let files = unfinished.filter_map(|it| Some((&*it.id, Position::parse(&it.position).ok()?)));
-    files.filter(|(_, position)| !position.ended)
-}
-
-/// The files that a source had found and not finished at one checkpoint.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct FoundFiles {
-    /// For each file, the byte up to which it was found. Only a growing file has an earlier one than
-    /// `u64::MAX`.
-    ends: BTreeMap<String, u64>,
-}
-
-impl FoundFiles {
-    /// Collects the unfinished files among these splits. A source without files has none.
-    #[must_use]
-    pub fn of(splits: &[SplitState]) -> Self {
-        let mut ends = BTreeMap::new();
-        for (id, position) in unfinished_files(splits) {
-            let end = ends.entry(id.to_owned()).or_insert(0);
-            *end = position.log.and(position.until).unwrap_or(u64::MAX).max(*end);
-        }
-        Self { ends }
-    }
-
-    /// Returns whether the source has read them by the checkpoint that has these splits.
-    #[must_use]
-    pub fn are_read_by(&self, splits: &[SplitState]) -> bool {
-        unfinished_files(splits).all(|(id, it)| self.ends.get(id).is_none_or(|end| it.byte >= *end))
-    }
+    let unfinished = splits.iter().filter(|state| !state.finished);
+    let positions = unfinished.filter_map(|state| Position::parse(&state.split.position).ok());
+    positions.filter(|it| it.is_committed && !it.ended).map(|it| place_of(it.rank).0)
 }
 
 /// Reads the rows that one job commits to a table, in their order. An upsert may be read again.

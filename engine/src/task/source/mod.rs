@@ -73,6 +73,8 @@ pub(crate) struct SourceDriver {
     watermark: Option<WatermarkSpec>,
     /// See [`FEEDS_LOOKUPS`](crate::graph::FEEDS_LOOKUPS).
     feeds_lookups: bool,
+    /// Whether it reads stored files, whose present end is known, unlike that of a pipe or generator.
+    reads_files: bool,
     idle_timeout: Option<Duration>,
     /// How long splits stay open after their last row.
     stays_open: Option<Duration>,
@@ -143,7 +145,9 @@ impl SourceDriver {
             TaskSplits::Own(splits) => (splits, None, 0),
             TaskSplits::Shared(pool, reader) => (Vec::new(), Some(pool), reader),
         };
+        let is_pipe = source.bounded() && source.waits();
         Self {
+            reads_files: spec.connector == "filesystem" && spec.query.is_none() && !is_pipe,
             source,
             table: spec.table.clone(),
             clock,

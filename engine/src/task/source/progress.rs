@@ -16,12 +16,23 @@ impl SourceDriver {
         (idle || watermark.is_some()).then_some(SourceEvent::NoRows { watermark, idle })
     }
 
+    /// Returns whether it has yet to read files or lines that existed when it started. An aligned
+    /// source has no backlog, because it may be paused until another source has new rows.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.reads_files
+            && self.member.is_none()
+            && self.pool.as_ref().map_or_else(|| !self.has_caught_up(), |pool| pool.has_backlog())
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.splits.values().all(|split| split.has_caught_up || split.state.finished)
+    }
+
     /// Returns the minimum watermark of the unfinished, non-idle splits, if it has advanced since
     /// the last call.
     pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
         if self.feeds_lookups {
-            let has_caught_up =
-                self.splits.values().all(|it| it.has_caught_up || it.state.finished);
+            let has_caught_up = self.has_caught_up();
             let watermark =
                 Some(Watermark::MAX).filter(|it| has_caught_up && *it > self.emitted_watermark);
             return watermark.inspect(|watermark| self.emitted_watermark = *watermark);

@@ -85,6 +85,11 @@ impl TaskSource {
         }
     }
 
+    /// Returns whether it has yet to read files or lines that existed when it started.
+    pub(crate) fn has_backlog(&self) -> bool {
+        matches!(self, Self::Simple(driver) if driver.has_backlog())
+    }
+
     /// Handles a barrier, and returns the splits for its checkpoint.
     pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
         match self {

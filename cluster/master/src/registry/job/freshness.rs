@@ -13,6 +13,9 @@ pub struct Freshness {
     pub checkpoint: u64,
     /// The time until which they have the results of all rows that the job has read.
     pub as_of_ms: Option<TimestampMs>,
+    /// Whether they lack rows of the files that existed when the job started.
+    #[doc(hidden)]
+    pub has_backlog: bool,
 }
 
 impl Job {
@@ -26,7 +29,8 @@ impl Job {
         let status = &mut *self.status();
         let published = status.checkpoints.iter().rfind(|it| it.epoch == epoch.0);
         let as_of_ms = published.map(|it| it.triggered_ms).or(status.freshness.as_of_ms);
-        status.freshness = Freshness { checkpoint: epoch.0, as_of_ms };
+        let has_backlog = epoch.0 <= status.last_with_backlog;
+        status.freshness = Freshness { checkpoint: epoch.0, as_of_ms, has_backlog };
     }
 
     /// Records that a checkpoint was not stored, because it equals the last published one.
@@ -35,8 +39,11 @@ impl Job {
         // Its counts are those of the last one, and would otherwise be kept until the next commit.
         status.source_counts.commit(epoch.0);
         if let Some(unchanged) = status.checkpoints.pop_back_if(|it| it.epoch == epoch.0) {
-            status.freshness =
-                Freshness { checkpoint: status.epoch, as_of_ms: Some(unchanged.triggered_ms) };
+            status.freshness = Freshness {
+                checkpoint: status.epoch,
+                as_of_ms: Some(unchanged.triggered_ms),
+                has_backlog: epoch.0 <= status.last_with_backlog,
+            };
         }
     }
 }

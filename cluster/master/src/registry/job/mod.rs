@@ -72,6 +72,8 @@ struct JobStatus {
     ended_ms: TimestampMs,
     epoch: u64,
     freshness: Freshness,
+    /// The last checkpoint at which a source had a backlog of files, or 0.
+    last_with_backlog: u64,
     slots: BTreeMap<WorkerId, usize>,
     /// The row counts of earlier attempts.
     counts: Counts,
@@ -304,6 +306,10 @@ impl Job {
     pub(crate) fn checkpoint_reported(&self, worker: &WorkerId, report: &SnapshotReport) {
         if let Some(progress) = &report.progress {
             self.status().source_counts.report(report.epoch, worker, &progress.sources);
+        }
+        if report.has_backlog {
+            let last = &mut self.status().last_with_backlog;
+            *last = report.epoch.max(*last);
         }
         self.checkpoint(report.epoch, |checkpoint| {
             checkpoint.alignment_ms = checkpoint.alignment_ms.max(report.alignment_ms);

@@ -1,10 +1,13 @@
 //! The rows that a build must read before it is served: those that its inputs had when it began.
+//!
+//! The sources of other files than those of followed tables report their backlog with each
+//! checkpoint, because only they know which files they have found.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::feed::{FoundFiles, History, has_read};
+use rainstorm_engine::connector::filesystem::feed::{History, has_read};
 use rainstorm_engine::connector::{
     self, ALIGNMENT_GROUP, ConnectorContext, SplitEnumerator, SplitState,
 };
@@ -24,8 +27,8 @@ enum Goal {
     Offsets(Arc<dyn SplitEnumerator>, BTreeMap<String, u64>),
     /// The end of a bounded table.
     End,
-    /// These files. A generator has none, so it is not waited for.
-    Files(FoundFiles),
+    /// None that can be seen in a checkpoint.
+    Unknown,
 }
 
 impl Backlog {
@@ -97,7 +100,7 @@ impl Goal {
                 let ends = log.offsets().await?.into_iter().map(|(id, range)| (id, range.end));
                 Self::Offsets(log, ends.collect())
             }
-            None => Self::Files(FoundFiles::of(splits)),
+            None => Self::Unknown,
         }))
     }
 
@@ -110,7 +113,7 @@ impl Goal {
                     .is_none_or(|(next, end)| next >= *end)
             }),
             Self::End => splits.iter().all(|state| state.finished),
-            Self::Files(files) => files.are_read_by(splits),
+            Self::Unknown => true,
         }
     }
 }

@@ -220,7 +220,8 @@ impl Keeper {
             self.retry.1 = RETRY.0;
             self.report.send_replace(Report::Active);
         }
-        if record.served == Some(record.build) || published == self.checked {
+        if record.served == Some(record.build) || published == self.checked || freshness.has_backlog
+        {
             return Ok(());
         }
         let manifest = self.checkpoint(published).await?;

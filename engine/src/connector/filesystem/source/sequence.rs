@@ -25,21 +25,16 @@ const VERSION: u64 = 1;
 /// The id of the split. No file path begins with a slash.
 const ALL_FILES: &str = "/all files";
 
-/// A table whose files are read in order.
+/// A table whose files are read in order. If it is unbounded, its reader returns
+/// [`Read::NotBefore`] once, when it has read the files that existed.
 #[derive(Debug)]
 pub(crate) struct FileSequence {
     files: Arc<FilesystemSource>,
-    announces_catch_up: bool,
 }
 
 impl FileSequence {
     pub(crate) fn new(files: Arc<FilesystemSource>) -> Self {
-        Self { files, announces_catch_up: false }
-    }
-
-    /// Makes the reader return [`Read::NotBefore`] once, when it has read the files that existed.
-    pub(crate) fn announcing_catch_up(self, announces_catch_up: bool) -> Self {
-        Self { announces_catch_up, ..self }
+        Self { files }
     }
 }
 
@@ -80,7 +75,7 @@ impl Source for FileSequence {
             pieces: None,
             watch,
             look: None,
-            looks: self.announces_catch_up.then_some(0),
+            looks: Some(0),
             skipped_rows: 0,
         }))
     }

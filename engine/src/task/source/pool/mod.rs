@@ -4,7 +4,7 @@
 //! untaken part. Such a split counts with the highest watermark read from it so far. No row is
 //! therefore late that would be on time if a single reader read the split from start to end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt;
@@ -61,6 +61,10 @@ struct State {
     /// The pending discovery of new splits.
     look: Option<Step>,
     has_looked: bool,
+    /// Whether discovery has found all splits that existed at the start.
+    has_found_all: bool,
+    /// The keys of the unfinished splits among those.
+    backlog: BTreeSet<usize>,
     /// The error of the last split discovery.
     failed: Option<Error>,
 }
@@ -135,6 +139,7 @@ impl State {
             split.open.is_empty() && !split.has_more()
         })?;
         let split = has_ended.then(|| self.splits.remove(key.0))??;
+        self.backlog.remove(&key.0);
         let watermark = split.watermark.max(split.deferred_watermark);
         if watermark > self.reached.0 {
             self.reached = (watermark, Some(split.id));
@@ -172,19 +177,25 @@ impl SplitPool {
             let sequence = sequence.as_ref().unwrap_or(&split.split.id);
             (hash_bytes(sequence.as_bytes()) % self.readers as u64) as usize
         });
-        state.splits.push(SharedSplit::new(split, is_followed, reader, self.reading.by_time));
+        let key =
+            state.splits.push(SharedSplit::new(split, is_followed, reader, self.reading.by_time));
+        if !state.has_found_all {
+            state.backlog.insert(key);
+        }
     }
 
     /// Adds newly discovered splits.
     fn add_found(&self, watch: &dyn Watch, found: Result<Vec<Split>>) {
         let state = &mut *self.lock();
         state.look = None;
-        state.has_looked = true;
+        let had_looked = std::mem::replace(&mut state.has_looked, true);
         match found {
             Ok(found) => {
                 watch.add(&found);
                 let found = found.into_iter().map(SplitState::unread);
                 found.for_each(|split| self.add(state, split, watch.follows()));
+                // A file that has just been written is found by the second poll.
+                state.has_found_all |= had_looked || !watch.has_incomplete_files();
             }
             Err(error) => state.failed = Some(error),
         }
@@ -359,6 +370,12 @@ impl SplitPool {
     pub(crate) fn is_idle(&self) -> bool {
         let state = self.lock();
         self.watch.is_some() && state.has_looked && state.splits.is_empty()
+    }
+
+    /// Returns whether some of the data that existed at the start has not been read.
+    pub(crate) fn has_backlog(&self) -> bool {
+        let state = self.lock();
+        self.watch.is_some() && !state.has_found_all || !state.backlog.is_empty()
     }
 
     /// Records that a subtask has reached a barrier. The first one gets the untaken parts to save.
