@@ -88,8 +88,8 @@ impl ScriptPlanner<'_> {
         };
         if self.user_of(directory).is_none() {
             let message = format!(
-                "the files of table '{}' stay in {directory}; DROP TABLE … PURGE removes a table \
-                 together with its files",
+                "the files of table '{}' stay in {directory}, where an admin can delete them with \
+                 `rainstorm fs rm -r`; DROP TABLE … PURGE deletes a table's files with it",
                 table.name
             );
             self.push(Step::Warning { message });

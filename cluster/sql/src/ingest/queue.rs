@@ -3,6 +3,7 @@
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::http::{Append, LogSettings, LogWriter, Outcome};
 use rainstorm_engine::{Error, Result};
+use rainstorm_sdfs::using_reserve;
 use tokio::sync::{mpsc, oneshot};
 
 /// The capacity of the queue, and so the most requests in one commit.
@@ -52,7 +53,7 @@ async fn write(mut writer: LogWriter, mut queue: mpsc::Receiver<(LogSettings, Wo
         let (first, reply) = match work {
             Work::Append(first, reply) => (first, reply),
             Work::Expire(reply) => {
-                drop(reply.send(writer.expire(&settings).await));
+                drop(reply.send(using_reserve(writer.expire(&settings)).await));
                 continue;
             }
         };

@@ -10,6 +10,7 @@ use rainstorm_engine::connector::http::{DIRECTORY, LogSettings, LogWriter};
 use rainstorm_engine::{Error, Result};
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::catalog::{Catalog, Relation};
+use rainstorm_sdfs::using_reserve;
 
 use super::Ingest;
 
@@ -62,7 +63,7 @@ impl Ingest {
     async fn retire(&self, url: &str, positions: &PositionStore) -> Result<()> {
         self.queues().remove(url);
         if positions.read().await?.iter().any(|it| it.offsets.contains_key(url)) {
-            return LogWriter::mark_dropped(&self.context, url).await;
+            return using_reserve(LogWriter::mark_dropped(&self.context, url)).await;
         }
         let (store, log) = self.context.storage.resolve(url)?;
         let files = store.list(Some(&log)).map_ok(|file| file.location).boxed();
