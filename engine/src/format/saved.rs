@@ -2,9 +2,11 @@
 
 use std::collections::VecDeque;
 
+use arrow::datatypes::DataType;
 use bytes::Bytes;
 
 use super::csv::header::other_delimiter;
+use super::field::repaired;
 use super::{
     Beginning, CarriageReturns, CsvStyle, CsvSyntax, Encoding, Expected, SeparatorRows, Transform,
     bom_length, names, names_in_words,
@@ -60,6 +62,12 @@ impl FirstLines {
             missed_header: missed.map(|it| (it.line, it.is_certain)),
         }
     }
+}
+
+/// Returns the regular form of an integer such as `1.0`, or of a timestamp without seconds.
+#[must_use]
+pub fn regular_form(data_type: &DataType, text: &str) -> Option<String> {
+    repaired(data_type, text.trim()).map(|parts| parts.concat())
 }
 
 /// Converts the blocks of a file to UTF-8, and can drop its last rows of only delimiters.

@@ -215,4 +215,7 @@ async fn a_saved_file_is_read_by_its_header_and_other_data_by_position() {
         assert_eq!(replies, ["G", "error 22P04", "ready I"]);
         assert!(raw.error[&'H'].contains(hint), "{:?}", raw.error);
     }
+    raw.rows("CREATE TABLE numbers (n INT, t TIMESTAMP(0))").await;
+    copy_in(&mut raw, "COPY numbers FROM STDIN CSV HEADER", b"n,t\n1.0,2026-03-02 10:30\n").await;
+    assert_eq!(raw.rows("SELECT * FROM numbers").await, ["1|2026-03-02 10:30:00"]);
 }

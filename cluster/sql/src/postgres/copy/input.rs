@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
-use rainstorm_engine::format::saved::SavedText;
+use rainstorm_engine::format::saved::{SavedText, regular_form};
 use rainstorm_engine::time::Zone;
 use tokio::task::block_in_place;
 
@@ -239,7 +239,10 @@ impl Import {
                 }
                 return Err(error(sql_state::NOT_NULL_VIOLATION, "the value cannot be NULL"));
             };
-            let json = to_json(&column.data_type, text, self.zone).ok_or_else(|| {
+            let convert = |text: &str| to_json(&column.data_type, text, self.zone);
+            let repair =
+                || convert(&regular_form(&column.data_type, text).filter(|_| self.is_sheet())?);
+            let json = convert(text).or_else(repair).ok_or_else(|| {
                 let reason =
                     format!("'{text:.SHOWN_CHARACTERS$}' is not a valid {}", column.declared);
                 error(sql_state::INVALID_TEXT, &reason)
