@@ -137,11 +137,13 @@ impl Scripts {
         resumed: Option<Resumed>,
         events: &Events,
     ) -> Result<(), Stop> {
-        tables::identify_run(&mut request);
         if resumed.is_none() {
             // Only a keeper submits the job of a view.
             request.variables.remove(VIEW_VARIABLE);
+            // With an earlier id, a new table could get the directory of another.
+            request.variables.remove(RUN_ID);
         }
+        tables::identify_run(&mut request);
         let planned = self.plan(&request, resumed.as_ref().map(|it| &*it.name), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
