@@ -131,6 +131,16 @@ def test_a_followed_query_sends_its_changes_until_the_client_leaves(api):
         assert (name, data["error"]["column"]) == ("error", 8)
 
 
+def test_a_client_cannot_choose_the_directory_of_a_table(api):
+    script = "CREATE TABLE t (n INT); INSERT INTO t VALUES (1)"
+    job = {"name": "j", "sql": script, "variables": {"id of the run": "chosen"}}
+    result(api.request("POST", "jobs", json=job))
+    wait_until("it has ended", lambda: api.get("jobs/j")["state"] == "finished")
+    paths = api.sql("SELECT path FROM rainstorm.files WHERE path LIKE '/tables/t-%'")
+    assert paths
+    assert "chosen" not in str(paths)
+
+
 def test_a_job_is_submitted_saved_cancelled_and_restored(api):
     api.sql(NUMBERS + "CREATE TABLE copied (n BIGINT)")
     job = {"name": "copy", "sql": "INSERT INTO copied SELECT n * ${k} FROM numbers"}
