@@ -526,6 +526,27 @@ class Definitions(Scenario):
         return {name: query(f"SELECT * FROM {name}") for name in definitions.TABLES}
 
 
+class Purges(Scenario):
+    """A leader that was killed after DROP TABLE … PURGE had changed the catalog."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("CREATE TABLE gone AS SELECT 1 AS n; CREATE TABLE kept AS SELECT 2 AS n")
+        cluster.sql("DROP TABLE gone" if will_stop else "DROP TABLE gone PURGE")
+
+    def state(self, cluster: Cluster) -> dict[str, list[str]]:
+        # A purge is too short to interrupt, so its mark is written just before the kill.
+        (name,) = (name for name in cluster.names_in("/tables") if name.startswith("gone-"))
+        cluster.write("mark", "rainstorm purge 1\n")
+        cluster.run("fs", "put", "--force", "mark", f"/catalog/_purges/{name}")
+        return {}
+
+    def final_checks(self) -> dict[str, Command]:
+        left = "SELECT path FROM rainstorm.files WHERE path LIKE '%/gone-%'"
+        return {"left": query(left), "kept": query("SELECT * FROM kept")}
+
+
 class Views(Scenario):
     """Materialized views over tables without a connector, and a job, which a user owns."""
 
@@ -718,6 +739,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         Maintained("maintained"),
         Definitions("definitions"),
         InsideIrregularFiles("inside_irregular_files", jobs.IRREGULAR_FILES),
+        Purges("purges"),
         Views("views"),
         RunningViews("running_views"),
         Tokens("tokens"),
