@@ -68,6 +68,7 @@ async fn queries_and_subscriptions_are_limited_apart_for_each_user_with_room_for
         let id = job.split(',').next().unwrap();
         rows(&wes, &format!("STOP JOB '{id}'; DROP JOB '{id}'")).await;
     }
+    rows(&ada, "CLOSE one").await;
     let win = cluster.login("win").await;
     for query in [SUBSCRIBE, BOUNDED] {
         let sql = format!("ROLLBACK; BEGIN; DECLARE c CURSOR FOR {query}");

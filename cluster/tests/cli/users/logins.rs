@@ -158,14 +158,14 @@ async fn passwords_are_neither_stored_nor_shown() {
 #[tokio::test]
 async fn nobody_logs_in_while_the_users_have_a_newer_format() {
     let cluster = Cluster::with_users("").await;
-    fs::write(cluster.path().join("newer"), r#"{"version": 3}"#).unwrap();
+    fs::write(cluster.path().join("newer"), r#"{"version": 4}"#).unwrap();
     let ran = cluster.command(&["fs", "put", "--force", "newer", "/catalog/_users"]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
     let cluster = cluster.restart().await;
     let error = error_of(connect(&cluster.config("ada")).await, "the login");
     assert_eq!(*error.code(), SqlState::CANNOT_CONNECT_NOW);
     let ran = cluster.command(&["sql", "-c", "CREATE USER bo PASSWORD 'other'"]).await;
-    assert!(ran.stderr.contains("it has version 3 of the format 'users'"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("it has version 4 of the format 'users'"), "{}", ran.stderr);
 }
 
 /// Logs in over TLS, trusting only this certificate.

@@ -94,7 +94,7 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
     .await;
     let twice =
         "SET 'pipeline.name' = 'win'; INSERT INTO hole VALUES (1); INSERT INTO hole VALUES (2)";
-    rows(&win, twice).await;
+    assert_eq!(cluster.command_of("win", &["sql", "-c", twice]).await.code, Some(0));
 
     let listed = async |name: &str| {
         let mut jobs = rows(&win, "SHOW JOBS").await;
