@@ -1,10 +1,13 @@
 //! Limits on concurrent statements: in all, for each user, and with room that only admins may use.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_planner::user::{Role, User};
+
+use crate::users::log::AccessLog;
 
 /// One place in this many is reserved for admins.
 const RESERVED_SHARE: usize = 8;
@@ -60,6 +63,7 @@ pub(crate) struct Limit {
     work: Work,
     quota: Quota,
     running: Mutex<Running>,
+    log: AccessLog,
 }
 
 #[derive(Default)]
@@ -76,18 +80,22 @@ pub(crate) struct Permit<'a> {
 }
 
 impl Limit {
-    pub(crate) fn new(work: Work, limits: QueryLimits) -> Self {
+    pub(crate) fn new(work: Work, limits: QueryLimits, clock: &ClockRef) -> Self {
         let quota = match work {
             Work::Query => limits.queries,
             Work::Subscription => limits.subscriptions,
             Work::Planning => PLANNINGS,
         };
-        Self { work, quota, running: Mutex::default() }
+        Self { work, quota, running: Mutex::default(), log: AccessLog::new(Arc::clone(clock)) }
     }
 
-    /// Takes a permit. Clients without a user are admins. They cannot be told apart, so only the
-    /// total limits them.
+    /// Takes a permit, or logs the refusal.
     pub(crate) fn admit(&self, user: Option<&User>) -> Result<Permit<'_>, Error> {
+        self.take(user).inspect_err(|it| self.log.refused(user.map(User::name), &it.to_string()))
+    }
+
+    /// Clients without a user are admins. They cannot be told apart, so only the total limits them.
+    fn take(&self, user: Option<&User>) -> Result<Permit<'_>, Error> {
         let Quota { total, per_user } = self.quota;
         let unreserved = (total - total.div_ceil(RESERVED_SHARE)).max(1);
         let mut running = self.running();

@@ -51,9 +51,9 @@ impl Statements {
         Self {
             clock: Arc::clone(clock),
             jobs: Arc::clone(jobs),
-            queries: Limit::new(Work::Query, limits),
-            subscriptions: Limit::new(Work::Subscription, limits),
-            plannings: Limit::new(Work::Planning, limits),
+            queries: Limit::new(Work::Query, limits, clock),
+            subscriptions: Limit::new(Work::Subscription, limits, clock),
+            plannings: Limit::new(Work::Planning, limits, clock),
         }
     }
 

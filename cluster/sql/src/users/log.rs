@@ -68,7 +68,7 @@ impl AccessLog {
         }
     }
 
-    /// Logs a request that a user has no right to.
+    /// Logs a request that a user has no right to, or that exceeds a limit.
     pub(crate) fn refused(&self, user: Option<&str>, reason: &str) {
         let (user, reason) = (user.unwrap_or(NO_USER), cut(reason, REASON_BYTES_MAX));
         if let Some(skipped) = self.refusals.admit(user.to_owned(), self.clock.instant()) {

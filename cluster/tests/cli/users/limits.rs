@@ -43,6 +43,7 @@ async fn queries_and_subscriptions_are_limited_apart_for_each_user_with_room_for
     refused(&cluster, "rae", UNBOUNDED, own).await;
     let ran = cluster.command_of("rae", &["sql", "-c", SUBSCRIBE]).await;
     assert!(ran.stderr.contains(own), "{}", ran.stderr);
+    cluster.logged(&["a request was refused", "user=rae", "too many subscriptions"]).await;
     hold(&wes, "one", SUBSCRIBE).await;
     let reserved = "only admins may use the rest of the 4 (--subscription-limit";
     refused(&cluster, "win", SUBSCRIBE, reserved).await;
