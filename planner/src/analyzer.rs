@@ -71,12 +71,7 @@ pub(crate) fn prepare(
         &[&extract::extract_subqueries],
         &[&|expr, _| predicates::rename_shadowing_columns(expr)],
     )?)?;
-    let plan = if semantics.version >= SemanticsVersion::V3 {
-        dependent::join_dependent_subqueries(plan, functions)?
-    } else {
-        plan
-    };
-    let plan = walk(plan, &[&|plan| by_key::join_by_key(plan, functions)], &[])?;
+    let plan = join_subqueries(plan, engine, context)?;
     let plan = quotients::round_crowding_quotients(plan, context);
     let equality = Equality::new(functions)?;
     let plan = walk(
@@ -104,7 +99,7 @@ pub(crate) fn prepare(
             &|expr, schema| Ok(type_hints::annotate_deep_chains(expr, schema)),
         ],
     )?;
-    let plan = with_outer_types(plan)?;
+    let plan = with_outer_types(plan, semantics.version)?;
     check_types(&plan)?;
     match engine {
         Engine::Batch => Ok(plan),
@@ -112,6 +107,21 @@ pub(crate) fn prepare(
             walk(plan, &[&|plan| scalar::join_scalar_subqueries(plan, functions)], &[])
         }
     }
+}
+
+/// Joins the subqueries for which DataFusion has no rule, or a wrong one.
+fn join_subqueries(
+    plan: LogicalPlan,
+    engine: Engine,
+    context: QueryContext<'_>,
+) -> Result<LogicalPlan> {
+    let (functions, version) = (context.functions, context.semantics().version);
+    let by_key = |plan| by_key::join_by_key(plan, version, functions);
+    if version < SemanticsVersion::V3 {
+        return walk(plan, &[&by_key], &[]);
+    }
+    let plan = dependent::join_dependent_subqueries(plan, functions)?;
+    walk(plan, &[&by_key, &|plan| scalar::allow_missing_rows(plan, engine, functions)], &[])
 }
 
 /// Analyzes the pinned parts of a bound plan with their own semantics. It must precede [`prepare`].

@@ -9,6 +9,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
+use rainstorm_engine::semantics::SemanticsVersion;
 
 /// A rule for a plan node. It runs after the node's inputs are rewritten, and before its
 /// expressions.
@@ -40,11 +41,15 @@ pub(crate) fn walk(
     Ok(walked.data)
 }
 
-/// Updates the types of outer references in subqueries to match the outer query's columns.
-pub(crate) fn with_outer_types(plan: LogicalPlan) -> Result<LogicalPlan> {
+/// Updates the types of outer references in subqueries to match the outer query's columns. Since
+/// version 3, that includes a column which has become nullable.
+pub(crate) fn with_outer_types(
+    plan: LogicalPlan,
+    version: SemanticsVersion,
+) -> Result<LogicalPlan> {
     let told = plan.rewrite_down(|node| {
         let outer = merge_schema(&node.inputs());
-        node.map_subqueries(|subquery| of_subquery(subquery, &outer))
+        node.map_subqueries(|subquery| of_subquery(subquery, &outer, version))
     })?;
     if !told.transformed {
         return Ok(told.data);
@@ -53,13 +58,18 @@ pub(crate) fn with_outer_types(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(recomputed.data)
 }
 
-fn of_subquery(plan: LogicalPlan, outer: &DFSchema) -> Result<Transformed<LogicalPlan>> {
+fn of_subquery(
+    plan: LogicalPlan,
+    outer: &DFSchema,
+    version: SemanticsVersion,
+) -> Result<Transformed<LogicalPlan>> {
     let of_part = |part: Expr| {
         let Expr::OuterReferenceColumn(known, column) = &part else {
             return Ok(Transformed::no(part));
         };
+        let is_strict = version >= SemanticsVersion::V3 && !known.is_nullable();
         Ok(match outer.field_from_column(column) {
-            Ok(now) if now.data_type() != known.data_type() => {
+            Ok(now) if now.data_type() != known.data_type() || (is_strict && now.is_nullable()) => {
                 let now = Expr::OuterReferenceColumn(Arc::clone(now), column.clone());
                 Transformed::yes(now)
             }

@@ -1,5 +1,5 @@
 //! Turns the correlated subqueries that DataFusion cannot decorrelate into joins: a LATERAL one with
-//! a LIMIT, and a scalar one that is no aggregate.
+//! a LIMIT, and a scalar one that may have no row.
 
 use std::sync::Arc;
 
@@ -9,9 +9,10 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::SemanticsVersion;
 
 use super::correlation::{Decorrelated, correlated_nodes, count_of, decorrelate};
-use super::scalar::ROWS;
+use super::scalar::{ROWS, is_global_aggregate};
 use crate::inspect::internal_name;
 use crate::stream::conjuncts;
 use crate::walk::with_parts_joined;
@@ -22,6 +23,7 @@ use crate::walk::with_parts_joined;
 /// If such a subquery has a part that cannot be decorrelated.
 pub(crate) fn join_by_key(
     plan: LogicalPlan,
+    version: SemanticsVersion,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {
     if let LogicalPlan::Join(join) = &plan {
@@ -30,9 +32,10 @@ pub(crate) fn join_by_key(
     with_parts_joined(plan, &|part, input| match part {
         Expr::ScalarSubquery(query)
             if !query.outer_ref_columns.is_empty()
-                && query.subquery.schema().fields().len() == 1 =>
+                && query.subquery.schema().fields().len() == 1
+                && takes_scalar(&query.subquery, version)? =>
         {
-            scalar(&query.subquery, input, functions)
+            scalar(&query.subquery, input, functions).map(Some)
         }
         _ => Ok(None),
     })
@@ -70,7 +73,11 @@ fn lateral(join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
 }
 
 /// Returns whether a correlated scalar subquery is joined here, and not by DataFusion.
-pub(super) fn takes_scalar(query: &LogicalPlan) -> Result<bool> {
+pub(super) fn takes_scalar(query: &LogicalPlan, version: SemanticsVersion) -> Result<bool> {
+    if version >= SemanticsVersion::V3 {
+        // DataFusion assumes that the value is not NULL if the subquery's column never is.
+        return Ok(!is_global_aggregate(query));
+    }
     let (nodes, base) = correlated_nodes(query)?;
     let aggregates = |keys: fn(usize) -> bool| {
         nodes
@@ -85,17 +92,14 @@ fn scalar(
     query: &LogicalPlan,
     input: &Arc<LogicalPlan>,
     functions: &Registry,
-) -> Result<Option<(Expr, LogicalPlan)>> {
-    if !takes_scalar(query)? {
-        return Ok(None);
-    }
+) -> Result<(Expr, LogicalPlan)> {
     let decorrelated = decorrelate(query, input, functions)?;
     let limit = correlated_nodes(query)?.0.into_iter().find_map(|node| match node {
         LogicalPlan::Limit(limit) => Some(limit.fetch.as_deref()),
         _ => None,
     });
     let is_single = count_of(limit.flatten())?.is_some_and(|count| count <= 1);
-    joined_value(decorrelated, is_single, input, functions).map(Some)
+    joined_value(decorrelated, is_single, input, functions)
 }
 
 /// Returns the value of a scalar subquery, and the input with the column that it reads. `is_single`

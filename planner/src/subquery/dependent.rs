@@ -14,13 +14,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, ExprSchema, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
 use datafusion::logical_expr::utils::conjunction;
-use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, Subquery, ident, lit};
+use datafusion::logical_expr::{
+    Distinct, Expr, Filter, Join, Limit, LogicalPlan, LogicalPlanBuilder, Sort, Subquery, Window,
+    ident, lit,
+};
 use rainstorm_engine::function::Registry;
+use rainstorm_engine::semantics::SemanticsVersion;
 
 use super::by_key;
 use super::correlation::{Decorrelated, is_chain, is_same, refusal};
@@ -31,7 +35,7 @@ use super::references::{free_columns, is_dependent, is_lateral, rename_free_colu
 use crate::inspect::free_name;
 use crate::stream::conjuncts;
 use crate::visit::Rewrite;
-use crate::walk::with_parts_joined;
+use crate::walk::{is_subquery, with_parts_joined};
 
 /// Rewrites such subqueries, from the outermost one inwards.
 ///
@@ -55,7 +59,11 @@ pub(crate) fn join_dependent_subqueries(
             Enclosing { outer: &outer, input, functions }.of(part)
         })
     })?;
-    Ok(rewritten.data)
+    if !rewritten.transformed {
+        return Ok(rewritten.data);
+    }
+    // The joined value of a scalar subquery is nullable.
+    Ok(rewritten.data.rewrite_up(|node| node.recompute_schema().map(Transformed::yes))?.data)
 }
 
 fn lateral(join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
@@ -101,7 +109,7 @@ impl Enclosing<'_> {
         if !is_dependent(&plan) || (usage != Usage::Exists && plan.schema().fields().len() != 1) {
             return Ok(None);
         }
-        let is_by_key = usage == Usage::Rows && by_key::takes_scalar(&plan)?;
+        let is_by_key = usage == Usage::Rows && by_key::takes_scalar(&plan, SemanticsVersion::V3)?;
         let is_left_to_others = if is_by_key { is_chain(&plan) } else { can_pull_up(&plan, usage) };
         if is_left_to_others {
             return Ok(None);
@@ -136,7 +144,10 @@ impl Enclosing<'_> {
     /// Computes a subquery for all outer rows. The keys are its free columns, in their order.
     fn decorrelate(&self, query: &LogicalPlan) -> Result<Decorrelated> {
         let columns = free_columns(query);
-        let source = self.source_of(&columns)?;
+        if !columns.iter().all(|it| self.outer.schema().has_column(it)) || is_dependent(self.outer)
+        {
+            return Err(refusal("a column of a query two levels up"));
+        }
         let mut taken: BTreeSet<String> = BTreeSet::new();
         let mut take = |node: &LogicalPlan| {
             taken.extend(node.schema().fields().iter().map(|field| field.name().clone()));
@@ -150,12 +161,12 @@ impl Enclosing<'_> {
         };
         let keys = names("outer value");
         let pairs = || columns.iter().cloned().zip(&keys);
-        let values = pairs().map(|(column, key)| Expr::Column(column).alias(key));
+        let values = pairs().map(|(column, key)| Expr::Column(column).alias(key)).collect();
+        let values = repeatable_values(self.outer, values)?.ok_or_else(|| {
+            refusal("outer values that depend on OVER, RANDOM or the current time")
+        })?;
         let keyed = Keyed {
-            domain: LogicalPlanBuilder::from(source.clone())
-                .project(values)?
-                .distinct()?
-                .build()?,
+            domain: LogicalPlanBuilder::from(values).distinct()?.build()?,
             keys: &keys,
             right_keys: &names("right outer value"),
             is_present: &name("is present".to_owned()),
@@ -166,26 +177,52 @@ impl Enclosing<'_> {
         let on = pairs().map(|(column, key)| is_same(column.into(), ident(key))).collect();
         Ok(Decorrelated { rows, keys, on })
     }
+}
 
-    /// Returns rows that have all outer values of these columns, however often they are computed.
-    /// Further values do no harm.
-    fn source_of(&self, columns: &BTreeSet<Column>) -> Result<&LogicalPlan> {
-        let has_all = |plan: &LogicalPlan| columns.iter().all(|it| plan.schema().has_column(it));
-        let mut source: &LogicalPlan = self.outer;
-        if !has_all(source) || is_dependent(source) {
-            return Err(refusal("a column of a query two levels up"));
-        }
-        while !is_repeatable(source)? {
-            source = match source {
-                LogicalPlan::Filter(node) => &node.input,
-                LogicalPlan::Window(node) if has_all(&node.input) => &node.input,
-                _ => {
-                    return Err(refusal(
-                        "outer rows that use LIMIT, OVER, RANDOM or the current time",
-                    ));
-                }
-            };
-        }
-        Ok(source)
+/// Returns the values of expressions over all rows that a plan may have, however often it is
+/// computed. Further values do no harm, so a LIMIT or a filter that is not repeatable is left out.
+fn repeatable_values(plan: &LogicalPlan, values: Vec<Expr>) -> Result<Option<LogicalPlan>> {
+    if is_repeatable(plan)? {
+        let rows = LogicalPlanBuilder::from(plan.clone()).project(values)?.build()?;
+        return Ok(is_repeatable(&rows)?.then_some(rows));
     }
+    let has_all = |input: &LogicalPlan| {
+        values.iter().flat_map(Expr::column_refs).all(|it| input.schema().has_column(it))
+    };
+    let own = |input: &LogicalPlan| input.schema().iter().map(Expr::from).collect::<Vec<_>>();
+    // The expressions that compute the plan's columns from those of its input.
+    let (input, columns) = match plan {
+        LogicalPlan::Projection(node) => (&node.input, node.expr.clone()),
+        LogicalPlan::SubqueryAlias(node) => (&node.input, own(&node.input)),
+        LogicalPlan::Filter(Filter { input, .. })
+        | LogicalPlan::Limit(Limit { input, .. })
+        | LogicalPlan::Sort(Sort { input, .. })
+        | LogicalPlan::Window(Window { input, .. })
+        | LogicalPlan::Distinct(Distinct::All(input))
+            if has_all(input) =>
+        {
+            return repeatable_values(input, values);
+        }
+        LogicalPlan::Join(join)
+            if matches!(join.join_type, JoinType::Inner | JoinType::Left)
+                && has_all(&join.left) =>
+        {
+            return repeatable_values(&join.left, values);
+        }
+        _ => return Ok(None),
+    };
+    let below = |part| match part {
+        Expr::Column(column) => {
+            let computed = &columns[plan.schema().index_of_column(&column)?];
+            Ok(Transformed::yes(computed.clone().unalias()))
+        }
+        part => Ok(Transformed::no(part)),
+    };
+    let values = values.into_iter().map(|value| Ok(value.rewrite_up(below)?.data));
+    let values = values.collect::<Result<Vec<Expr>>>()?;
+    // The outer references of a subquery would not be replaced further down.
+    if values.iter().any(|value| value.exists(|part| Ok(is_subquery(part))).unwrap_or(true)) {
+        return Ok(None);
+    }
+    repeatable_values(input, values)
 }

@@ -137,6 +137,11 @@ impl Check {
                 LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_)
             ))
         };
+        if shares_filtered_rows(&join.left, &join.right)?
+            || shares_filtered_rows(&join.right, &join.left)?
+        {
+            return None;
+        }
         let below = match (is_dependent(&join.left), is_right_dependent, join.join_type) {
             (false, false, JoinType::Inner) => Pulled::default(),
             (true, false, JoinType::Inner | JoinType::Left)
@@ -151,6 +156,18 @@ impl Check {
         };
         (!join.filter.as_ref().is_some_and(Expr::contains_outer)).then_some(below)
     }
+}
+
+/// Returns whether the input of a correlated filter on one side of a join also occurs on the other.
+/// DataFusion finds the columns of a predicate by comparing plans, and would take those of both.
+fn shares_filtered_rows(side: &LogicalPlan, other: &LogicalPlan) -> Option<bool> {
+    let is_shared = |node: &LogicalPlan| match node {
+        LogicalPlan::Filter(filter) if filter.predicate.contains_outer() => {
+            other.exists(|rows| Ok(*rows == *filter.input))
+        }
+        _ => Ok(false),
+    };
+    side.exists(is_shared).ok()
 }
 
 /// Adds the correlated conjuncts of a filter.

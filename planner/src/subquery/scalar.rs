@@ -17,6 +17,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use rainstorm_engine::function::Registry;
 
+use crate::execution::Engine;
 use crate::inspect::internal_name;
 use crate::stream::{Sealed, node_of};
 use crate::walk::with_parts_joined;
@@ -36,6 +37,37 @@ pub(crate) fn join_scalar_subqueries(
             joined(input, &query.subquery, functions).map(Some)
         }
         _ => Ok(None),
+    })
+}
+
+/// Makes the value of each uncorrelated scalar subquery in a node nullable, if the subquery may have
+/// no row. DataFusion gives the value the nullability of the subquery's column, and would simplify
+/// `(SELECT 1 … WHERE FALSE) IS NULL` to false.
+pub(crate) fn allow_missing_rows(
+    plan: LogicalPlan,
+    engine: Engine,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
+    with_parts_joined(plan, &|part, input| {
+        let Expr::ScalarSubquery(query) = part else { return Ok(None) };
+        let (rows, schema) = (&query.subquery, query.subquery.schema());
+        if !query.outer_ref_columns.is_empty()
+            || schema.fields().len() != 1
+            || is_global_aggregate(rows)
+        {
+            return Ok(None);
+        }
+        match engine {
+            Engine::Batch => {
+                let one_row = LogicalPlanBuilder::empty(true);
+                let padded = one_row.join_on(rows.as_ref().clone(), JoinType::Left, [lit(true)])?;
+                let value = Expr::ScalarSubquery(query.with_plan(Arc::new(padded.build()?)));
+                Ok(Some((value, input.as_ref().clone())))
+            }
+            // It is joined before any rule could find that its column is never NULL.
+            Engine::Streaming if schema.field(0).is_nullable() => Ok(None),
+            Engine::Streaming => joined(input, rows, functions).map(Some),
+        }
     })
 }
 
@@ -71,7 +103,7 @@ pub(crate) fn collects_scalar_subquery(aggregate: &Aggregate) -> bool {
 }
 
 /// Returns whether a query aggregates all rows into one.
-fn is_global_aggregate(query: &LogicalPlan) -> bool {
+pub(super) fn is_global_aggregate(query: &LogicalPlan) -> bool {
     match query {
         LogicalPlan::Projection(node) => is_global_aggregate(&node.input),
         LogicalPlan::SubqueryAlias(node) => is_global_aggregate(&node.input),
