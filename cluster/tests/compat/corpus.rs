@@ -138,6 +138,7 @@ macro_rules! items {
 items! {
     an_interrupted_purge_of_0_3_0_is_finished: "0.3.0-purges/purges",
     restricted_tokens_and_users_of_jobs_of_0_3_0_are_kept: "0.3.0-tokens/tokens",
+    backups_of_0_3_0_restore: "0.3.0-backup/backups",
     running_views_keys_tokens_and_secrets_of_0_2_0_continue: "6becdf2b/running_views",
     windows_of_0_2_0_resume: "6becdf2b/windows",
     joins_of_0_2_0_resume: "6becdf2b/joins",
