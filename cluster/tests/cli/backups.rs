@@ -8,25 +8,63 @@ use tokio::process::Child;
 use crate::quorum::{Quorum, eventually};
 use crate::{Ran, rainstorm, run};
 
-/// The rows of an uninterrupted run: the numbers up to 20,000, once each.
-const ALL_ROWS: &str = "20000,20000,200010000";
+const PADDED: &str = "SELECT n, SHA256(CAST(n AS STRING)) AS padding FROM numbers";
+const GROUPS: &str = "SELECT COUNT(*) AS c, MAX(padding) AS m, SUM(n) AS s FROM t GROUP BY n % 7";
 
-const DEFINITIONS: &str = "
-    CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1500',
-      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '20000');
-    CREATE TABLE t (n BIGINT, padding STRING);
-    CREATE TABLE outside (n BIGINT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
-    CREATE MATERIALIZED VIEW groups FRESHNESS = INTERVAL '0.2' SECOND AS
-      SELECT COUNT(*) AS c, COUNT(DISTINCT padding) AS d, SUM(n) AS s FROM t GROUP BY n % 7";
+/// Defines the table of the numbers from 1 to `last`.
+fn numbers(last: u64, per_second: u64) -> String {
+    format!(
+        "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
+           'rows-per-second' = '{per_second}', 'fields.n.kind' = 'sequence',
+           'fields.n.start' = '1', 'fields.n.end' = '{last}');"
+    )
+}
 
 async fn sql(cluster: &Quorum, text: &str) -> Ran {
     let master = cluster.masters();
     run(&cluster.path(""), &["sql", "--format", "csv", "--master", &master, "-c", text]).await
 }
 
+/// Waits until a query returns a row, and returns that.
+async fn value(cluster: &Quorum, query: &str) -> String {
+    let look = async || sql(cluster, query).await.stdout.lines().nth(1).map(str::to_owned);
+    eventually(query, look).await
+}
+
 async fn shows(cluster: &Quorum, query: &str, row: &str) {
-    let has_row = async || sql(cluster, query).await.stdout.lines().nth(1) == Some(row);
-    eventually(query, async || has_row().await.then_some(())).await;
+    eventually(query, async || (value(cluster, query).await == row).then_some(())).await;
+}
+
+/// Waits until a table has more rows than it has now, and more than `least`. Returns their number.
+async fn grows(cluster: &Quorum, table: &str, least: u64) -> u64 {
+    let query = format!("SELECT COUNT(*) FROM {table}");
+    let count = async || value(cluster, &query).await.parse::<u64>().unwrap();
+    let least = least.max(count().await);
+    eventually(table, async || Some(count().await).filter(|now| *now > least)).await
+}
+
+fn sorted(ran: &Ran) -> Vec<&str> {
+    let mut lines: Vec<_> = ran.stdout.lines().collect();
+    lines.sort_unstable();
+    lines
+}
+
+/// Stops the job that writes the first relation. Then waits until each relation has the rows that
+/// its query gives in an uninterrupted run over as many numbers.
+async fn check_rows(cluster: &Quorum, job: &str, relations: &[(&str, &str)]) {
+    cluster.succeeds(&format!("cancel {job} --master {}", cluster.masters())).await;
+    let last = value(cluster, &format!("SELECT MAX(n) FROM {}", relations[0].0)).await;
+    let numbers = numbers(last.parse().unwrap(), 1_000_000);
+    for (relation, query) in relations {
+        let mode = "SET 'execution.runtime-mode' = 'batch'";
+        let script = format!("{mode}; {numbers} CREATE VIEW t AS {PADDED}; {query}");
+        fs::write(cluster.path("whole.sql"), script).unwrap();
+        let expected = cluster.run("run whole.sql --format csv --data whole").await;
+        assert_eq!(expected.code, Some(0), "{}", expected.stderr);
+        let all = format!("SELECT * FROM {relation}");
+        let is_equal = async || sorted(&sql(cluster, &all).await) == sorted(&expected);
+        eventually(&all, async || is_equal().await.then_some(())).await;
+    }
 }
 
 async fn submit(cluster: &Quorum, name: &str, text: &str, flags: &str) {
@@ -55,11 +93,16 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
         let path = format!("files/{number}").into();
         old.store().put(&path, vec![number; 40_000].into()).await.unwrap();
     }
-    assert_eq!(sql(&old, DEFINITIONS).await.code, Some(0));
-    let fill =
-        "INSERT INTO t SELECT n, SHA256(CAST(n AS STRING)) || MD5(CAST(n AS STRING)) FROM numbers";
+    let definitions = format!(
+        "{} CREATE TABLE t (n BIGINT, padding STRING);
+         CREATE TABLE outside (n BIGINT)
+           WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
+         CREATE MATERIALIZED VIEW groups FRESHNESS = INTERVAL '0.2' SECOND AS {GROUPS}",
+        numbers(1_000_000_000, 1000)
+    );
+    assert_eq!(sql(&old, &definitions).await.code, Some(0));
     let export = "INSERT INTO outside SELECT n FROM numbers";
-    submit(&old, "fill", fill, "").await;
+    submit(&old, "fill", &format!("INSERT INTO t {PADDED}"), "").await;
     submit(&old, "export", export, "").await;
     shows(&old, "SELECT SUM(c) > 1000 FROM groups", "true").await;
 
@@ -75,11 +118,8 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
     assert!(backup.stdout.starts_with("saved backup 1: "), "{}", backup.stderr);
     assert!(backup.stderr.contains("not in the backup: table outside: file:"), "{}", backup.stderr);
     assert_eq!(old.succeeds("backup verify saved").await, "backup 1 is intact\n");
-    // The original cluster publishes rows outside SDFS that the backup does not know.
-    let count = sql(&old, "SELECT COUNT(*) FROM outside").await.stdout;
-    let count = count.lines().nth(1).unwrap();
-    shows(&old, &format!("SELECT COUNT(*) > {count} OR COUNT(*) = 20000 FROM outside"), "true")
-        .await;
+    // The original cluster publishes rows that the backup does not know.
+    let (filled, exported) = (grows(&old, "t", 0).await, grows(&old, "outside", 0).await);
     for name in old.running.keys().cloned().collect::<Vec<_>>() {
         old.kill(&name).await;
     }
@@ -88,21 +128,17 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
     let restored = new.run(&format!("restore {saved} --data m")).await;
     assert_eq!(restored.code, Some(0), "{}", restored.stderr);
     let stopped: Vec<_> = restored.stderr.lines().filter(|it| it.starts_with("note: ")).collect();
-    assert!(stopped.iter().all(|it| it.starts_with("note: job export is stopped")), "{stopped:?}");
+    assert!(matches!(stopped[..], [it] if it.contains("job export is stopped")), "{stopped:?}");
     new.fails(&format!("restore {saved} --data m"), "data directory m is not empty").await;
     new.start("m").await;
     new.start_with("w", &["--listen", "127.0.0.1:0", "--slots", "4"]).await;
-    // On a slow machine, the job may have finished before the backup.
-    if !stopped.is_empty() {
-        let state = "SELECT state FROM rainstorm.jobs WHERE name = 'export'";
-        shows(&new, state, "cancelled").await;
-        submit(&new, "export", export, " --restore").await;
-    }
-    shows(&new, "SELECT SUM(c), SUM(d), SUM(s) FROM groups", ALL_ROWS).await;
-    for table in ["t", "outside"] {
-        let totals = format!("SELECT COUNT(*), COUNT(DISTINCT n), SUM(n) FROM {table}");
-        shows(&new, &totals, ALL_ROWS).await;
-    }
+    grows(&new, "t", filled).await;
+    check_rows(&new, "fill", &[("t", "SELECT * FROM t"), ("groups", GROUPS)]).await;
+    shows(&new, "SELECT state FROM rainstorm.jobs WHERE name = 'export'", "cancelled").await;
+    submit(&new, "export", export, " --restore").await;
+    grows(&new, "outside", exported).await;
+    check_rows(&new, "export", &[("outside", "SELECT n FROM t")]).await;
+    // The view has continued, and was not built again.
     shows(&new, "SELECT RIGHT(job_id, 2) FROM rainstorm.materialized_views", "-1").await;
     new.succeeds("fs fsck --data m").await;
 }
@@ -138,4 +174,8 @@ async fn an_embedded_cluster_is_backed_up_and_a_failed_restore_leaves_no_cluster
     assert_eq!(sql("new", "SELECT 1").await.code, Some(1));
     here.succeeds("backup saved --data old").await;
     here.succeeds("restore saved --data new").await;
+
+    let mixed = here.run("backup saved --data new").await.stderr;
+    assert!(mixed.contains("the previous backup in saved is of another cluster"), "{mixed}");
+    here.fails("backup prune old/sdfs --keep 1", "old/sdfs has no complete backup").await;
 }

@@ -98,6 +98,16 @@ async fn save(directory: &str, target: &Target, context: &Context) -> Result<()>
     })?;
     let (content, copied) = (describe(&saved.manifest), short(saved.copied_bytes));
     write_text(&format!("saved backup {}: {content}; copied {copied}B\n", saved.number))?;
+    if let Ok(previous) = repository.manifest(saved.number - 1).await
+        && previous.cluster != saved.manifest.cluster
+    {
+        let text = format!(
+            "the previous backup in {directory} is of another cluster, {}; `restore` and `backup \
+             prune` choose backups by their numbers, whatever their cluster",
+            previous.cluster
+        );
+        note("warning", &text);
+    }
     match Box::pin(Outside::of(files.store())).await {
         Ok(outside) => note_missing(&outside),
         Err(error) => note("warning", &format!("cannot tell what is outside SDFS: {error}")),
@@ -145,7 +155,10 @@ async fn verify(directory: &str, only: Option<u64>) -> Result<()> {
 }
 
 async fn prune(directory: &str, keep: u32) -> Result<()> {
-    let pruned = open(directory)?.prune(keep as usize, &reporter(directory.to_owned())).await;
+    let repository = open(directory)?;
+    // A directory without a backup may have other files with the names of chunks.
+    existing(&repository, directory).await?;
+    let pruned = repository.prune(keep as usize, &reporter(directory.to_owned())).await;
     let pruned = pruned.map_err(|error| CliError::failed("cannot prune", &error))?;
     let plural = if pruned.backups == 1 { "" } else { "s" };
     write_text(&format!("deleted {} backup{plural} and {}B\n", pruned.backups, short(pruned.bytes)))
