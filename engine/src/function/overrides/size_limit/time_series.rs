@@ -1,6 +1,6 @@
 //! Checks the size of a series of dates or timestamps before it is generated.
 
-use arrow::array::{Array as _, AsArray as _};
+use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use datafusion::common::exec_err;
