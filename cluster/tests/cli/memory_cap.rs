@@ -24,12 +24,25 @@ INSERT INTO t SELECT v, CAST(v + 1000000000 AS STRING) FROM UNNEST(GENERATE_SERI
 const ANSWERED: &[(&str, &str)] = &[
     ("SELECT MAX(OCTET_LENGTH(REPEAT(s, 50000) || REPEAT(s, 50001))) FROM t", "1000010"),
     ("SELECT COUNT(*) FROM t WHERE OCTET_LENGTH(REPEAT(s, 100000)) > 999999 + n / 1001", "1000"),
+    ("SELECT SUM(OCTET_LENGTH(s || REPEAT('x', 1000000))) FROM t", "2000020000"),
+    ("SELECT SUM(OCTET_LENGTH(s || (SELECT REPEAT(MAX(s), 100000) FROM t))) FROM t", "2000020000"),
+    (
+        "SELECT COUNT(*) FROM t a JOIN t b ON a.n = b.n
+         AND OCTET_LENGTH(REPEAT(a.s, 100000 + b.n)) > 1010000",
+        "1000",
+    ),
 ];
 
-/// Queries that need all their wide values at once.
+/// Queries that need gigabytes at once.
 const REFUSED: &[&str] = &[
     "SELECT COUNT(DISTINCT REPEAT(s, 100000)) FROM t",
     "SELECT OCTET_LENGTH(REPEAT(s, 9000000)) FROM t WHERE n = 1",
+    "SELECT COUNT(*) FROM (SELECT 1 FROM t GROUP BY JSON_ARRAY(s, REPEAT('x', 1000000)))",
+    "SELECT (SELECT RANGE(MAX(n) * 100) FROM t) FROM t",
+    "SELECT SUM(r[t.n]) FROM t, (SELECT RANGE(n, 100000) AS r FROM t WHERE n = 1) AS w",
+    "SELECT ARRAY_AGG(REPEAT(s, 100)) OVER (ORDER BY n) FROM t",
+    "SELECT FIRST_VALUE(r) OVER (ORDER BY n)
+     FROM (SELECT n, CASE WHEN n = 1 THEN REPEAT(s, 100000) END AS r FROM t)",
 ];
 
 /// A master and a worker, each under the cap.

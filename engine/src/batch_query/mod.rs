@@ -17,6 +17,7 @@ mod source;
 mod table;
 mod table_counts;
 mod threads;
+mod wide_constants;
 mod wide_rows;
 mod window_memory;
 
@@ -221,7 +222,8 @@ async fn start(
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
     let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
-    let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &counts)?;
+    let plan = over::prepared(wide_constants::counted(plan)?)?;
+    let plan = with_tables(plan, in_order, &connectors, &counts)?;
     let mut config = SessionConfig::new()
         .with_target_partitions(query.parallelism)
         .with_round_robin_repartition(!in_order);

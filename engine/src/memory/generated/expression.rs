@@ -25,7 +25,7 @@ const COPIES: usize = 3;
 const ATTEMPT_DIVISOR: usize = 8;
 const ATTEMPT_BYTES_MAX: usize = 64 << 20;
 /// A literal above this size counts once for each row.
-const WIDE_LITERAL_BYTES: usize = 1 << 10;
+pub(crate) const WIDE_LITERAL_BYTES: usize = 1 << 10;
 
 thread_local! {
     static ATTEMPT: RefCell<Option<Attempt>> = const { RefCell::new(None) };
@@ -182,6 +182,7 @@ fn builds_values(expr: &Arc<dyn PhysicalExpr>) -> bool {
         || expr.downcast_ref::<TryCastExpr>().is_some_and(|it| is_variable(it.cast_type()))
 }
 
-fn is_variable(data_type: &DataType) -> bool {
+/// Returns whether the values of a type differ in size.
+pub(crate) fn is_variable(data_type: &DataType) -> bool {
     !data_type.is_primitive() && !matches!(data_type, DataType::Boolean | DataType::Null)
 }

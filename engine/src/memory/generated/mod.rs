@@ -17,7 +17,9 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::thread::LocalKey;
 
-pub(crate) use self::expression::{charge, counting, evaluate, is_wide_literal};
+pub(crate) use self::expression::{
+    WIDE_LITERAL_BYTES, charge, counting, evaluate, is_variable, is_wide_literal,
+};
 pub(super) use self::results::WideResults;
 use super::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use crate::{Error, Result};

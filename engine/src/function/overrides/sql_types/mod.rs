@@ -38,6 +38,9 @@ const AGGREGATES: &[&str] = &["approx_distinct", "regr_count"];
 /// Window functions that return such types.
 const WINDOWS: &[&str] = &["dense_rank", "ntile", "rank", "row_number"];
 
+/// Window functions that return one value for many rows.
+const REPEATING_WINDOWS: &[&str] = &["first_value", "last_value", "nth_value"];
+
 /// Wraps a scalar function if its result needs the cast.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if SCALARS.contains(&udf.name()) { sql_scalar(udf) } else { udf }
@@ -48,9 +51,10 @@ pub(crate) fn wrap_aggregate(udf: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     if AGGREGATES.contains(&udf.name()) { sql_aggregate(udf) } else { udf }
 }
 
-/// Wraps a window function if its result needs the cast.
+/// Wraps a window function if its results need the cast, or must count against the memory limit.
 pub(crate) fn wrap_window(udf: Arc<WindowUDF>) -> Arc<WindowUDF> {
-    if WINDOWS.contains(&udf.name()) { sql_window(udf) } else { udf }
+    let is_needed = WINDOWS.contains(&udf.name()) || REPEATING_WINDOWS.contains(&udf.name());
+    if is_needed { sql_window(udf) } else { udf }
 }
 
 /// Returns the Arrow type that represents the SQL type closest to `data_type`.

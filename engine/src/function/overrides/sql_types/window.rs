@@ -1,4 +1,4 @@
-//! Casts the result of a window function to a SQL type.
+//! Casts the result of a window function to a SQL type, and counts its memory.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::PhysicalExpr;
 
 use super::{cast_to_planned, sql_type};
+use crate::batch::TARGET_BATCH_ROWS;
+use crate::memory::generated::Tally;
 
 /// Wraps a window function so that its result has a SQL type.
 pub(crate) fn sql_window(inner: Arc<WindowUDF>) -> Arc<WindowUDF> {
@@ -51,7 +53,8 @@ impl WindowUDFImpl for SqlWindow {
         &self,
         args: PartitionEvaluatorArgs,
     ) -> Result<Box<dyn PartitionEvaluator>> {
-        Ok(Box::new(SqlEvaluator(self.inner.partition_evaluator_factory(args)?)))
+        let inner = self.inner.partition_evaluator_factory(args)?;
+        Ok(Box::new(SqlEvaluator(inner, RecentResults::default())))
     }
 
     fn field(&self, args: WindowUDFFieldArgs) -> Result<FieldRef> {
@@ -80,7 +83,25 @@ impl WindowUDFImpl for SqlWindow {
 }
 
 #[derive(Debug)]
-struct SqlEvaluator(Box<dyn PartitionEvaluator>);
+struct SqlEvaluator(Box<dyn PartitionEvaluator>, RecentResults);
+
+/// Counts the results for one batch of rows. `FIRST_VALUE` copies its value for each of them.
+#[derive(Debug, Default)]
+struct RecentResults {
+    count: usize,
+    bytes: Tally,
+}
+
+impl RecentResults {
+    fn add(&mut self, result: &ScalarValue) -> Result<()> {
+        if self.count == TARGET_BATCH_ROWS {
+            *self = Self::default();
+        }
+        self.count += 1;
+        // The column of all results is a second copy.
+        Ok(self.bytes.add(2 * result.size())?)
+    }
+}
 
 fn cast_values(values: &ArrayRef) -> Result<ArrayRef> {
     Ok(cast_to_planned(values, &sql_type(values.data_type()))?)
@@ -105,7 +126,10 @@ impl PartitionEvaluator for SqlEvaluator {
 
     fn evaluate(&mut self, values: &[ArrayRef], range: &Range<usize>) -> Result<ScalarValue> {
         let value = self.0.evaluate(values, range)?;
-        value.cast_to(&sql_type(&value.data_type()))
+        self.1.add(&value)?;
+        let found = value.data_type();
+        let planned = sql_type(&found);
+        if planned == found { Ok(value) } else { value.cast_to(&planned) }
     }
 
     fn evaluate_all_with_rank(

@@ -16,9 +16,11 @@ use datafusion::physical_plan::windows::create_window_expr;
 
 use self::affected_rows::{Change, affected_rows, reach};
 use crate::batch::columns::cast_to_field;
+use crate::batch::size::array_bytes;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::function::FramedCall;
 use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
+use crate::memory::generated::Tally;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
@@ -131,6 +133,8 @@ impl OverAggregate {
             cast_to_field(result?, &call.output)
         });
         let results = results.collect::<Result<Vec<_>>>()?;
+        // Rows that share one string each get a copy of it.
+        Tally::default().add(results.iter().map(|column| array_bytes(column)).sum())?;
         let comparable = self
             .converter
             .convert_columns(&results)
