@@ -1,5 +1,6 @@
-"""Backups on S3, and what a restored cluster does with checkpoints on S3 and replication slots."""
+"""Backups on S3, and what a restored cluster does with checkpoints on S3, slots and Kafka."""
 
+import shutil
 import subprocess
 import threading
 
@@ -7,6 +8,7 @@ import pytest
 from broker import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm
 from seaweedfs import ACCESS_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
+from test_kafka_sink import copy, numbers, written
 
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 TOTALS = "SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids FROM t"
@@ -111,3 +113,38 @@ def test_a_copy_leaves_the_replication_slot_alone_unless_it_is_asked(rainstorm, 
     restored.run("restore", saved, "--data", "m1", "--resume-external")
     restored.start_cluster()
     wait_until("the view is current", lambda: restored.sql("SELECT * FROM total") == [{"s": 3}])
+
+    [(end,)] = postgres.sql("SELECT pg_current_wal_lsn()::text")
+    passed = f"SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{end}'"
+    wait_until("the slot has passed the backup", lambda: postgres.sql(passed))
+    restored.close()
+    shutil.rmtree(restored.directory / "m1")
+    shutil.rmtree(restored.directory / "w1")
+    restored.run("restore", saved, "--data", "m1", "--resume-external")
+    restored.start_cluster()
+    views = "SELECT * FROM rainstorm.materialized_views"
+    wait_until(
+        "the view is refused", lambda: "has passed that position" in str(restored.sql(views))
+    )
+    restored.sql("REFRESH MATERIALIZED VIEW total")
+    assert restored.sql("SELECT * FROM total") == [{"s": 3}]
+
+
+def test_a_copy_does_not_repeat_messages_that_were_published_after_the_backup(
+    rainstorm, restored, broker
+):
+    topic = broker.topic()
+    rainstorm.start_cluster()
+    rainstorm.submit("first", copy(broker, topic, numbers(1_000_000, per_second=50)))
+    broker.records(topic, at_least=1)
+    saved = str(rainstorm.directory / "saved")
+    rainstorm.run("backup", saved)
+    broker.records(topic, at_least=len(written(broker, topic)) + 200)
+    rainstorm.close()
+
+    assert "job first is stopped: it writes to kafka" in restored.attempt("restore", saved).stderr
+    restored.run("restore", saved, "--data", "m1", "--resume-external")
+    restored.start_cluster()
+    wait_until("the job is refused", lambda: "cannot be rolled back" in str(restored.job("first")))
+    rows = written(broker, topic)
+    assert rows == sorted(set(rows))
