@@ -15,7 +15,7 @@ use rainstorm_engine::function::{
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use sqlparser::ast::{
     BinaryOperator, CastKind, Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Ident, Spanned, Value, VisitMut,
+    FunctionArguments, Ident, ObjectNamePart, Spanned, Value, VisitMut,
 };
 use sqlparser::tokenizer::Span;
 
@@ -144,7 +144,10 @@ pub(super) fn prepare_conversions(node: &mut impl VisitMut, semantics: Semantics
     }
     change_expressions(node, |expr| {
         let SqlExpr::Function(call) = expr else { return };
-        let (name, corrected) = (call.name.to_string(), corrected_call(call, semantics));
+        let corrected = corrected_call(call, semantics);
+        // Version 2 overlooked a quoted name.
+        let is_exact = semantics.version >= SemanticsVersion::V3;
+        let name = if is_exact { name_of(call).to_owned() } else { call.name.to_string() };
         let is_named = |wanted: &str| name.eq_ignore_ascii_case(wanted);
         let digits = match (corrected.and_then(|it| it.postgres_digits), second_literal(call)) {
             (Some(digits), _) if is_named("to_timestamp") || is_named("to_timestamp_ltz") => {
@@ -185,7 +188,12 @@ pub(crate) fn corrected_call(call: &Function, semantics: Semantics) -> Option<Co
         None if list.args.len() > 1 => None,
         _ => return None,
     };
-    CorrectedCall::of(&call.name.to_string(), pattern, semantics)
+    CorrectedCall::of(name_of(call), pattern, semantics)
+}
+
+/// Returns the name of the called function, without quotes or a qualifier.
+pub(crate) fn name_of(call: &Function) -> &str {
+    call.name.0.last().and_then(ObjectNamePart::as_ident).map_or("", |name| &name.value)
 }
 
 /// Returns the second argument of a call, if it is a number, a plain string or NULL.

@@ -55,7 +55,7 @@ use rainstorm_engine::time::Zone;
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
-pub(crate) use self::dates::corrected_call;
+pub(crate) use self::dates::{corrected_call, name_of};
 pub(crate) use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
 pub(crate) use self::probe::Probes;

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use rainstorm_engine::semantics::Semantics;
 use sqlparser::ast::{Expr, Select, SelectItem, Visit, Visitor};
 
-use crate::bind::corrected_call;
+use crate::bind::{corrected_call, name_of};
 use crate::statement::{
     Alteration, ColumnClause, ColumnClauseKind, ParsedStatement, Statement, TableCommand,
     ViewCommand,
@@ -97,7 +97,7 @@ impl Visitor for Advisor {
             self.warnings.insert(format!(
                 "the pattern of {} is read as Java's, in which {meaning}, and a string whose fields \
                  contradict each other gives NULL; write it as in 'yyyy-MM-dd HH:mm:ss'",
-                call.name.to_string().to_uppercase()
+                name_of(call).to_uppercase()
             ));
         }
         ControlFlow::Continue(())
@@ -107,7 +107,7 @@ impl Visitor for Advisor {
 /// Returns whether an expression calls GENERATE_SERIES, and does not treat the result as an array.
 fn uses_series_as_value(expr: &Expr) -> bool {
     match expr {
-        Expr::Function(call) => call.name.to_string().eq_ignore_ascii_case("generate_series"),
+        Expr::Function(call) => name_of(call).eq_ignore_ascii_case("generate_series"),
         Expr::Nested(inner) => uses_series_as_value(inner),
         Expr::BinaryOp { left, right, .. } => {
             uses_series_as_value(left) || uses_series_as_value(right)
