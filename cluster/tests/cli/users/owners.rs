@@ -92,8 +92,8 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
         &["SET 'pipeline.name' = 'wes'; INSERT INTO hole VALUES (1)"],
     )
     .await;
-    let twice =
-        "SET 'pipeline.name' = 'win'; INSERT INTO hole VALUES (1); INSERT INTO hole VALUES (2)";
+    let twice = "CREATE TABLE own (n INT); SET 'pipeline.name' = 'win';
+        INSERT INTO own VALUES (1); INSERT INTO hole SELECT n FROM own";
     assert_eq!(cluster.command_of("win", &["sql", "-c", twice]).await.code, Some(0));
 
     let listed = async |name: &str| {
