@@ -56,7 +56,9 @@ impl FirstLines {
             line: first.line,
             is_header: header.is_some(),
             has_blanks: syntax.skips_blanks,
-            ends_with_returns: CarriageReturns::end_lines_of(head, true) == Some(true),
+            // A quoted value may have line feeds in such a file.
+            ends_with_returns: has_quotes && syntax.counts_returns
+                || CarriageReturns::end_lines_of(head, true) == Some(true),
             other_delimiter: of_header
                 .or_else(|| other_delimiter(&first.fields, columns.len(), style)),
             missed_header: missed.map(|it| (it.line, it.is_certain)),

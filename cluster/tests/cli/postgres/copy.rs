@@ -170,7 +170,8 @@ async fn a_saved_file_is_read_by_its_header_and_other_data_by_position() {
     let mut raw = server.raw().await;
     raw.rows("CREATE TABLE t (first_name STRING, city STRING)").await;
     let utf_16 = "\u{feff}First Name,City\nAnn,Oslo\n".encode_utf16().flat_map(u16::to_le_bytes);
-    let cases: [(&str, &[u8], &[&str], &str); 10] = [
+    let cases: [(&str, &[u8], &[&str], &str); 11] = [
+        ("t FROM STDIN CSV", b"Ann,\"a\nb\"\rBo,c\r", &["Ann|a\nb", "Bo|c"], ""),
         ("t FROM STDIN CSV", b"First Name,City\nAnn,Oslo\n", &["Ann|Oslo"], "read as a header"),
         ("t FROM STDIN CSV", b"\xef\xbb\xbfAnn,Oslo\r,\r", &["Ann|Oslo", "∅|∅"], ""),
         ("t FROM STDIN CSV HEADER", &utf_16.collect::<Vec<_>>(), &["Ann|Oslo"], ""),
