@@ -71,6 +71,11 @@ pub(crate) fn charge(bytes: usize) -> Result<()> {
     })?)
 }
 
+/// [Charges](charge) the large literals of an expression that DataFusion evaluates for all rows at once.
+pub(crate) fn charge_literals(expr: &Arc<dyn PhysicalExpr>, rows: usize) -> Result<()> {
+    charge(Operands::of(expr).map_or(0, |operands| operands.literal_bytes * rows))
+}
+
 /// Runs a function. What it [charges](charge) counts until it returns, even outside [`evaluate`].
 pub(crate) fn counting<T>(function: impl FnOnce() -> T) -> T {
     if ATTEMPT.with_borrow(Option::is_some) {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::thread::LocalKey;
 
 pub(crate) use self::expression::{
-    WIDE_LITERAL_BYTES, charge, counting, evaluate, is_variable, is_wide_literal,
+    WIDE_LITERAL_BYTES, charge, charge_literals, counting, evaluate, is_variable, is_wide_literal,
 };
 pub(super) use self::results::WideResults;
 use super::{MemoryBudget, NO_JOB_LIMIT, Reservation};

@@ -20,7 +20,7 @@ use crate::batch::size::array_bytes;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::function::FramedCall;
 use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
-use crate::memory::generated::Tally;
+use crate::memory::generated::{Tally, charge_literals};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
@@ -126,7 +126,9 @@ impl OverAggregate {
         }
         let rows = self.groups.decode(&vec![id; places.len()], &places)?;
         let results = self.calls.iter().zip(&self.spec.calls).map(|(expr, call)| {
-            let result = expr.evaluate(&rows);
+            let mut args = call.args.iter().chain(&call.filter);
+            let charged = args.try_for_each(|arg| charge_literals(arg, rows.num_rows()));
+            let result = charged.and_then(|()| expr.evaluate(&rows));
             let name = || aggregate_sql(call.function.name(), &call.args);
             let result =
                 result.map_err(|error| Error::compute(format!("compute {}", name()), error));
