@@ -7418,8 +7418,8 @@ SELECT window_start, window_end, SUM(v) FROM SESSION(corrected, ts, INTERVAL '10
 --> script materialized views
 CREATE TABLE orders (id BIGINT, k STRING, amount DECIMAL(8, 2), weight DOUBLE, ordered_at TIMESTAMP_LTZ(3));
 CREATE TABLE names (k STRING, name STRING);
-CREATE TABLE clicks (page STRING NOT NULL, ms INT, ts TIMESTAMP(3), received TIMESTAMP_LTZ(3) METADATA FROM 'timestamp',
-  WATERMARK FOR ts AS ts - INTERVAL '1' SECOND) WITH ('connector' = 'http');
+CREATE TABLE clicks (page STRING NOT NULL, ms INT, ts TIMESTAMP(3), received TIMESTAMP_LTZ(3),
+  WATERMARK FOR ts AS ts - INTERVAL '1' SECOND);
 CREATE FUNCTION doubled(n DECIMAL(8, 2)) RETURNS DECIMAL(10, 2) RETURN n * 2;
 CREATE VIEW large AS SELECT k, doubled(amount) AS amount FROM orders WHERE amount > 1
 --> 6becdf2b:
@@ -7448,15 +7448,15 @@ CREATE MATERIALIZED VIEW recent AS SELECT k, COUNT(*) AS n FROM orders WHERE ord
 CREATE MATERIALIZED VIEW days AS SELECT TO_DATE(name, 'yyyy-MM-dd') AS d, COUNT(*) AS n FROM names GROUP BY TO_DATE(name, 'yyyy-MM-dd')
 --> 6becdf2b: 03926c20aabd7930 290b49bcc3aa4f63 903a0d63529d47c8 964765662c3d363e d21ebac003f77042
 CREATE MATERIALIZED VIEW pages AS SELECT page, SUM(ms) AS ms, MAX(received) AS last_seen FROM clicks GROUP BY page
---> 6becdf2b: 03ad4fc7e18c7f45 0ee1aee41600bc5b 7fa218a89c20e190 a766d954e71e2cd5 a885cea4f5d5e177
+--> 6becdf2b: 5cc6a6ce7bbf67cc 6ce24944ee7c61b5 9374c25baff3ee75 dd0c4c639679a19c fab078e9578eecb9
 CREATE MATERIALIZED VIEW minutes AS SELECT window_start, page, COUNT(*) AS n
 FROM TUMBLE(clicks, ts, INTERVAL '1' MINUTE) GROUP BY window_start, window_end, page
---> 6becdf2b: 03ad4fc7e18c7f45 68aa7d37fab82e0f 8ab73cd2635ca8b5
+--> 6becdf2b: 1029c69427b0d086 5cc6a6ce7bbf67cc f7dfcaaad49398d2
 CREATE MATERIALIZED VIEW ordered_clicks AS SELECT * FROM clicks MATCH_RECOGNIZE (
   PARTITION BY page ORDER BY ts MEASURES A.ms AS low, B.ms AS high PATTERN (A B) WITHIN INTERVAL '1' MINUTE DEFINE B AS ms > A.ms)
---> 6becdf2b: 03ad4fc7e18c7f45 41934927b55f76bd cee910a62a15c7ee
+--> 6becdf2b: 1f1638cc1435c169 5cc6a6ce7bbf67cc 9df2d338180b68e7
 SELECT page FROM clicks ORDER BY ts, page
---> 6becdf2b: 03ad4fc7e18c7f45 4820afacf10f9606 abfaa91a502ef571
+--> 6becdf2b: 5cc6a6ce7bbf67cc a8529b7d53bc6808
 SET 'table.local-time-zone' = 'Europe/Berlin';
 SET 'table.sql-dialect' = 'flink';
 SET 'table.exec.state.ttl' = '1 d';
