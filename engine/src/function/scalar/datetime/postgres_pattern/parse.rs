@@ -45,10 +45,14 @@ fn after_literal<'t>(literal: &str, next: Option<&Item>, mut text: &'t str) -> O
     let is_signed = matches!(next, Some(Item::Field(field))
         if matches!(field.part, Part::Offset | Part::Zone | Part::Century));
     for (at, wanted) in literal.char_indices() {
+        // TO_CHAR pads a name with spaces, also before a separator.
+        if !wanted.is_whitespace() {
+            text = text.trim_start();
+        }
         let Some(found) = text.chars().next() else { break };
         let is_last = at + wanted.len_utf8() == literal.len();
         if wanted.is_alphanumeric() {
-            text = strip_word(text.trim_start(), wanted.encode_utf8(&mut [0; 4]))?;
+            text = strip_word(text, wanted.encode_utf8(&mut [0; 4]))?;
         } else if found == wanted
             || !(found.is_alphanumeric() || (is_signed && is_last && "+-".contains(found)))
         {
