@@ -115,7 +115,8 @@ fn streamed_tables(tables: &[Vec<Row>]) -> String {
         let json = |row: &Row| serde_json::json!({"k": row[0], "v": row[1]}).to_string();
         format!(
             "CREATE TABLE {name} (k BIGINT, v BIGINT) WITH ('connector' = 'values', \
-             'bounded' = 'false', 'batch-interval-ms' = '1000', 'rows' = '{}');\n",
+             'bounded' = 'false', 'batch-interval-ms' = '1000', 'stays-open-ms' = '1000', \
+             'rows' = '{}');\n",
             rows.iter().map(json).collect::<Vec<_>>().join("\n\n")
         )
     };
