@@ -165,7 +165,6 @@ fn what_is_not_supported_is_named_in_sqls_words() {
     insta::assert_snapshot!(all(&[
         "SELECT l.id FROM l LEFT JOIN r ON RANDOM() < 0.5 OR EXISTS (SELECT 1 FROM p WHERE p.id = l.id + r.id)",
         "SELECT id, u FROM p LEFT JOIN UNNEST(a) AS t(u) ON u > 1",
-        "SELECT id, u FROM p, LATERAL (SELECT a AS u)",
         "SELECT ar[2].p FROM l",
         "SELECT * FROM generate_series(1, 3)",
         "SELECT UNNEST(ROW(k, v)) FROM l",
@@ -288,7 +287,6 @@ const REFUSED: &[&str] = &[
     "SELECT id FROM p WHERE ts IN (SELECT id FROM p)",
     "SELECT 1 FROM p LEFT JOIN p AS s ON RANDOM() < (SELECT max(q.v) FROM p AS q WHERE q.id = p.id + s.id)",
     "SELECT max(id) FROM p GROUP BY (SELECT max(q.v) FROM p AS q WHERE q.id = p.id)",
-    "SELECT (SELECT DISTINCT MAX(q.v) FROM p AS q WHERE q.id = p.id GROUP BY q.id) FROM p",
     "SELECT *, * FROM p",
     "SELECT id FROM p CROSS JOIN UNNEST(k) AS t(u)",
     "SELECT * FROM (VALUES ('2024-01-01'), (DATE '2024-01-02')) AS v(d)",

@@ -446,7 +446,7 @@ fn what_is_not_supported_is_named() {
         "SELECT * FROM TABLE(TUMBLE(TABLE endless PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' SECOND));",
         "SELECT * FROM endless MATCH_RECOGNIZE (ORDER BY v PATTERN (A) DEFINE A AS A.v > 1);",
         "SELECT k FROM endless ORDER BY v;",
-        "SELECT (SELECT MAX(price) FROM bid WHERE auction < k) FROM endless;",
+        "SELECT (SELECT MAX(price) FROM bid WHERE auction < n) FROM (SELECT RANDOM() AS n FROM endless);",
         "SELECT n, LAST_VALUE(k) FROM (SELECT k, COUNT(*) AS n FROM endless GROUP BY k) AS t
          GROUP BY n;",
         "INSERT INTO files SELECT k, 'a', CAST(NULL AS TIMESTAMP(3)) FROM

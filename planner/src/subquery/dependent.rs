@@ -33,7 +33,7 @@ use super::outer_join::is_repeatable;
 use super::pull_up::{Usage, can_pull_up, unnests_outer_array};
 use super::references::{free_columns, is_dependent, is_lateral, rename_free_columns};
 use crate::inspect::free_name;
-use crate::stream::conjuncts;
+use crate::stream::{Watermark, conjuncts, node_of};
 use crate::visit::Rewrite;
 use crate::walk::{is_subquery, with_parts_joined};
 
@@ -182,9 +182,15 @@ impl Enclosing<'_> {
 /// Returns the values of expressions over all rows that a plan may have, however often it is
 /// computed. Further values do no harm, so a LIMIT or a filter that is not repeatable is left out.
 fn repeatable_values(plan: &LogicalPlan, values: Vec<Expr>) -> Result<Option<LogicalPlan>> {
-    if is_repeatable(plan)? {
+    // A table may have a PROCTIME() column that the values do not read.
+    let is_table = match node_of::<Watermark>(plan) {
+        Some(table) => repeatable_values(&table.input, values.clone())?.is_some(),
+        None => false,
+    };
+    if is_table || is_repeatable(plan)? {
+        let is_volatile = values.iter().any(Expr::is_volatile);
         let rows = LogicalPlanBuilder::from(plan.clone()).project(values)?.build()?;
-        return Ok(is_repeatable(&rows)?.then_some(rows));
+        return Ok((!is_volatile).then_some(rows));
     }
     let has_all = |input: &LogicalPlan| {
         values.iter().flat_map(Expr::column_refs).all(|it| input.schema().has_column(it))
