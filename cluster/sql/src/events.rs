@@ -1,6 +1,7 @@
 //! The events that a client receives while its script runs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -81,6 +82,14 @@ pub(crate) fn failed_in_text(errors: SqlErrors) -> Failed {
 /// Returns the failure of a statement that was cancelled or has timed out.
 pub(crate) fn cancelled(message: String) -> Failed {
     Failed { message, sql_state: sql_state::QUERY_CANCELED.to_owned(), ..Failed::default() }
+}
+
+/// Returns the error of a statement that exceeded its timeout.
+pub(crate) fn timed_out(timeout: Duration) -> Stop {
+    Stop::Failed(cancelled(format!(
+        "the statement was cancelled: it ran longer than its statement-timeout of {timeout:?}; \
+         raise the limit with SET 'statement-timeout', or set it to 0 for none"
+    )))
 }
 
 /// Sends an event to the client.

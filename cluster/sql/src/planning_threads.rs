@@ -18,9 +18,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::Stop;
+use crate::events::{Stop, timed_out};
 use crate::inference::FileInference;
-use crate::statements::timed_out;
 
 /// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
 static THREADS: Semaphore = Semaphore::const_new(16);

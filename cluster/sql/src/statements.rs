@@ -14,7 +14,7 @@ use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_proto::master::Progress;
 
-use crate::events::{Events, Stop, cancelled};
+use crate::events::{Events, Stop, cancelled, timed_out};
 use crate::job_names;
 use crate::limits::{Limit, QueryLimits, Work};
 
@@ -170,12 +170,4 @@ impl Drop for Entry<'_> {
     fn drop(&mut self) {
         self.end(JobState::Cancelled, None);
     }
-}
-
-/// Returns the error of a statement that exceeded its timeout.
-pub(crate) fn timed_out(timeout: Duration) -> Stop {
-    Stop::Failed(cancelled(format!(
-        "the statement was cancelled: it ran longer than its statement-timeout of {timeout:?}; \
-         raise the limit with SET 'statement-timeout', or set it to 0 for none"
-    )))
 }
