@@ -7,13 +7,14 @@ use futures::FutureExt as _;
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::time::Zone;
-use rainstorm_planner::script::Step;
+use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::statement::SecretCommand;
 use rainstorm_proto::client::execute_event::Event;
 
 use super::ScriptRun;
 use crate::batch::BatchStep;
 use crate::events::{Events, Stop, send, show};
+use crate::limits::Permit;
 use crate::planning::is_durable;
 use crate::secrets;
 use crate::show::members::table_of_members;
@@ -109,15 +110,17 @@ impl ScriptRun {
                 self.scripts.batch.run(step, events).await
             }
             Step::Job(plan) => {
-                let statements = &self.scripts.statements;
-                let limit =
-                    if plan.bounded { &statements.queries } else { &statements.subscriptions };
-                let _permit =
-                    (!is_durable(&plan)).then(|| limit.admit(self.user.as_ref())).transpose()?;
-                statements
-                    .with_timeout(timeout, Box::pin(self.job(number, *plan, zone, events)))
-                    .await
+                let _permit = (!is_durable(&plan)).then(|| self.admit_query(&plan)).transpose()?;
+                let job = Box::pin(self.job(number, *plan, zone, events));
+                self.scripts.statements.with_timeout(timeout, job).await
             }
         }
+    }
+
+    /// Counts a streaming SELECT as a query if it is bounded, and otherwise as a subscription.
+    fn admit_query(&self, plan: &JobPlan) -> Result<Permit<'_>, Error> {
+        let statements = &self.scripts.statements;
+        let limit = if plan.bounded { &statements.queries } else { &statements.subscriptions };
+        limit.admit(self.user.as_ref())
     }
 }
