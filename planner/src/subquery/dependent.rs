@@ -105,8 +105,13 @@ impl Enclosing<'_> {
             _ => return Ok(None),
         };
         let plan = Arc::clone(&query.subquery);
+        if !is_dependent(&plan) {
+            // DataFusion also lists the references of a LATERAL join within the subquery.
+            let was_listed = !std::mem::take(&mut query.outer_ref_columns).is_empty();
+            return Ok(was_listed.then(|| (part, self.input.as_ref().clone())));
+        }
         // A wrong number of columns is reported later.
-        if !is_dependent(&plan) || (usage != Usage::Exists && plan.schema().fields().len() != 1) {
+        if usage != Usage::Exists && plan.schema().fields().len() != 1 {
             return Ok(None);
         }
         let is_by_key = usage == Usage::Rows && by_key::takes_scalar(&plan, SemanticsVersion::V3)?;
@@ -163,7 +168,7 @@ impl Enclosing<'_> {
         let pairs = || columns.iter().cloned().zip(&keys);
         let values = pairs().map(|(column, key)| Expr::Column(column).alias(key)).collect();
         let values = repeatable_values(self.outer, values)?.ok_or_else(|| {
-            refusal("outer values that depend on OVER, RANDOM or the current time")
+            refusal("outer values that depend on LIMIT, OVER, RANDOM or the current time")
         })?;
         let keyed = Keyed {
             domain: LogicalPlanBuilder::from(values).distinct()?.build()?,
@@ -214,6 +219,13 @@ fn repeatable_values(plan: &LogicalPlan, values: Vec<Expr>) -> Result<Option<Log
                 && has_all(&join.left) =>
         {
             return repeatable_values(&join.left, values);
+        }
+        LogicalPlan::Join(join)
+            if matches!(join.join_type, JoinType::Inner | JoinType::Right)
+                && has_all(&join.right)
+                && !is_lateral(join) =>
+        {
+            return repeatable_values(&join.right, values);
         }
         _ => return Ok(None),
     };

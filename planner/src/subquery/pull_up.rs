@@ -77,6 +77,14 @@ impl Check {
         match plan {
             LogicalPlan::Filter(filter) => {
                 let below = self.pulled(&filter.input, false)?;
+                // DataFusion would forget the columns of the predicates directly below.
+                let is_stacked = filter.predicate.contains_outer()
+                    && !below.columns.is_empty()
+                    && matches!(
+                        *filter.input,
+                        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Filter(_)
+                    );
+                (!is_stacked).then_some(())?;
                 with_predicate(below, &filter.predicate, filter.input.schema())
             }
             LogicalPlan::Join(join) => self.of_join(join),
