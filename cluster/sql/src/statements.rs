@@ -14,7 +14,7 @@ use rainstorm_master::registry::job::Job;
 use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_proto::master::Progress;
 
-use crate::events::{Events, Stop, cancelled, timed_out};
+use crate::events::{Events, Stop, timed_out};
 use crate::job_names;
 use crate::limits::{Limit, QueryLimits, Work};
 
