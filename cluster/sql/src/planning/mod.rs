@@ -291,9 +291,6 @@ impl ScriptPlanner {
     ) -> Result<Planned, Stop> {
         let before = session.clone();
         apply_settings(&mut session, request)?;
-        if request.variables.contains_key(VIEW_VARIABLE) {
-            session.settings.mark_as_view();
-        }
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             // A setting that this release no longer knows is ignored.
@@ -386,6 +383,9 @@ fn apply_settings(session: &mut Session, request: &ExecuteRequest) -> Result<(),
     let given: BTreeMap<_, _> = request.settings.iter().collect();
     for (key, value) in given {
         session.settings.set(key, value).map_err(SqlError::from)?;
+    }
+    if request.variables.contains_key(VIEW_VARIABLE) {
+        session.settings.mark_as_view();
     }
     Ok(())
 }
