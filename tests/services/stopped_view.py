@@ -1,8 +1,8 @@
-"""Makes the corpus item of a view's origins: a view that began after rows of its log had expired.
+"""Makes the corpus items of single views. The name of the archive selects the item.
 
     python tests/services/stopped_view.py BINARY tests/compat/ENTRY/origins.tar.xz
 
-test_stopped_job.py refreshes the view, which is refused unless its origins can be read.
+test_stopped_job.py reads and refreshes the views.
 """
 
 import subprocess
@@ -17,7 +17,8 @@ from program import Rainstorm
 STORED = "SELECT * FROM posted /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"
 
 
-def fill(rainstorm: Rainstorm) -> None:
+def origins(rainstorm: Rainstorm) -> None:
+    """A view that began after rows of its log had expired."""
     rainstorm.start_cluster()
     api = Api.of(rainstorm)
     api.sql("CREATE TABLE posted (n BIGINT) WITH ('connector' = 'http', 'retention' = '1 s')")
@@ -29,11 +30,22 @@ def fill(rainstorm: Rainstorm) -> None:
     wait_until("the view has the rows", lambda: api.sql("SELECT * FROM total") == [[6]])
 
 
+def corrected(rainstorm: Rainstorm) -> None:
+    """A view whose date pattern release 0.2.0 misread, and a view on it."""
+    rainstorm.start_cluster()
+    Api.of(rainstorm).sql("""CREATE TABLE texts (s STRING); INSERT INTO texts VALUES ('2031-11-05');
+        CREATE MATERIALIZED VIEW days AS SELECT TO_DATE(s, 'YYYY-MM-DD') AS d FROM texts;
+        CREATE MATERIALIZED VIEW latest AS SELECT MAX(d) AS d FROM days""")
+
+
+ITEMS = {"origins.tar.xz": origins, "corrected.tar.xz": corrected}
+
+
 def main(binary: str, archive: str) -> None:
     with tempfile.TemporaryDirectory() as directory:
         rainstorm = Rainstorm(Path(binary).resolve(), Path(directory))
         try:
-            fill(rainstorm)
+            ITEMS[Path(archive).name](rainstorm)
         finally:
             rainstorm.close()
         names = ["--exclude=logs", "m1", "w1"]

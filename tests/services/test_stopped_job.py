@@ -8,7 +8,7 @@ import shutil
 import subprocess
 
 import pytest
-from api import Api
+from api import Api, result
 from broker import HERE, Broker, wait_until
 from postgres import postgres_server
 from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
@@ -77,12 +77,27 @@ def test_a_stopped_job_reads_the_rest_of_an_http_table(rainstorm, entry):
     wait_until("the job has each row once", lambda: api.sql(COUNT) == [[rows, rows]])
 
 
-@pytest.mark.parametrize("entry", ["0.3.0-views"])
-def test_a_view_knows_the_offset_at_which_it_began(rainstorm, entry):
-    archive = HERE.parent / "compat" / entry / "origins.tar.xz"
+def open_views(rainstorm, item):
+    archive = HERE.parent / "compat" / f"{item}.tar.xz"
     subprocess.run(["tar", "-xf", archive], cwd=rainstorm.directory, check=True)
     (rainstorm.directory / "m1" / "original").unlink()
     rainstorm.start_cluster()
-    api = Api.of(rainstorm)
+    return Api.of(rainstorm)
+
+
+def test_a_view_knows_the_offset_at_which_it_began(rainstorm):
+    api = open_views(rainstorm, "0.3.0-views/origins")
     assert api.sql("SELECT * FROM total") == [[6]]
     assert api.sql("REFRESH MATERIALIZED VIEW total; SELECT * FROM total") == [[6]]
+
+
+def test_readers_of_a_view_with_old_results_are_warned_until_it_is_refreshed(rainstorm):
+    api = open_views(rainstorm, "6becdf2b/corrected")
+
+    def read():
+        answer = result(api.run("SELECT * FROM latest"))
+        return answer["rows"], "REFRESH MATERIALIZED VIEW days" in " ".join(answer["warnings"])
+
+    wait_until("the view has resumed", lambda: read() == ([["2031-01-05"]], True))
+    api.sql("REFRESH MATERIALIZED VIEW days")
+    wait_until("the view is corrected", lambda: read() == ([["2031-11-05"]], False))

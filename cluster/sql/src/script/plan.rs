@@ -73,6 +73,9 @@ impl ScriptRun {
              some of which have been corrected since; {remedy} to adopt the corrections",
             self.name
         );
+        if self.is_view {
+            self.scripts.views.note_old_results(&self.name);
+        }
         if self.is_resumed {
             // No client receives the events.
             tracing::warn!(job_id = self.name, "{text}");

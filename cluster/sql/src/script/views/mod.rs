@@ -19,7 +19,7 @@ pub(crate) mod status;
 mod steps;
 pub(super) mod warnings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use object_store::path::Path;
@@ -47,6 +47,8 @@ pub(crate) struct Views {
     keepers: Mutex<BTreeMap<String, watch::Receiver<Report>>>,
     /// The time as of which the rows of each build are current. It outlives the runs of the job.
     refreshed: Mutex<BTreeMap<String, TimestampMs>>,
+    /// The builds that keep results of an earlier release, which have been corrected since.
+    with_old_results: Mutex<BTreeSet<String>>,
     /// The version of the catalog whose views all have keepers.
     seen: Mutex<Weak<Snapshot>>,
     /// Cancelled when the master stops leading.
@@ -70,9 +72,19 @@ impl Views {
         time.max(known)
     }
 
+    /// Records that a build keeps results that have been corrected since.
+    pub(super) fn note_old_results(&self, build: &str) {
+        self.with_old_results().insert(build.to_owned());
+    }
+
+    fn with_old_results(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.with_old_results.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Forgets a build that has been removed.
     fn forget(&self, build: &str) {
         self.keepers().remove(build);
+        self.with_old_results().remove(build);
         self.refreshed.lock().unwrap_or_else(PoisonError::into_inner).remove(build);
     }
 

@@ -87,7 +87,8 @@ impl Reads {
 }
 
 impl Scripts {
-    /// Returns the warning for a reader of a view whose rows are out of date.
+    /// Returns the warning for a reader of a view whose rows are out of date, or were computed with
+    /// faults that have been corrected since.
     pub(in crate::script) async fn staleness(&self, Lineage(views): &Lineage) -> Option<String> {
         let (read, _) = views.first()?;
         for (name, record) in views {
@@ -116,7 +117,18 @@ impl Scripts {
                 "the rows of materialized view '{read}' are {age}: {subject} {cause}"
             ));
         }
-        None
+        let (name, _) = views.iter().find(|(_, record)| self.has_old_results(record))?;
+        Some(format!(
+            "materialized view '{name}' was built by an earlier release and keeps that release's \
+             results, some of which have been corrected since; REFRESH MATERIALIZED VIEW {name} \
+             adopts the corrections"
+        ))
+    }
+
+    fn has_old_results(&self, record: &Materialization) -> bool {
+        let builds = self.views.with_old_results();
+        !builds.is_empty()
+            && record.served.is_some_and(|it| builds.contains(&record.build_name(it)))
     }
 
     fn is_restarting(&self, record: &Materialization) -> bool {
