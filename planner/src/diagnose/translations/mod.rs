@@ -213,13 +213,6 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         Clause,
     ),
     reworded(
-        Type,
-        "orrelated scalar subquery must be aggregated to return at most one row",
-        "a correlated scalar subquery must be a single aggregate, such as MAX(…)",
-        "",
-        Clause,
-    ),
-    reworded(
         Ambiguous,
         "require unique expression names but the expression \"{}\"",
         "duplicate column name '{0c}'",
