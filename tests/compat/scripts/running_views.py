@@ -8,7 +8,11 @@ CREATE USER wes PASSWORD 'wes-password' ROLE writer; CREATE USER rae PASSWORD 'r
 # This fails if the secret exists with another value.
 SECRET = "CREATE SECRET shop AS 'kept in a secret'"
 
-CLICKS = "CREATE TABLE clicks (page STRING NOT NULL, ms INT) WITH ('connector' = 'http')"
+# Its rows must not expire as the entry ages.
+CLICKS = """
+CREATE TABLE clicks (page STRING NOT NULL, ms INT)
+WITH ('connector' = 'http', 'retention' = '73000 d')
+"""
 # With this many requests, the log has a segment and a file of keys beside its head.
 KEYED_REQUESTS = 260
 
