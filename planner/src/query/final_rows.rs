@@ -70,7 +70,7 @@ fn job(
 ) -> Result<JobPlan> {
     let output = Output::of(plan)?.updating()?;
     let first_rows = output.first_rows();
-    let plan = rewrite(output.plan, Results::Final, false)?;
+    let plan = rewrite(output.plan, Results::Final, false, context.semantics().version)?;
     let mut plan = match share {
         Coverage::Preferred => plan,
         Coverage::All => settled(plan, Results::Final)?,

@@ -138,7 +138,8 @@ impl BoundInsert {
             let results = results_for(table, first_rows, &plan, context.semantics().version)
                 .map_err(place)?;
             let awaited = awaits_watermark(table);
-            let plan = rewrite(plan, results, awaited).map_err(place)?;
+            let plan =
+                rewrite(plan, results, awaited, context.semantics().version).map_err(place)?;
             let plan = match share {
                 Coverage::Preferred => plan,
                 Coverage::All => settled(plan, results).map_err(place)?,

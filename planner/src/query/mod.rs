@@ -209,7 +209,7 @@ fn select_job(
         let output = Output::of(plan)?.updating()?;
         let first_rows = output.first_rows();
         let results = results_of(&output.plan, context.semantics().version)?;
-        let plan = rewrite(output.plan, results, false)?;
+        let plan = rewrite(output.plan, results, false, context.semantics().version)?;
         let settings = context.session.settings.job_settings();
         let parallelism = context.session.settings.parallelism().unwrap_or(1);
         let mut lowering = Lowering::new([&plan], rejects, &settings, parallelism)?.taking(share);

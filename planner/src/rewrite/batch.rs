@@ -12,6 +12,7 @@ use rainstorm_engine::function::aggregate_name;
 
 use super::expression::fallible::can_fail;
 use super::overrides::eliminate_empty::EliminateEmpty;
+use super::overrides::extract_join_keys::ExtractJoinKeys;
 use super::overrides::generated_names::has_distinct_alias;
 use super::overrides::prune_projections::PruneProjections;
 use super::overrides::push_down_filters::PushDownFilters;
@@ -48,6 +49,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     let rules = Optimizer::new().rules.into_iter().filter(|rule| is_right(rule.name()));
     let mended = |rule: Rule| -> Rule {
         match rule.name() {
+            "extract_equijoin_predicate" => Arc::new(ExtractJoinKeys::default()),
             "push_down_filter" => Arc::new(PushDownFilters::default()),
             "propagate_empty_relation" => Arc::new(EliminateEmpty::default()),
             "simplify_expressions" => Arc::new(Simplify::default()),

@@ -34,6 +34,7 @@ use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggreg
 use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
 use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerContext, OptimizerRule};
+use rainstorm_engine::semantics::SemanticsVersion;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::batch_rules;
@@ -41,6 +42,7 @@ pub(crate) use self::expression::fallible::can_fail;
 pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
 use self::overrides::eliminate_empty::EliminateEmpty;
+use self::overrides::extract_join_keys::ExtractJoinKeys;
 pub(crate) use self::overrides::generated_names::last_taken_number;
 pub(crate) use self::overrides::prune_projections::Inlined;
 use self::overrides::prune_projections::PruneProjections;
@@ -62,7 +64,12 @@ pub(crate) type Rules = Vec<Rule>;
 
 /// Returns the rules that hold for streams. It omits those that need bounded or append-only input:
 /// limit pushdown, the split of a DISTINCT aggregate into two aggregations, and join reordering.
-fn rules(plan: &LogicalPlan) -> Result<Rules> {
+fn rules(plan: &LogicalPlan, version: SemanticsVersion) -> Result<Rules> {
+    let extract_keys: Rule = if version >= SemanticsVersion::V3 {
+        Arc::new(ExtractJoinKeys::default())
+    } else {
+        Arc::new(ExtractEquijoinPredicate::new())
+    };
     let mut rules: Rules = vec![
         Arc::new(RewriteSetComparison::new()),
         Arc::new(OptimizeUnions::new()),
@@ -72,7 +79,7 @@ fn rules(plan: &LogicalPlan) -> Result<Rules> {
         Arc::new(MarkSubqueries),
         Arc::new(ScalarSubqueryToJoin::new()),
         Arc::new(DecorrelateLateralJoin::new()),
-        Arc::new(ExtractEquijoinPredicate::new()),
+        extract_keys,
         Arc::new(EliminateDuplicatedExpr::new()),
         Arc::new(EliminateFilter::new()),
         Arc::new(EliminateCrossJoin::new()),
@@ -101,10 +108,15 @@ fn last_rules() -> Rules {
 ///
 /// # Errors
 /// If one of DataFusion's rules or [`stream::check`] rejects the plan.
-pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
+pub(crate) fn rewrite(
+    plan: LogicalPlan,
+    results: Results,
+    awaited: bool,
+    version: SemanticsVersion,
+) -> Result<LogicalPlan> {
     let plan = temporal::plan_temporal_joins(patterns::absorb_conditions(plan)?)?;
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
-    let plan = volatile::project_volatile_calls(run(rules(&plan)?, plan)?, results)?;
+    let plan = volatile::project_volatile_calls(run(rules(&plan, version)?, plan)?, results)?;
     // A Top-N emits retractions even if the OVER that it replaced did not.
     let plan = volatile::project_volatile_calls(top_n::detect_top_n(plan, results)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
