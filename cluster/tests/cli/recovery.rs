@@ -214,6 +214,7 @@ async fn of_five_masters_three_vote_once_one_is_removed() {
 
 /// Starts a master whose data directory `disk` is a small `tmpfs` in its own namespace, if the system
 /// allows that. Returns it with its first line, `master ADDRESS`.
+#[expect(clippy::print_stderr, reason = "a test says that it was skipped")]
 async fn master_on_small_disk(quorum: &Quorum) -> Option<(Child, String)> {
     fs::create_dir(quorum.path("disk")).unwrap();
     let on_small_disk = |line: &str| {
