@@ -115,6 +115,8 @@ impl ValueType {
                 Self::Unknown => "NULL".to_owned(),
                 // CAST does not take this type.
                 Self::Interval => "CASE WHEN FALSE THEN INTERVAL '0 days' END".to_owned(),
+                // Without the digits, the statement would get a warning.
+                Self::Decimal => "CAST(NULL AS DECIMAL(10, 0))".to_owned(),
                 _ => format!("CAST(NULL AS {name})"),
             });
         };
