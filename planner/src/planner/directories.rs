@@ -23,6 +23,13 @@ impl ScriptPlanner<'_> {
     ) -> Result<(), SqlErrors> {
         self.flush()?;
         self.check_reached(span)?;
+        if let Some(Relation::View(view)) = self.session.temporary.relation(&drop.name.value) {
+            let message = format!("cannot purge '{}': that is a temporary view", view.name);
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, drop.name.span, message);
+            return Err(error
+                .with_help("to purge a table that it hides, drop the view first")
+                .into());
+        }
         let (table, before) = (self.dropped_table(drop), self.session.catalog.clone());
         if cascades {
             self.drop_with_dependents(drop)?;

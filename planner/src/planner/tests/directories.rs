@@ -79,6 +79,7 @@ fn purge_refuses_a_path_of_the_user_and_a_directory_in_use() {
         (format!("ALTER TABLE a SET ('path' = '{path}/part')"), not_chosen),
         ("DROP TABLE a; ALTER TABLE p RENAME TO a".to_owned(), not_chosen),
         ("CREATE TABLE b LIKE a".to_owned(), shared),
+        ("CREATE TEMPORARY VIEW a AS SELECT 1 AS n".to_owned(), "that is a temporary view"),
         ("CREATE TEMPORARY TABLE b WITH ('path' = 'sdfs:///tables/*/*') LIKE a".to_owned(), shared),
         ("CREATE MATERIALIZED VIEW v AS SELECT * FROM a".to_owned(), "view 'v' depends on it"),
     ] {
