@@ -247,6 +247,7 @@ async fn drop_and_truncate_delete_files_on_a_full_disk() {
     };
     let tables = ["a", "b", "c"].map(|name| format!("CREATE TABLE {name} AS SELECT 1 AS n;"));
     sql(&tables.concat()).await.unwrap();
+    sql("CREATE USER ada PASSWORD 'ada-password'").await.unwrap();
 
     // Another program fills the disk, up to a part of its reserve.
     let path = format!("/proc/{}/cwd/disk/other", master.id().unwrap());
@@ -256,7 +257,7 @@ async fn drop_and_truncate_delete_files_on_a_full_disk() {
     let refusal = sql("CREATE TABLE d (n INT)").await.unwrap_err();
     assert!(refusal.contains("disk is full"), "{refusal}");
 
-    sql("DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c").await.unwrap();
+    sql("DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c; DROP USER ada").await.unwrap();
     let kept =
         "SELECT SUBSTRING(path, 9, 1) AS name FROM rainstorm.files WHERE path LIKE '%.parquet%'";
     assert_eq!(sql(kept).await.unwrap(), "name\nc\n");

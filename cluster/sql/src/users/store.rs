@@ -198,7 +198,15 @@ impl Users {
         let mode = file.stored.take().map_or(PutMode::Create, PutMode::Update);
         // A write that fails or is abandoned may have taken effect.
         self.cached.send_replace(None);
-        let written = self.store.put_opts(&Path::from(PATH), body.into(), mode.into()).await;
+        let path = Path::from(PATH);
+        let put = self.store.put_opts(&path, body.into(), mode.into());
+        // Access can be revoked on a full disk.
+        let logins = |it: &File| it.users.values().map(|user| 1 + user.tokens.len()).sum::<usize>();
+        let written = if logins(&file) < logins(&before) {
+            rainstorm_sdfs::using_reserve(put).await
+        } else {
+            put.await
+        };
         file.stored =
             Some(written.map_err(|error| Error::storage("store the users", error))?.into());
         self.cached.send_replace(Some(Arc::new(file)));
