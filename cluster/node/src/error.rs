@@ -16,7 +16,7 @@ pub enum StartError {
     /// A master's Raft log is damaged or missing, and it knows no other master to copy it from.
     #[error(
         "this master has lost its log: name another master with --join, or see `rainstorm masters \
-         restore`"
+         restore`; if `rainstorm restore` was interrupted, run it again"
     )]
     LogLost(#[source] FsError),
     /// A master's data directory is a copy. The operator must confirm that it is up to date.
