@@ -136,9 +136,11 @@ impl CorrectedCall {
             Some(Ok(DatePattern::Postgres(pattern))) => {
                 Some(Self { postgres_digits: Some(pattern.fraction_digits()), ..call })
             }
-            Some(Ok(DatePattern::Java(pattern) | DatePattern::Lenient(pattern))) => pattern
-                .can_contradict()
-                .then(|| Self { misunderstanding: pattern.misunderstanding(), ..call }),
+            Some(Ok(DatePattern::Java(pattern) | DatePattern::Lenient(pattern))) => {
+                let misunderstanding = pattern.misunderstanding().or(pattern.month_for_minute());
+                (pattern.can_contradict() || misunderstanding.is_some())
+                    .then_some(Self { misunderstanding, ..call })
+            }
             // The function reports an invalid pattern.
             Some(Err(_)) | None => Some(call),
         }

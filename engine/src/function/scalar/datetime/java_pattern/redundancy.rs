@@ -45,6 +45,15 @@ impl JavaPattern {
         })
     }
 
+    /// Says what `MM` means if it follows the hour in a pattern without a date, such as `HH:MM`. That
+    /// is a mistake in PostgreSQL's patterns too.
+    pub(crate) fn month_for_minute(&self) -> Option<&'static str> {
+        let letters: Vec<_> = self.fields().iter().map(|field| field.letter).collect();
+        let is_time = !letters.iter().any(|letter| "yYudD".contains(*letter));
+        let follows_hour = |pair: &[char]| "HkhK".contains(pair[0]) && pair[1] == 'M';
+        (is_time && letters.windows(2).any(follows_hour)).then_some("'MM' is the month")
+    }
+
     /// Returns the fields in order, with those of optional sections.
     fn fields(&self) -> Vec<Field> {
         fn of(items: &[Item]) -> Vec<Field> {
