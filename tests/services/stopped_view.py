@@ -1,8 +1,8 @@
-"""Makes the corpus items of single views. The name of the archive selects the item.
+"""Makes the corpus items of single views and tables. The name of the archive selects the item.
 
     python tests/services/stopped_view.py BINARY tests/compat/ENTRY/origins.tar.xz
 
-test_stopped_job.py reads and refreshes the views.
+test_stopped_job.py opens them.
 """
 
 import subprocess
@@ -15,6 +15,7 @@ from broker import wait_until
 from program import Rainstorm
 
 STORED = "SELECT * FROM posted /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"
+LOG_FILES = "SELECT path FROM rainstorm.files WHERE path LIKE '/catalog/_http/%'"
 
 
 def origins(rainstorm: Rainstorm) -> None:
@@ -38,7 +39,18 @@ def corrected(rainstorm: Rainstorm) -> None:
         CREATE MATERIALIZED VIEW latest AS SELECT MAX(d) AS d FROM days""")
 
 
-ITEMS = {"origins.tar.xz": origins, "corrected.tar.xz": corrected}
+def dropped(rainstorm: Rainstorm) -> None:
+    """An http table that was dropped just before the leader was killed."""
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("CREATE TABLE posted (n BIGINT) WITH ('connector' = 'http')")
+    result(api.post("posted", json_lines(range(4))))
+    api.sql("DROP TABLE posted")
+    assert api.sql(LOG_FILES), "the log is already deleted; try again"
+    rainstorm.kill_node("m1")
+
+
+ITEMS = {"origins.tar.xz": origins, "corrected.tar.xz": corrected, "dropped.tar.xz": dropped}
 
 
 def main(binary: str, archive: str) -> None:

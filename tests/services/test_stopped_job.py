@@ -14,6 +14,7 @@ from postgres import postgres_server
 from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
 from stopped_job import create_topics, send_events, send_price, wait_for_total
 from stopped_postgres_job import SETTINGS, wait_for_copy
+from stopped_view import LOG_FILES
 
 
 @pytest.mark.parametrize("entry", ["0.2.0-connectors"])
@@ -101,3 +102,8 @@ def test_readers_of_a_view_with_old_results_are_warned_until_it_is_refreshed(rai
     wait_until("the view has resumed", lambda: read() == ([["2031-01-05"]], True))
     api.sql("REFRESH MATERIALIZED VIEW days")
     wait_until("the view is corrected", lambda: read() == ([["2031-11-05"]], False))
+
+
+def test_the_log_of_a_dropped_table_is_deleted_by_the_next_leader(rainstorm):
+    api = open_views(rainstorm, "0.3.0-views/dropped")
+    wait_until("the log is deleted", lambda: api.sql(LOG_FILES) == [])

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::clusters::serving;
+use crate::quorum::eventually;
 use crate::{Ran, run};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
@@ -204,4 +205,44 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
 
     data.put(&data.text().await.replace(r#"later\":1,\""#, "")).await;
     assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
+}
+
+#[tokio::test]
+async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
+    let data = Data::new();
+    data.sql(
+        "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2);
+         CREATE TABLE h (n INT) WITH ('connector' = 'http');
+         CREATE MATERIALIZED VIEW v AS SELECT SUM(n) AS s FROM t;
+         CREATE MATERIALIZED VIEW posted AS SELECT COUNT(*) AS c FROM h",
+    )
+    .await;
+    let start = async || serving(data.0.path(), &["local", "--listen", "127.0.0.1:0"]).await;
+    let sql = async |address: &str, text: &str| {
+        let arguments = ["sql", "--master", address, "--format", "csv", "-c", text];
+        let ran = run(data.0.path(), &arguments).await;
+        assert_eq!(ran.code, Some(0), "{text}: {}", ran.stderr);
+        ran.stdout
+    };
+    let whole = data.text().await;
+    data.put("").await;
+
+    let (mut master, address) = start().await;
+    sql(&address, "CREATE MATERIALIZED VIEW w AS SELECT 1 AS n").await;
+    sql(&address, "DROP MATERIALIZED VIEW w").await;
+    let kept = "SELECT COUNT(*) AS n FROM rainstorm.logs WHERE message LIKE '%its rows are kept'";
+    let are_reported = async || (sql(&address, kept).await == "n\n3\n").then_some(());
+    eventually("the views and the log are reported", are_reported).await;
+    master.kill().await.unwrap();
+
+    data.put(&whole).await;
+    assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
+    let builds = "SELECT RIGHT(job_id, 1) AS build FROM rainstorm.materialized_views";
+    assert_eq!(data.sql(builds).await, "build\n1\n1\n");
+    data.put(&whole.replace("is_suspended", r#"later\":1,\"is_suspended"#)).await;
+    let (_master, address) = start().await;
+    sql(&address, "DROP TABLE v").await;
+    let files = "SELECT COUNT(*) AS n FROM rainstorm.files WHERE path LIKE '/tables/view-v-%'";
+    let is_deleted = async || (sql(&address, files).await == "n\n0\n").then_some(());
+    eventually("an unreadable view is deleted by DROP", is_deleted).await;
 }

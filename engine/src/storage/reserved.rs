@@ -20,6 +20,7 @@ pub fn is_system_path(path: &Path) -> bool {
                 Some("catalog"),
                 Some(
                     "default"
+                        | "_dropped"
                         | "_http"
                         | "_leases"
                         | "_positions"

@@ -20,9 +20,10 @@ impl Ingest {
     /// Maintains the logs until the future is dropped.
     pub(crate) async fn maintain(self: Arc<Self>, jobs: Arc<Jobs>) {
         let mut is_failing = false;
+        let mut unclaimed = BTreeSet::new();
         loop {
             self.context.clock.sleep(INTERVAL).await;
-            let result = self.round(&jobs).await;
+            let result = self.round(&jobs, &mut unclaimed).await;
             if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
                 tracing::warn!(%error, "cannot maintain the logs of http tables; retrying");
             }
@@ -30,8 +31,9 @@ impl Ingest {
         }
     }
 
-    /// Maintains every log, even if an earlier one fails.
-    async fn round(&self, jobs: &Jobs) -> Result<()> {
+    /// Maintains every log, even if an earlier one fails. `unclaimed` has the logs without a table that
+    /// have been reported.
+    async fn round(&self, jobs: &Jobs, unclaimed: &mut BTreeSet<String>) -> Result<()> {
         let (store, directory) = self.context.storage.resolve(DIRECTORY)?;
         let listed = store.list_with_delimiter(Some(&directory)).await;
         let logs = listed.map_err(|error| Error::storage("list the logs", error))?.common_prefixes;
@@ -52,8 +54,13 @@ impl Ingest {
         for url in urls {
             if let Some(settings) = settings_of(catalog, &url) {
                 result = result.and(self.queue(&url).expire(settings).await);
-            } else if !snapshot.may_have_lost(&url) && !has_table(catalog, &url) {
+            } else if snapshot.has_dropped(&url) {
                 result = result.and(self.retire(&url, &positions).await);
+            } else if unclaimed.insert(url.clone()) {
+                tracing::warn!(
+                    log = url,
+                    "the catalog lacks an http table that was not dropped; its rows are kept"
+                );
             }
         }
         result
@@ -79,12 +86,4 @@ fn settings_of(catalog: &Catalog, url: &str) -> Option<LogSettings> {
         Relation::View(_) => None,
     });
     of_tables.filter(|settings| settings.url == url).max_by_key(|settings| settings.retention)
-}
-
-/// Returns whether a table has a log, even if this release cannot read its settings.
-fn has_table(catalog: &Catalog, url: &str) -> bool {
-    catalog.relations().any(|relation| match relation {
-        Relation::Table(table) => table.options.get("path").is_some_and(|path| path == url),
-        Relation::View(_) => false,
-    })
 }

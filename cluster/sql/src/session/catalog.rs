@@ -15,6 +15,7 @@ use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change};
 use rainstorm_sdfs::using_reserve;
 
+use super::dropped::{Dropped, names_in};
 use crate::planning_threads;
 
 const PATH: &str = "catalog/default";
@@ -25,14 +26,14 @@ pub(crate) struct Snapshot {
     pub(crate) catalog: Catalog,
     /// `None` if the object does not exist.
     version: Option<UpdateVersion>,
+    dropped: Dropped,
 }
 
 impl Snapshot {
-    /// Returns whether the files or the job with this name may belong to a definition that this
-    /// version lacks only because it could not be read. A DROP leaves a stored catalog, so a missing
-    /// one has dropped nothing.
-    pub(crate) fn may_have_lost(&self, name: &str) -> bool {
-        self.version.is_none() || self.catalog.unreadable().any(|it| it.sql.contains(name))
+    /// Returns whether a statement has dropped the view with this id or the log with this URL. If the
+    /// catalog lacks it for any other reason, its files must stay.
+    pub(crate) fn has_dropped(&self, name: &str) -> bool {
+        self.dropped.contains(name) && !names_in(&self.catalog).contains(name)
     }
 }
 
@@ -79,6 +80,7 @@ impl SharedCatalog {
         if !self.cached().as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
         }
+        let dropped = base.dropped.record((&base.catalog, catalog), &*self.store).await?;
         let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
         let path = Path::from(PATH);
         let put = self.store.put_opts(&path, body, PutOptions::from(mode));
@@ -87,15 +89,22 @@ impl SharedCatalog {
         let written = if only_drops { using_reserve(put).await } else { put.await };
         // After a failure the stored version is unknown, so it is read again.
         *self.cached() = written.as_ref().ok().map(|written| {
-            Arc::new(Snapshot { catalog: catalog.clone(), version: Some(written.clone().into()) })
+            Arc::new(Snapshot {
+                catalog: catalog.clone(),
+                version: Some(written.clone().into()),
+                dropped,
+            })
         });
         written.map(|_| true).map_err(|error| Error::storage("write the catalog", error))
     }
 
     async fn read(&self) -> Result<Snapshot> {
         let failed = |error| Error::storage("read from SDFS", error);
+        let dropped = Dropped::read(&*self.store).await?;
         let found = match self.store.get(&Path::from(PATH)).await {
-            Err(object_store::Error::NotFound { .. }) => return Ok(Snapshot::default()),
+            Err(object_store::Error::NotFound { .. }) => {
+                return Ok(Snapshot { dropped, ..Snapshot::default() });
+            }
             found => found.map_err(failed)?,
         };
         let version =
@@ -107,7 +116,7 @@ impl SharedCatalog {
             let (name, reason) = (&unreadable.name, &unreadable.reason);
             tracing::warn!(name, reason, "a definition could not be read back from the catalog");
         }
-        Ok(Snapshot { catalog, version: Some(version) })
+        Ok(Snapshot { catalog, version: Some(version), dropped })
     }
 
     /// Parses the result of [`Catalog::to_document`] or [`Catalog::to_script`].

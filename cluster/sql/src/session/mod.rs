@@ -1,4 +1,5 @@
 //! What a statement is planned against: the shared catalog, and the state of its session.
 
 pub(crate) mod catalog;
+mod dropped;
 pub(crate) mod state;

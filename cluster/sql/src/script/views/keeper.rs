@@ -53,7 +53,7 @@ pub(super) enum Report {
 enum Role {
     /// It is the newest build of this view.
     Newest(Arc<TableDefinition>, Arc<Materialization>),
-    /// Its files may be needed: it is served, or its view's definition cannot be read.
+    /// Its files may be needed: it is served, or its view is missing without a DROP.
     Kept,
     Replaced,
     Dropped,
@@ -148,8 +148,17 @@ impl Keeper {
                 Role::Kept
             }
             Some(_) => Role::Replaced,
-            None if snapshot.may_have_lost(id) => Role::Kept,
-            None => Role::Dropped,
+            None if snapshot.has_dropped(id) => Role::Dropped,
+            None => {
+                if *self.report.borrow() != Report::Suspended {
+                    let job_id = &self.name;
+                    tracing::warn!(
+                        job_id,
+                        "the catalog lacks a view that was not dropped; its rows are kept"
+                    );
+                }
+                Role::Kept
+            }
         }
     }
 

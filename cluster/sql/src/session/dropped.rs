@@ -1,0 +1,87 @@
+//! The list of the views and logs that statements have dropped.
+//!
+//! The leader deletes their files in the background. It must not conclude from the catalog alone that
+//! they were dropped, because a catalog may also be damaged, incomplete or restored from an old copy.
+
+use std::collections::BTreeSet;
+
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_base::format::Format;
+use rainstorm_engine::connector::http;
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::catalog::{Catalog, Materialization, Relation};
+use rainstorm_sdfs::using_reserve;
+
+const PATH: &str = "catalog/_dropped";
+const FORMAT: Format = Format::new("dropped", 1);
+const HEADER: &str = "rainstorm dropped 1";
+/// How many earlier names are kept when new ones are added.
+const EARLIER_MAX: usize = 250;
+
+/// The ids of dropped views and the URLs of dropped logs, newest first.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Dropped {
+    names: Vec<String>,
+    /// Why the stored list must not be replaced.
+    newer_format: Option<String>,
+}
+
+impl Dropped {
+    pub(super) async fn read(store: &dyn ObjectStore) -> Result<Self> {
+        let failed = |error| Error::storage(format!("read /{PATH}"), error);
+        let bytes = match store.get(&Path::from(PATH)).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok(Self::default()),
+            found => found.map_err(failed)?.bytes().await.map_err(failed)?,
+        };
+        if let Err(newer) = FORMAT.check_header(&bytes) {
+            return Ok(Self { names: Vec::new(), newer_format: Some(newer.to_string()) });
+        }
+        let names = String::from_utf8_lossy(&bytes).lines().skip(1).map(str::to_owned).collect();
+        Ok(Self { names, newer_format: None })
+    }
+
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.names.iter().any(|known| known == name)
+    }
+
+    /// Adds what a change of the catalog drops, and stores the list. This precedes the change. If that
+    /// then fails, the names do no harm, because the catalog still has them.
+    pub(super) async fn record(
+        &self,
+        (before, after): (&Catalog, &Catalog),
+        store: &dyn ObjectStore,
+    ) -> Result<Self> {
+        let mut names: Vec<_> = names_in(before).difference(&names_in(after)).cloned().collect();
+        if names.is_empty() {
+            return Ok(self.clone());
+        }
+        if let Some(newer) = &self.newer_format {
+            return Err(Error::Invalid(format!("cannot read /{PATH}: {newer}")));
+        }
+        names.extend(self.names.iter().take(EARLIER_MAX).cloned());
+        let (path, text) = (Path::from(PATH), format!("{HEADER}\n{}\n", names.join("\n")));
+        let written = using_reserve(store.put(&path, text.into())).await;
+        written.map_err(|error| Error::storage("record a DROP", error))?;
+        Ok(Self { names, newer_format: None })
+    }
+}
+
+/// Returns the ids of the views and the URLs of the logs that a catalog has, including those that
+/// the text of an unreadable definition names.
+pub(super) fn names_in(catalog: &Catalog) -> BTreeSet<String> {
+    let paths = catalog.relations().filter_map(|relation| match relation {
+        Relation::Table(table) => table.options.get("path").map(String::as_str),
+        Relation::View(_) => None,
+    });
+    let strings = catalog.unreadable().flat_map(|definition| definition.sql.split('\''));
+    let logs = paths.chain(strings).filter(|path| path.starts_with(http::DIRECTORY));
+    let builds = format!("sdfs:///{}/", Materialization::DIRECTORY);
+    let unreadable_views = catalog
+        .unreadable()
+        .filter(|definition| definition.is_materialized_view())
+        .flat_map(|definition| definition.sql.split('\''))
+        .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
+    let views = catalog.materialized_views().map(|(_, record)| record.id);
+    logs.chain(unreadable_views).map(str::to_owned).chain(views).collect()
+}
