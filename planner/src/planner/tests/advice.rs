@@ -48,4 +48,7 @@ fn a_postgres_pattern_that_is_read_as_javas_gets_a_warning() {
     let query = "SELECT TO_DATE('2031-11-05', 'YYYY-MM-DD')";
     check_warning(query, None);
     check_warning(&format!("SET 'table.sql-dialect' = 'flink'; {query}"), Some("day of the year"));
+    check_warning("SELECT TO_TIMESTAMP('17:08', 'HH:MM')", Some("is the month"));
+    check_warning("SELECT TO_TIMESTAMP('', 'yyyy-MM-dd HH:mm:SS')", Some("a fraction of a second"));
+    check_warning("SELECT TO_TIMESTAMP('17 11/05', 'HH MM/dd')", None);
 }
