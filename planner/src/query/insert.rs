@@ -135,11 +135,10 @@ impl BoundInsert {
         let stream = |share| {
             let (bound, first_rows) = limited(bound.clone()).map_err(place)?;
             let plan = assigned(bound, Engine::Streaming)?;
-            let results = results_for(table, first_rows, &plan, context.semantics().version)
-                .map_err(place)?;
+            let version = context.semantics().version;
+            let results = results_for(table, first_rows, &plan, version).map_err(place)?;
             let awaited = awaits_watermark(table);
-            let plan =
-                rewrite(plan, results, awaited, context.semantics().version).map_err(place)?;
+            let plan = rewrite(plan, results, awaited, version).map_err(place)?;
             let plan = match share {
                 Coverage::Preferred => plan,
                 Coverage::All => settled(plan, results).map_err(place)?,
