@@ -5,7 +5,7 @@ use tempfile::TempDir;
 
 use crate::clusters::serving;
 use crate::quorum::eventually;
-use crate::{Ran, run};
+use crate::{Ran, interrupt, run};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
 
@@ -201,7 +201,8 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
         let ran = run(data.0.path(), &["sql", "--master", &address, "-c", other]).await;
         assert_eq!(ran.code, Some(0), "{}", ran.stderr);
     }
-    master.kill().await.unwrap();
+    interrupt(&master).await;
+    master.wait().await.unwrap();
 
     data.put(&data.text().await.replace(r#"later\":1,\""#, "")).await;
     assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
@@ -233,7 +234,8 @@ async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
     let kept = "SELECT COUNT(*) AS n FROM rainstorm.logs WHERE message LIKE '%its rows are kept'";
     let are_reported = async || (sql(&address, kept).await == "n\n3\n").then_some(());
     eventually("the views and the log are reported", are_reported).await;
-    master.kill().await.unwrap();
+    interrupt(&master).await;
+    master.wait().await.unwrap();
 
     data.put(&whole).await;
     assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
