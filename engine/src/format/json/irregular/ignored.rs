@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use arrow::datatypes::{DataType, Fields};
+use arrow::datatypes::Fields;
 
+use super::keys::each_row;
 use crate::format::limits::{IGNORED_KEYS_MAX, shortened};
-use crate::json::scan::{Kind, elements, members};
+use crate::json::scan::{Kind, members};
 use crate::json::string::unquoted;
 
 /// The first [`IGNORED_KEYS_MAX`] such keys. A key inside a ROW has its path, as in `address.zip`.
@@ -38,27 +39,13 @@ impl IgnoredKeys {
             match fields.find(&self.path[start..]) {
                 Some((_, field)) => {
                     self.path.push('.');
-                    self.value(value, field.data_type());
+                    each_row(value, field.data_type(), &mut |row, fields| self.row(row, fields));
                 }
                 None if self.found.len() == IGNORED_KEYS_MAX || self.found.contains(&self.path) => {
                 }
                 None => _ = self.found.insert(shortened(&self.path)),
             }
             self.path.truncate(start);
-        }
-    }
-
-    fn value(&mut self, value: &str, data_type: &DataType) {
-        match (data_type, Kind::of(value)) {
-            (DataType::Struct(fields), Kind::Object) => self.row(value, fields),
-            (DataType::List(item), Kind::Array) => {
-                elements(value).for_each(|element| self.value(element, item.data_type()));
-            }
-            (DataType::Map(entries, _), Kind::Object) => {
-                let DataType::Struct(entry) = entries.data_type() else { return };
-                members(value).for_each(|(_, value)| self.value(value, entry[1].data_type()));
-            }
-            _ => {}
         }
     }
 }

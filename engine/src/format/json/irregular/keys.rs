@@ -143,6 +143,21 @@ impl Respeller {
     }
 }
 
+/// Visits each object that is read as a ROW: the value itself, or those in its arrays and maps.
+pub(super) fn each_row(value: &str, data_type: &DataType, visit: &mut impl FnMut(&str, &Fields)) {
+    match (data_type, Kind::of(value)) {
+        (DataType::Struct(fields), Kind::Object) => visit(value, fields),
+        (DataType::List(item), Kind::Array) => {
+            elements(value).for_each(|element| each_row(element, item.data_type(), visit));
+        }
+        (DataType::Map(entries, _), Kind::Object) => {
+            let DataType::Struct(entry) = entries.data_type() else { return };
+            members(value).for_each(|(_, value)| each_row(value, entry[1].data_type(), visit));
+        }
+        _ => {}
+    }
+}
+
 /// Respells one object.
 struct Walk<'a, 'e> {
     object: usize,
@@ -152,20 +167,6 @@ struct Walk<'a, 'e> {
 }
 
 impl Walk<'_, '_> {
-    fn value(&mut self, value: &str, data_type: &DataType) {
-        match (data_type, Kind::of(value)) {
-            (DataType::Struct(fields), Kind::Object) => self.row(value, fields, &|_| true),
-            (DataType::List(item), Kind::Array) => {
-                elements(value).for_each(|element| self.value(element, item.data_type()));
-            }
-            (DataType::Map(entries, _), Kind::Object) => {
-                let DataType::Struct(entry) = entries.data_type() else { return };
-                members(value).for_each(|(_, value)| self.value(value, entry[1].data_type()));
-            }
-            _ => {}
-        }
-    }
-
     fn row(&mut self, row: &str, fields: &Fields, is_wanted: &dyn Fn(&Field) -> bool) {
         for (quoted, value) in members(row) {
             let [buffer, spare] = &mut *self.buffers;
@@ -183,7 +184,9 @@ impl Walk<'_, '_> {
                         self.editor.replace(quoted, &[spare.as_str()]);
                     }
                     if is_wanted(field) {
-                        self.value(value, field.data_type());
+                        each_row(value, field.data_type(), &mut |row, fields| {
+                            self.row(row, fields, &|_| true)
+                        });
                     }
                 }
                 Ok(None) => {}
