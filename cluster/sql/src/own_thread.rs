@@ -22,8 +22,8 @@ pub(crate) async fn on_own_thread<T: Send + 'static>(
     }
 }
 
-/// Runs `work` like [`on_own_thread`], but outside the runtime's bounded pool of threads, which work
-/// without an end could exhaust.
+/// Runs `work` like [`on_own_thread`], but outside the runtime's bounded pool of threads, which
+/// unbounded work could exhaust.
 pub(crate) async fn on_new_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {

@@ -100,7 +100,7 @@ impl Scripts {
         match self.views.report_of(&build) {
             Some(Report::Stale(why)) => Some(Fault::Stale(why)),
             Some(Report::Failed(error)) => Some(Fault::Failed(failure().unwrap_or(error))),
-            // The keeper of a new leader may have yet to see the failure.
+            // A new leader may not have reported the failure yet.
             _ => failure().map(Fault::Failed),
         }
     }

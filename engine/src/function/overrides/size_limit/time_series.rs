@@ -12,7 +12,7 @@ use crate::time::{DAY_MS, nanos_of_unit};
 
 const DAY_NANOS: i128 = DAY_MS as i128 * 1_000_000;
 
-/// Rejects a call whose series would be too large, or might never end.
+/// Rejects a call whose series would be too large, or might be infinite.
 pub(super) fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
     let [first, last, steps] = args.args.as_slice() else { return Ok(()) };
     let steps = steps.to_array(args.number_rows)?;
