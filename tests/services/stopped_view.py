@@ -50,7 +50,22 @@ def dropped(rainstorm: Rainstorm) -> None:
     rainstorm.kill_node("m1")
 
 
-ITEMS = {"origins.tar.xz": origins, "corrected.tar.xz": corrected, "dropped.tar.xz": dropped}
+def held(rainstorm: Rainstorm) -> None:
+    """A dropped http table in whose log a failed job has a position."""
+    rainstorm.start_cluster()
+    api = Api.of(rainstorm)
+    api.sql("CREATE TABLE posted (n BIGINT) WITH ('connector' = 'http'); CREATE TABLE t (n BIGINT)")
+    result(api.post("posted", json_lines(range(4))))
+    rainstorm.submit(
+        "copy",
+        "SET 'execution.checkpointing.interval' = '200 ms'; INSERT INTO t SELECT * FROM posted;",
+    )
+    wait_until("the job has the rows", lambda: api.sql("SELECT COUNT(*) FROM t") == [[4]])
+    api.sql("DROP TABLE posted")
+    rainstorm.wait_for_state("copy", "failed")
+
+
+ITEMS = {f"{item.__name__}.tar.xz": item for item in (origins, corrected, dropped, held)}
 
 
 def main(binary: str, archive: str) -> None:

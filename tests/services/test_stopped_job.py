@@ -107,3 +107,10 @@ def test_readers_of_a_view_with_old_results_are_warned_until_it_is_refreshed(rai
 def test_the_log_of_a_dropped_table_is_deleted_by_the_next_leader(rainstorm):
     api = open_views(rainstorm, "0.3.0-views/dropped")
     wait_until("the log is deleted", lambda: api.sql(LOG_FILES) == [])
+
+
+def test_a_log_that_0_2_0_dropped_is_deleted_with_the_job_that_held_it(rainstorm):
+    api = open_views(rainstorm, "6becdf2b/held")
+    assert api.sql(LOG_FILES)
+    api.sql("DROP JOB 'copy'")
+    wait_until("the log is deleted", lambda: api.sql(LOG_FILES) == [])

@@ -13,6 +13,7 @@ use rainstorm_planner::catalog::{Catalog, Relation};
 use rainstorm_sdfs::using_reserve;
 
 use super::Ingest;
+use crate::session::catalog::Snapshot;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -54,7 +55,7 @@ impl Ingest {
         for url in urls {
             if let Some(settings) = settings_of(catalog, &url) {
                 result = result.and(self.queue(&url).expire(settings).await);
-            } else if snapshot.has_dropped(&url) {
+            } else if self.is_dropped(&snapshot, &url).await {
                 result = result.and(self.retire(&url, &positions).await);
             } else if unclaimed.insert(url.clone()) {
                 tracing::warn!(
@@ -64,6 +65,15 @@ impl Ingest {
             }
         }
         result
+    }
+
+    /// Returns whether the table of a log was dropped. A log that a job still holds has its own mark,
+    /// which outlasts the list of dropped objects, and which release 0.2.0 also wrote.
+    async fn is_dropped(&self, snapshot: &Snapshot, url: &str) -> bool {
+        snapshot.has_dropped(url)
+            || snapshot.lacks(url)
+                // A log that cannot be read is kept.
+                && LogWriter::is_marked_dropped(&self.context, url).await.unwrap_or(false)
     }
 
     /// Deletes the log of a dropped table, or only marks it while a job has a position in it.

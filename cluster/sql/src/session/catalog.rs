@@ -33,7 +33,13 @@ impl Snapshot {
     /// Returns whether a statement has dropped the view with this id or the log with this URL. If the
     /// catalog lacks it for any other reason, its files must stay.
     pub(crate) fn has_dropped(&self, name: &str) -> bool {
-        self.dropped.contains(name) && !names_in(&self.catalog).contains(name)
+        self.dropped.contains(name) && self.lacks(name)
+    }
+
+    /// Returns whether no definition, readable or not, has the view with this id or the log with this
+    /// URL.
+    pub(crate) fn lacks(&self, name: &str) -> bool {
+        !names_in(&self.catalog).contains(name)
     }
 }
 

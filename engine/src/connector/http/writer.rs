@@ -167,6 +167,15 @@ impl LogWriter {
         Ok(())
     }
 
+    /// Returns whether a log has been [marked](Self::mark_dropped) as that of a dropped table.
+    ///
+    /// # Errors
+    /// `Storage` or `Invalid` if its head cannot be read.
+    #[doc(hidden)]
+    pub async fn is_marked_dropped(context: &ConnectorContext, url: &str) -> Result<bool> {
+        Ok(Log::open(url, &context.storage)?.head().await?.0.is_dropped)
+    }
+
     /// Returns the lowest position of a job in the log, with that job's name.
     async fn slowest(&self, settings: &LogSettings) -> Result<Option<(u64, String)>> {
         let all = PositionStore::open(&self.context)?.read().await?;
