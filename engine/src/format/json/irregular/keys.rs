@@ -185,7 +185,7 @@ impl Walk<'_, '_> {
                     }
                     if is_wanted(field) {
                         each_row(value, field.data_type(), &mut |row, fields| {
-                            self.row(row, fields, &|_| true)
+                            self.row(row, fields, &|_| true);
                         });
                     }
                 }
