@@ -56,7 +56,7 @@ class Benchmark:
             raise RuntimeError("the last row was not printed")
 
     def until_last_row(self, script: str) -> float:
-        """Runs SQL that never ends, and returns the seconds until it prints the last row."""
+        """Runs an unbounded query, and returns the seconds until it prints the last row."""
         rainstorm, start = self.rainstorm, time.monotonic()
         with subprocess.Popen(
             [rainstorm.binary, "sql", "--format", "changelog", "-c", script],

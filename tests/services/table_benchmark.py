@@ -1,7 +1,7 @@
 """Measures what many checkpoints leave of a Parquet table that only its job maintains.
 
 A job follows a log of ticks and writes a block of rows for each. The ticks stop once the table has
-enough commits, and the idle job goes on maintaining it. docs/performance.md has the method.
+enough commits, and the idle job keeps maintaining it. docs/performance.md has the method.
 """
 
 import argparse
@@ -166,7 +166,8 @@ class Benchmark:
         wait_until("all rows are committed", lambda: self.program.sql(count)[0]["n"] >= rows)
 
         def names() -> set[Path]:
-            # An idle job still replaces its horizon, through a temporary file.
+            # An idle job still replaces its record of retained checkpoints, through a temporary
+            # file.
             return {path for path in all_files(self.aged) if path.parent.name != "_horizons"}
 
         def is_unchanged() -> bool:

@@ -65,8 +65,8 @@ def test_a_cluster_is_restored_from_s3(rainstorm, restored, proxy):
     rainstorm.sql("CREATE TABLE t (id BIGINT); CREATE TABLE u (id BIGINT)")
     rainstorm.submit("fill", NUMBERS.format(20_000) + "INSERT INTO t SELECT id FROM numbers")
     on_s3 = f"SET 'execution.checkpointing.dir' = 's3://{bucket}/checkpoints';"
-    endless = NUMBERS.format(10**9) + "INSERT INTO u SELECT id FROM numbers"
-    rainstorm.submit("far", on_s3 + endless)
+    long_insert = NUMBERS.format(10**9) + "INSERT INTO u SELECT id FROM numbers"
+    rainstorm.submit("far", on_s3 + long_insert)
     wait_until("rows are written", lambda: rainstorm.sql(TOTALS)[0]["n"] > 0)
 
     kill_at_the_manifest(rainstorm, proxy, url)

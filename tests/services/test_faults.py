@@ -162,7 +162,7 @@ class Shop:
         self.broker.start()
 
     def freeze_worker(self):
-        """The worker is replaced, and then goes on with whatever it was publishing."""
+        """The worker is replaced, and then continues with whatever it was publishing."""
         worker = self.rainstorm.nodes[self.random.choice(["w1", "w2"])]
         worker.send_signal(signal.SIGSTOP)
         time.sleep(TRANSACTION_TIMEOUT_SECONDS + 2)

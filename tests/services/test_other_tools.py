@@ -154,7 +154,7 @@ def test_duckdb_finds_the_current_rows_of_an_upsert_table(rainstorm: Rainstorm) 
     assert {row["k"]: row["v"] for row in found} == expected
 
 
-def test_a_folded_table_is_sorted_and_has_one_row_for_each_key(rainstorm: Rainstorm) -> None:
+def test_a_compacted_table_is_sorted_and_has_one_row_for_each_key(rainstorm: Rainstorm) -> None:
     path = rainstorm.directory / "t"
     inserts = [f"INSERT INTO t VALUES (3, {v}), (1, {v}), (2, {v});" for v in range(4)]
     rainstorm.sql(f"{upserts(path)} {' '.join(inserts)} ALTER TABLE t COMPACT")

@@ -98,7 +98,7 @@ def test_a_savepoint_cannot_be_restored_after_truncate_but_the_job_resumes(
     assert first["id"] > 1
 
 
-def test_upserts_are_not_folded_across_the_savepoint_of_a_stopped_job(rainstorm: Rainstorm) -> None:
+def test_upserts_are_not_compacted_across_a_stopped_jobs_savepoint(rainstorm: Rainstorm) -> None:
     rainstorm.start_cluster()
     options = ", 'changelog.column' = 'op', 'changelog.mode' = 'upsert'"
     totals = table(rainstorm, "t", options, "k BIGINT, n BIGINT, PRIMARY KEY (k) NOT ENFORCED")

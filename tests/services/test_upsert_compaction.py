@@ -1,4 +1,4 @@
-"""Upsert tables are folded while jobs write, follow and restore them."""
+"""Upsert tables are compacted while jobs write, follow and restore them."""
 
 from pathlib import Path
 
@@ -41,28 +41,30 @@ def test_a_paused_follower_sees_deletions_or_is_refused(rainstorm: Rainstorm, ki
     rainstorm.submit("f", follower)
     wait_for_counts(rainstorm, copy, 14)
 
-    def write_and_fold(values: range, definition: str) -> None:
+    def write_and_compact(values: range, definition: str) -> None:
         rainstorm.run("cancel", "f")
         feed(source, values)
         wait_for_counts(rainstorm, path, values.stop, kind)
 
-        def is_folded() -> bool:
+        def is_compacted() -> bool:
             rainstorm.sql(f"{definition} ALTER TABLE t COMPACT")
             return [it.name[:5] for it in path.glob(f"*.{kind}")] == ["base-"]
 
-        wait_until("all changes are folded", is_folded)
+        wait_until("all changes are compacted", is_compacted)
 
-    write_and_fold(range(14, 17), create)
+    write_and_compact(range(14, 17), create)
     rainstorm.submit("f", follower, "--restore")
     wait_for_counts(rainstorm, copy, 17)
 
-    write_and_fold(range(17, 19), upserts("t", path, ", 'compaction.grace-period' = '0 s'", kind))
+    write_and_compact(
+        range(17, 19), upserts("t", path, ", 'compaction.grace-period' = '0 s'", kind)
+    )
     refused = rainstorm.attempt("submit", "f.sql", "--restore")
     error = refused.stderr if refused.returncode else rainstorm.wait_for_state("f", "failed")
     assert "delet" in str(error)
 
 
-def test_a_savepoint_is_restored_after_later_changes_were_folded(rainstorm: Rainstorm) -> None:
+def test_a_savepoint_is_restored_after_later_changes_were_compacted(rainstorm: Rainstorm) -> None:
     path, source = rainstorm.directory / "t", rainstorm.directory / "in"
     create = upserts("t", path, ", 'compaction.grace-period' = '0 s', 'auto-compaction' = 'false'")
     script = f"{FAST} {create} {numbers(source)} {COUNTS};"
@@ -79,7 +81,7 @@ def test_a_savepoint_is_restored_after_later_changes_were_folded(rainstorm: Rain
         rainstorm.sql(f"{create} ALTER TABLE t COMPACT")
         return [it.name[:5] for it in path.glob("*.parquet")] == ["base-"] * 2
 
-    wait_until("both sides of the savepoint are folded", has_one_base_each)
+    wait_until("both sides of the savepoint are compacted", has_one_base_each)
     wait_for_counts(rainstorm, path, 18)
     rainstorm.run("cancel", "w")
     for start in range(14, 18, 2):
