@@ -6,7 +6,6 @@ use tokio::sync::Mutex;
 
 use super::read_ahead::{ReadAhead, join};
 use crate::Result;
-use crate::connector::filesystem::FilesystemSource;
 use crate::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
 
 /// A table's splits, each whole or in pieces.
@@ -34,7 +33,7 @@ impl Queue {
         in_order: bool,
     ) -> Self {
         if in_order && readers == 1 {
-            splits.sort_by_cached_key(FilesystemSource::rank_of);
+            splits.sort_by_cached_key(|split| source.rank(split));
         }
         let is_shared = readers > 1 && !in_order;
         let divisible = is_shared.then(|| Arc::clone(source).divisible()).flatten();

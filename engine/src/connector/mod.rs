@@ -156,6 +156,11 @@ pub trait Source: Debug + Send + Sync {
         id.to_owned()
     }
 
+    /// Returns the place of a split in the order of the table's rows, if the table has one.
+    fn rank(&self, _split: &Split) -> Option<i64> {
+        None
+    }
+
     /// Opens a reader at the split's position.
     ///
     /// # Errors

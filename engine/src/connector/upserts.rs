@@ -55,6 +55,10 @@ impl Source for Upserts {
         self.lines.split_name(id)
     }
 
+    fn rank(&self, split: &Split) -> Option<i64> {
+        self.lines.rank(split)
+    }
+
     async fn splits(&self, parallelism: usize) -> Result<Vec<Split>> {
         self.lines.splits(parallelism).await
     }

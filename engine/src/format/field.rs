@@ -17,7 +17,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, Utc};
 
-use super::time_text::with_seconds;
+use crate::time::text::with_seconds;
 use crate::wording::type_sql;
 use crate::{Error, Result};
 

@@ -10,10 +10,6 @@ use regex::Regex;
 
 use super::parse_value;
 
-/// Ends a message about input that the sample did not foresee.
-pub(crate) const SAMPLE_HINT: &str = "the columns were inferred from a sample: infer them with a \
-    larger 'inference.sample-size' (up to '256 mb'), or declare them";
-
 /// The number of significant digits that identify a DOUBLE.
 const DOUBLE_DIGITS: usize = 17;
 /// A DOUBLE holds every integer with this many digits.

@@ -19,8 +19,6 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The deepest nesting of JSON arrays and objects, as in Jackson, which Flink uses. Arrow prints a
 /// value of the wrong type by recursion.
 pub(super) const JSON_DEPTH_MAX: usize = 1000;
-/// The longest message about a record. It may quote a value of any length.
-const REASON_BYTES_MAX: usize = 1000;
 
 /// A limit that a record exceeds, which makes it malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,16 +83,6 @@ pub(super) fn is_nested_too_deeply(line: &[u8]) -> bool {
     false
 }
 
-/// Elides the middle of a message that quotes too much input.
-pub(crate) fn shortened(message: &str) -> String {
-    if message.len() <= REASON_BYTES_MAX {
-        return message.to_owned();
-    }
-    let head = message.floor_char_boundary(REASON_BYTES_MAX / 4);
-    let tail = message.floor_char_boundary(message.len() - REASON_BYTES_MAX / 4);
-    format!("{}… ({} bytes left out) …{}", &message[..head], tail - head, &message[tail..])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -107,13 +95,5 @@ mod tests {
         assert!(is_too_deep(r#"{"]\\":"#.repeat(JSON_DEPTH_MAX + 1)));
         assert!(!is_too_deep("[],".repeat(5000)));
         assert!(!is_too_deep(format!(r#"{{"a":"\"{}"}}"#, "[".repeat(5000))));
-    }
-
-    #[test]
-    fn a_long_message_keeps_its_beginning_and_its_end() {
-        assert_eq!(shortened("found 'x'"), "found 'x'");
-        let short = shortened(&format!("found '{}' as INT", "é".repeat(5000)));
-        assert!(short.starts_with("found 'é") && short.ends_with("é' as INT"), "{short}");
-        assert!(short.len() < REASON_BYTES_MAX && short.contains("bytes left out"), "{short}");
     }
 }

@@ -30,7 +30,6 @@ mod registry;
 pub mod saved;
 #[cfg(test)]
 pub(crate) mod testing;
-mod time_text;
 mod transform;
 
 use arrow::datatypes::Field;
@@ -61,15 +60,14 @@ pub(crate) use json::options::{
 pub(crate) use json::reader::{Extent, JsonDecoder};
 pub(crate) use json::values::JsonValues;
 pub(crate) use json::{Detection, JsonFile, JsonHead};
-pub(crate) use kind::{Kind, SAMPLE_HINT};
+pub(crate) use kind::Kind;
 pub(crate) use limits::{
     ExceededLimit, IGNORED_KEYS_MAX, JSON_LINE_BYTES_MAX, MESSAGE_BYTES_MAX, RECORD_BYTES_MAX,
-    shortened,
 };
+pub(crate) use notes::SAMPLE_HINT;
 pub(crate) use protobuf::{decode_varint, encode_varint};
 pub(crate) use record_ends::RecordEnds;
 pub use registry::{message_format, message_formats};
-pub(crate) use time_text::{TimestampFormatter, column_as_text};
 pub(crate) use transform::{CarriageReturns, Transform};
 
 use crate::Result;

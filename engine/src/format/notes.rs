@@ -5,8 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{SAMPLE_HINT, shortened};
+use crate::wording::shortened;
 
+/// Ends a message about input that the sample did not foresee.
+pub(crate) const SAMPLE_HINT: &str = "the columns were inferred from a sample: infer them with a \
+    larger 'inference.sample-size' (up to '256 mb'), or declare them";
 /// Separates the subject of a topic from the name of its file.
 const OF_FILE: char = '\n';
 /// The maximum number of files that get a warning about one subject.

@@ -76,7 +76,6 @@ pub use scalar::collection::arrays::FLINK_ARRAY_SLICE;
 pub use scalar::current_watermark::CURRENT_WATERMARK;
 pub(crate) use scalar::current_watermark::with_current_watermark;
 pub use scalar::datetime::calendar::DEFAULT_PATTERN;
-pub(crate) use scalar::datetime::calendar::months_later;
 pub use scalar::datetime::conversion::{TO_TIMESTAMP_IN_ZONE, TO_TIMESTAMP_IN_ZONE_V3};
 pub use scalar::datetime::current_time::is_current_time;
 pub(crate) use scalar::datetime::current_time::with_current_time;

@@ -12,8 +12,8 @@ use datafusion::physical_expr::{PhysicalExprRef, PhysicalSortExpr};
 use super::explain::{list, names, terse};
 use super::fields::fields;
 use super::identity::canonical;
-use crate::function::{WIDE_SUM, aggregate_name};
 use crate::wording::expression_sql;
+use crate::wording::function_names::{WIDE_SUM, aggregate_name};
 
 /// A call of an aggregate function.
 #[derive(Debug, Clone, PartialEq)]

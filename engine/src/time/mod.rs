@@ -1,7 +1,9 @@
 //! Watermarks, time units, time zones, and the clock types of `rainstorm-base`.
 
+pub(crate) mod calendar;
 mod instant;
 mod local_watermark;
+pub(crate) mod text;
 mod zone;
 
 use arrow::datatypes::{DataType, TimeUnit};

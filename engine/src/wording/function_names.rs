@@ -64,6 +64,9 @@ pub const AT_TIME_ZONE: &str = "at_time_zone";
 pub const WITH_TIME_ZONE: &str = "with_time_zone";
 /// `as_instant(time, zone)` converts a local time to an instant in nanoseconds. It keeps an instant.
 pub const AS_INSTANT: &str = "as_instant";
+/// The name of the function that returns 1 for `+I` and `+U`, and -1 for `-U` and `-D`. Any other
+/// value is an error.
+pub const CHANGE_WEIGHT: &str = "change_weight";
 /// The SUM whose integer result wraps around on overflow. A setting selects it.
 pub const WRAPPING_SUM: &str = "wrapping_sum";
 /// The SUM that returns its full-width total. It is for partial results, which are not emitted.

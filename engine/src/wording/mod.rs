@@ -12,6 +12,7 @@ mod tests;
 mod variant_names;
 
 pub mod sentence;
+mod shorten;
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use self::function_names::{
     RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
+pub(crate) use self::shorten::shortened;
 pub(crate) use self::variant_names::use_sql_names;
 use self::variant_names::{sql_name, with_sql_names};
 #[expect(deprecated, reason = "the names of earlier releases")]

@@ -17,9 +17,9 @@ use super::rows::{RowWriter, table_schema, unwritable};
 use super::schema::derive::derive;
 use super::schema::parse::parse_written;
 use crate::Result;
-use crate::format::limits::shortened;
 use crate::format::message::{CodecSpec, MessageDecoder};
 use crate::option::OptionResult;
+use crate::wording::shortened;
 
 const MAGIC: &[u8] = b"Obj\x01";
 const SCHEMA_KEY: &[u8] = b"avro.schema";

@@ -25,9 +25,9 @@ use super::schema::derive::{Mapping, derive};
 use super::schema::parse::parse;
 use crate::batch::map_entries::{has_maps, last_entries};
 use crate::batch::{Batch, record_batch};
-use crate::format::limits::shortened;
 use crate::format::message::{CodecSpec, DecodedMessages};
 use crate::option::OptionResult;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// `arrow-avro` expects a schema id before each datum. This is the id 0.

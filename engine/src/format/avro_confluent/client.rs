@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::connection::Connection;
 use super::options::{PAUSE, PAUSE_MAX, Properties, RETRIES};
 use crate::format::avro::{Checked, Schema, parse_written};
-use crate::format::limits::shortened;
 use crate::format::message::CodecSpec;
 use crate::option::OptionResult;
 use crate::storage::Storage;
 use crate::time::ClockRef;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// By default the pauses double from 200 ms to 5 s, and add up to 16 s.

@@ -12,7 +12,7 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use crate::format::ValueRules;
 use crate::format::field::{parse_column, type_name};
-use crate::format::time_text::column_as_text;
+use crate::time::text::column_as_text;
 
 /// Returns whether a value of a type is one field or element.
 pub(crate) fn is_scalar(data_type: &DataType) -> bool {

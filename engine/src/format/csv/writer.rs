@@ -13,8 +13,8 @@ use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
-use crate::format::time_text::TimestampFormatter;
 use crate::format::{COMMENT, CsvStyle, CsvSyntax};
+use crate::time::text::TimestampFormatter;
 
 /// Appends rows to `text`, after a header line if `header` is set. All columns must have scalar
 /// types.

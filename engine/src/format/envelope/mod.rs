@@ -16,11 +16,11 @@ use self::metadata::MetadataReader;
 pub(crate) use self::metadata::{MetadataField, MetadataType};
 use super::BYTE_ORDER_MARK;
 use super::json::rows::{DecodedObjects, JsonRows};
-use super::limits::shortened;
 use super::message::{CodecSpec, DecodedMessages, MessageDecoder};
 use crate::batch::{Batch, record_batch};
 use crate::json::scan::{Kind, members, validated};
 use crate::option::OptionResult;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// The outcome of reading a message. The error is the reason why it is malformed.

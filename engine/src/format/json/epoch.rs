@@ -14,8 +14,8 @@ use arrow::datatypes::{
 
 use super::edit::{Edited, each_value};
 use crate::format::field::overflows_arrow;
-use crate::format::time_text::per_second;
 use crate::json::scan::Kind;
+use crate::time::text::per_second;
 
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;

@@ -2,7 +2,7 @@
 
 use arrow::error::ArrowError;
 
-use crate::format::limits::shortened;
+use crate::wording::shortened;
 use crate::wording::{tidy, with_sql_types};
 
 /// Returns why an object is malformed.

@@ -13,8 +13,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::format::decimal_text::scientific_texts;
-use crate::format::time_text::column_as_text;
 use crate::json::string::quote;
+use crate::time::text::column_as_text;
 
 /// Makes Arrow's JSON writer use these encodings, also in nested values. By default it writes
 /// binary as hexadecimal and non-finite numbers as null.

@@ -12,7 +12,7 @@ use arrow::util::display::FormatOptions;
 use parquet::basic::Type;
 use parquet::schema::types::SchemaDescriptor;
 
-use crate::format::time_text::per_second;
+use crate::time::text::per_second;
 
 /// Returns the schema to decode with. Strings are decoded directly as views, and INT96 timestamps
 /// in `unit`.

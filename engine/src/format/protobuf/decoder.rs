@@ -19,10 +19,10 @@ use super::mapping::{
 };
 use super::options::READ_DEFAULT_VALUES;
 use crate::batch::{Batch, record_batch};
-use crate::format::limits::shortened;
 use crate::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
 use crate::option::OptionResult;
 use crate::time::nanos_of_unit;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// The name of an enum number that the descriptor lacks, as in Java.

@@ -10,10 +10,10 @@ use protox::Compiler;
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
 
 use super::options::{CLASS_NAME, DESCRIPTOR_FILE};
-use crate::format::limits::shortened;
 use crate::format::message::CodecSpec;
 use crate::option::{OptionError, OptionResult, OptionSubject, Options, suggest};
 use crate::storage::Storage;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// The most files that a `.proto` file may import, directly or not.

@@ -17,10 +17,10 @@ use super::mapping::{
 };
 use super::options::NULL_STRING;
 use crate::batch::Batch;
-use crate::format::limits::shortened;
 use crate::format::message::{CodecSpec, MessageEncoder};
 use crate::option::OptionResult;
 use crate::time::nanos_of_unit;
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// The values of a column. `None` is NULL.

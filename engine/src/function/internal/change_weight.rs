@@ -9,10 +9,7 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use crate::batch::RowKind;
 use crate::function::udf::SimpleUdf;
-
-/// The name of the function that returns 1 for `+I` and `+U`, and -1 for `-U` and `-D`. Any other
-/// value is an error.
-pub const CHANGE_WEIGHT: &str = "change_weight";
+pub use crate::wording::function_names::CHANGE_WEIGHT;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

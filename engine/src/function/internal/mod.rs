@@ -15,4 +15,6 @@ pub(crate) mod ordinality;
 pub(crate) mod rename_fields;
 pub(crate) mod sort_key;
 pub(crate) mod staged;
+#[cfg(test)]
+mod tests;
 pub(crate) mod volatile;

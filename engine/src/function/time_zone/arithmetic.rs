@@ -7,7 +7,7 @@ use arrow::error::ArrowError;
 
 use super::{numbers, out_of_range};
 use crate::function::internal::floor_cast::floor_cast;
-use crate::function::months_later;
+use crate::time::calendar::months_later;
 use crate::time::{Zone, nanos_of_unit, without_instants};
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;

@@ -27,9 +27,9 @@ use datafusion::physical_plan::windows::create_udwf_window_expr;
 
 use crate::cancellation::check_cancelled;
 use crate::function::aggregate::sliding;
-use crate::function::scalar::datetime::calendar::months_later;
 use crate::function::{aggregate_name, interval_length, is_counted};
 use crate::memory::generated::Tally;
+use crate::time::calendar::months_later;
 use crate::time::{DAY_MS, nanos_of_unit};
 
 /// A window function call with its frame. The fallback function takes the call's arguments, then

@@ -16,8 +16,8 @@ use datafusion::physical_expr::expressions::{
 };
 use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr};
 
-use crate::function::STAGED;
 use crate::graph::explain::terse;
+use crate::wording::function_names::STAGED;
 
 /// Writes an expression over the concatenated columns of `inputs`, which are referred to by name.
 pub(crate) fn expression(expr: &PhysicalExprRef, inputs: &[SchemaRef]) -> String {

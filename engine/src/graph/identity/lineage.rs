@@ -13,12 +13,12 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr, split_conjunction};
 
 use super::{canonical, hash_of};
-use crate::function::CHANGE_WEIGHT;
 use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::graph::dataflow::{Node, NodeKind};
 use crate::graph::{
     AggregateCall, ChangelogMode, ColumnOrigins, Emit, OperatorNode, OperatorSpec, SourceSpec,
 };
+use crate::wording::function_names::CHANGE_WEIGHT;
 
 /// The rows that reach a node from one source or stateful operator.
 #[derive(Debug, Clone)]

@@ -10,7 +10,7 @@ use arrow::row::{Row, RowConverter, SortField};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use hashbrown::HashMap;
 
-use crate::format::column_as_text;
+use crate::time::text::column_as_text;
 use crate::time::without_instants;
 use crate::{Error, Result};
 

@@ -2,7 +2,8 @@
 
 use super::text_file::TextFile;
 use crate::format::notes::InputNotes;
-use crate::format::{Beginning, names, names_in_words, shortened, unique_names};
+use crate::format::{Beginning, names, names_in_words, unique_names};
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 impl TextFile<'_> {

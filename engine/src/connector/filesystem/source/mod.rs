@@ -178,6 +178,11 @@ impl FilesystemSource {
 
 #[async_trait]
 impl Source for FilesystemSource {
+    /// Files are ranked by commit, or by name if the table has no commit log.
+    fn rank(&self, split: &Split) -> Option<i64> {
+        Position::parse(&split.position).ok().map(|position| position.rank)
+    }
+
     fn bounded(&self) -> bool {
         self.options.monitor.is_none()
     }
@@ -249,14 +254,6 @@ impl Source for FilesystemSource {
         // Readers of pieces do not know how many rows the others have read.
         let is_limited = self.limit.is_some() && self.bounded();
         if is_limited || self.input.is_some() { None } else { Some(self) }
-    }
-}
-
-impl FilesystemSource {
-    /// Returns the rank of a split's file in its table: by commit, or by name without a commit log.
-    /// Splits of other sources have no rank.
-    pub(crate) fn rank_of(split: &Split) -> Option<i64> {
-        Position::parse(&split.position).ok().map(|position| position.rank)
     }
 }
 

@@ -14,7 +14,7 @@ use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conju
 use crate::connector::TableOptions;
 use crate::connector::filesystem::options::Options;
 use crate::format::{Format, Predicate};
-use crate::function::EQUAL_NANS;
+use crate::wording::function_names::EQUAL_NANS;
 use crate::{Error, Result};
 
 /// The operators that a pushed-down predicate may use.

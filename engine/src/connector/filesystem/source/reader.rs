@@ -22,7 +22,8 @@ use crate::connector::filesystem::partition;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
 use crate::format::notes::InputNotes;
-use crate::format::{Format, Kind, ParquetFile, ParquetRows, parse_value, shortened};
+use crate::format::{Format, Kind, ParquetFile, ParquetRows, parse_value};
+use crate::wording::shortened;
 use crate::{Error, Result};
 
 /// The options, columns and predicates with which a file is read.

@@ -54,7 +54,7 @@ impl Source for FileSequence {
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         let mut files = self.files.splits(1).await?;
-        files.sort_by_cached_key(FilesystemSource::rank_of);
+        files.sort_by_cached_key(|file| self.files.rank(file));
         let entries: Vec<_> = files.iter().map(entry).collect();
         Ok(vec![Split { id: ALL_FILES.to_owned(), position: print(&entries) }])
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use arrow::datatypes::Fields;
 
 use super::keys::each_row;
-use crate::format::limits::{IGNORED_KEYS_MAX, shortened};
+use crate::format::limits::IGNORED_KEYS_MAX;
 use crate::json::scan::{Kind, members};
 use crate::json::string::unquoted;
+use crate::wording::shortened;
 
 /// The first [`IGNORED_KEYS_MAX`] such keys. A key inside a ROW has its path, as in `address.zip`.
 #[derive(Default)]

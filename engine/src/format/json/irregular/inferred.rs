@@ -10,8 +10,9 @@ use memchr::memchr2;
 
 use crate::format::field::type_name;
 use crate::format::json::edit::Edited;
-use crate::format::{Kind, SAMPLE_HINT, shortened};
+use crate::format::{Kind, SAMPLE_HINT};
 use crate::json::string::unquoted;
+use crate::wording::shortened;
 
 /// What is expected of a value.
 enum Shape {

@@ -8,10 +8,10 @@ use super::keys::is_plain;
 use crate::format::json::edit::{each_value, valid_object};
 use crate::format::json::epoch::{EpochUnit, complaint, has_implausible_time};
 use crate::format::json::one_pass::Seen;
-use crate::format::limits::shortened;
 use crate::format::notes::{InputNotes, Note};
 use crate::json::scan::members;
 use crate::json::string::unquoted;
+use crate::wording::shortened;
 
 /// How many keys of an object a warning lists.
 const LISTED_KEYS: usize = 20;

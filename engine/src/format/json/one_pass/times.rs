@@ -5,7 +5,7 @@ use arrow::datatypes::TimeUnit;
 use chrono::{NaiveDate, NaiveTime, Utc};
 
 use super::tokens::{digits_of_word, skip_string, word};
-use crate::format::time_text::per_second;
+use crate::time::text::per_second;
 
 const DATE_LENGTH: usize = "2001-02-03 ".len();
 

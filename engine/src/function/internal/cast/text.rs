@@ -10,8 +10,8 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 
-use crate::format::TimestampFormatter;
 use crate::time::DAY_MS;
+use crate::time::text::TimestampFormatter;
 
 /// Formats each value. A timestamp gets at least `digits` fractional digits, by default as many as
 /// its unit has.

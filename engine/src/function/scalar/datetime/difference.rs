@@ -9,9 +9,10 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use super::calendar::{MICROS_PER_DAY, civil_from_days, months_later};
+use super::calendar::MICROS_PER_DAY;
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, TIME, timestamps};
 use crate::function::udf::{SimpleUdf, Strings};
+use crate::time::calendar::{civil_from_days, months_later};
 use crate::time::instant_type;
 
 /// Given two times and the difference of their months, returns whether the last month is

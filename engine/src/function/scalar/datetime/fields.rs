@@ -13,11 +13,11 @@ use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use super::calendar::{civil_from_days, days_from_civil};
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, TIME, instants};
 use crate::function::internal::floor_cast::floor_cast;
 use crate::function::intervals_in_days;
 use crate::function::udf::{Check, SimpleUdf, Strings};
+use crate::time::calendar::{civil_from_days, days_from_civil};
 use crate::time::nanos_of_unit;
 
 /// The name of `flink_extract(unit, time)`.

@@ -23,9 +23,9 @@ use super::parsing::Parsing;
 use super::pattern::Rules;
 use super::postgres_pattern::PostgresPattern;
 use super::zones::{ZONE, Zones};
-use crate::format::TimestampFormatter;
 use crate::function::udf::{Body, Check, SimpleUdf, Strings};
 use crate::time::is_instant;
+use crate::time::text::TimestampFormatter;
 
 /// The name of the function that implements `CAST(timestamp AS STRING)`.
 pub const TIMESTAMP_TEXT: &str = "timestamp_text";

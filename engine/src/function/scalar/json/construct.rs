@@ -12,7 +12,6 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use super::encode::{Encoder, encoder};
 use super::{TEXT, as_text, clause};
-use crate::format::shortened;
 use crate::function::MAX_LENGTH;
 use crate::function::udf::{Coerce, SimpleUdf, Strings};
 use crate::json::scan::{Kind, members, validated};
@@ -21,6 +20,7 @@ use crate::json::write::{Normalizer, ObjectBuilder, separate};
 use crate::wording::json::{
     JSON_ARRAY_TEXT, JSON_ARRAYAGG_TEXT, JSON_OBJECT_TEXT, JSON_OBJECTAGG_TEXT, NULL_ON_NULL,
 };
+use crate::wording::shortened;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of_string = |name, body| SimpleUdf::strict(name, &[&[TEXT]], |_| TEXT, body).udf();

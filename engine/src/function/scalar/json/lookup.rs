@@ -9,13 +9,13 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
 
 use super::shared_scan::Positions;
-use crate::format::shortened;
 use crate::function::pattern_cache::PatternCache;
 use crate::function::udf::{Integers, Strings};
 use crate::json::finder::Child;
 use crate::json::path::{Path, PathError};
 use crate::json::scan::{Kind, validated};
 use crate::json::select::{MATCHES_BYTES_MAX, Selector, element, member};
+use crate::wording::shortened;
 
 thread_local! {
     static PATHS: RefCell<PatternCache<Path>> = const { RefCell::new(PatternCache::new()) };

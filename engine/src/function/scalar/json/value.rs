@@ -13,11 +13,11 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::lookup::{Absence, check_path, for_each_value};
 use super::{TEXT, as_text, clause};
-use crate::format::shortened;
 use crate::function::udf::SimpleUdf;
 use crate::json::number::{is_normalized, write_normalized, write_plain};
 use crate::json::scan::Kind;
 use crate::json::string::unquoted;
+use crate::wording::shortened;
 use crate::wording::type_sql;
 
 const ON_EMPTY: usize = 2;

@@ -4,12 +4,12 @@ use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
 
 use crate::Result;
-use crate::function::months_later;
 use crate::graph::check::{check_appended, check_columns};
 use crate::graph::explain::{list, names, terse};
 use crate::graph::fields::fields;
 use crate::graph::order::{check_order, explain_order, order_signature};
 use crate::graph::{AggregateCall, Facts, OperatorNode, SortKey, Spec};
+use crate::time::calendar::months_later;
 
 /// `OVER` functions of an append-only stream whose frames end at or before the current row.
 ///

@@ -90,8 +90,9 @@ fn source(table: &Table) -> FilesystemSource {
 }
 
 async fn ranked_splits(table: &Table) -> Vec<Split> {
-    let mut splits = source(table).splits(1).await.unwrap();
-    splits.sort_by_cached_key(FilesystemSource::rank_of);
+    let source = source(table);
+    let mut splits = source.splits(1).await.unwrap();
+    splits.sort_by_cached_key(|split| source.rank(split));
     splits
 }
 

@@ -5,11 +5,10 @@
 
 use super::field::{Field, JULIAN_1970, Part, ROMAN};
 use super::{Item, PostgresPattern};
-use crate::function::scalar::datetime::calendar::{
-    DAYS, DateTimeParts, MICROS_PER_DAY, MONTHS, days_from_civil, days_of_month,
-};
+use crate::function::scalar::datetime::calendar::{DAYS, DateTimeParts, MICROS_PER_DAY, MONTHS};
 use crate::function::scalar::datetime::java_pattern::{ParsedTime, numeric_offset, set};
 use crate::function::scalar::datetime::zones::abbreviated_offset;
+use crate::time::calendar::{days_from_civil, days_of_month};
 
 /// The most digits of a number. No arithmetic on such numbers overflows.
 const DIGITS_MAX: usize = 9;

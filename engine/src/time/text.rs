@@ -22,7 +22,7 @@ pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> 
 
 /// Returns the parts of a timestamp such as `2001-02-03 4:05Z` with two digits for the hour, and
 /// with seconds. Returns `None` unless it ends after the minutes or has a zone there.
-pub(super) fn with_seconds(text: &str) -> Option<[&str; 5]> {
+pub(crate) fn with_seconds(text: &str) -> Option<[&str; 5]> {
     let (date, time) = text.split_at_checked("2001-02-03 ".len())?;
     let (padding, length) = match time.as_bytes() {
         [_, b':', ..] => ("0", "4:05".len()),
@@ -35,7 +35,7 @@ pub(super) fn with_seconds(text: &str) -> Option<[&str; 5]> {
 }
 
 /// Returns the number of units per second.
-pub(super) fn per_second(unit: TimeUnit) -> i64 {
+pub(crate) fn per_second(unit: TimeUnit) -> i64 {
     match unit {
         TimeUnit::Second => 1,
         TimeUnit::Millisecond => 1_000,
