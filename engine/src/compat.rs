@@ -1,4 +1,5 @@
-//! Public paths of earlier releases. New code uses the paths that these point to.
+//! The released modules that differ from a module of one crate: they have former names, or join
+//! several crates.
 
 /// The former path of [`batch::size`](crate::batch::size).
 #[doc(hidden)]
@@ -12,84 +13,134 @@ pub mod views {
     pub use crate::batch::views::compact;
 }
 
-/// The former name of [`Reservation`](crate::memory::Reservation).
-#[deprecated(note = "renamed to `Reservation`")]
-pub type Hold = crate::memory::Reservation;
+/// Memory budgets.
+pub mod memory {
+    pub use rainstorm_core::memory::*;
 
-/// The former name of [`MemoryUsage`](crate::memory::MemoryUsage).
-#[deprecated(note = "renamed to `MemoryUsage`")]
-pub type Holding = crate::memory::MemoryUsage;
+    /// The former name of [`Reservation`].
+    #[deprecated(note = "renamed to `Reservation`")]
+    pub type Hold = Reservation;
 
-// Re-exports instead of aliases, because variants cannot be imported through an alias.
-#[doc(hidden)]
-pub use crate::graph::{ColumnOrigins as Origins, RequiredDistribution as Needs};
-
-/// The former name of [`is_non_deterministic`](crate::function::is_non_deterministic).
-#[deprecated(note = "use `function::is_non_deterministic`")]
-#[must_use]
-pub fn is_drawn(function: &datafusion::logical_expr::ScalarUDF) -> bool {
-    crate::function::is_non_deterministic(function)
+    /// The former name of [`MemoryUsage`].
+    #[deprecated(note = "renamed to `MemoryUsage`")]
+    pub type Holding = MemoryUsage;
 }
 
-/// The former name of [`loses_time_precision`](crate::function::loses_time_precision).
-#[deprecated(note = "use `function::loses_time_precision`")]
-#[must_use]
-pub fn gets_coarser(from: &arrow::datatypes::DataType, to: &arrow::datatypes::DataType) -> bool {
-    crate::function::loses_time_precision(from, to)
+/// The job graph and the spec of each operator.
+pub mod graph {
+    pub use rainstorm_core::graph::*;
+    // Re-exports instead of aliases, because variants cannot be imported through an alias.
+    #[doc(hidden)]
+    pub use rainstorm_core::graph::{ColumnOrigins as Origins, RequiredDistribution as Needs};
 }
 
-/// The former name of [`with_new_call_number`](crate::function::with_new_call_number).
-#[deprecated(note = "use `function::with_new_call_number`")]
-#[must_use]
-pub fn function_of_call(
-    function: std::sync::Arc<datafusion::logical_expr::ScalarUDF>,
-) -> std::sync::Arc<datafusion::logical_expr::ScalarUDF> {
-    crate::function::with_new_call_number(function)
+/// Formats: how rows are stored in files and messages.
+pub mod format {
+    pub use rainstorm_formats::{
+        Compression, CsvStyle, Format, json_text, message, message_format, message_formats, notes,
+        saved, write_csv,
+    };
 }
 
-/// The former name of [`renumbered`](crate::function::renumbered).
-#[deprecated(note = "use `function::renumbered`")]
-#[must_use]
-pub fn called_again(
-    call: &datafusion::logical_expr::ScalarUDF,
-) -> Option<std::sync::Arc<datafusion::logical_expr::ScalarUDF>> {
-    crate::function::renumbered(call)
+/// The SQL functions.
+pub mod function {
+    use std::sync::Arc;
+
+    use arrow::datatypes::DataType;
+    use datafusion::logical_expr::ScalarUDF;
+    pub use rainstorm_functions::*;
+
+    /// The former name of [`is_non_deterministic`].
+    #[deprecated(note = "use `function::is_non_deterministic`")]
+    #[must_use]
+    pub fn is_drawn(function: &ScalarUDF) -> bool {
+        is_non_deterministic(function)
+    }
+
+    /// The former name of [`loses_time_precision`].
+    #[deprecated(note = "use `function::loses_time_precision`")]
+    #[must_use]
+    pub fn gets_coarser(from: &DataType, to: &DataType) -> bool {
+        loses_time_precision(from, to)
+    }
+
+    /// The former name of [`with_new_call_number`].
+    #[deprecated(note = "use `function::with_new_call_number`")]
+    #[must_use]
+    pub fn function_of_call(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+        with_new_call_number(function)
+    }
+
+    /// The former name of [`renumbered`].
+    #[deprecated(note = "use `function::renumbered`")]
+    #[must_use]
+    pub fn called_again(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
+        renumbered(call)
+    }
 }
 
-/// The former name of [`is_read_once`](crate::connector::is_read_once).
-#[deprecated(note = "use `connector::is_read_once`")]
-#[must_use]
-pub fn comes_once(connector: &str, options: &std::collections::BTreeMap<String, String>) -> bool {
-    crate::connector::is_read_once(connector, options)
+/// The traits and the registry of [connectors](rainstorm_core::connector), and the built-in ones.
+pub mod connector {
+    use std::collections::BTreeMap;
+
+    pub use rainstorm_builtin::{blackhole, datagen, http, nexmark, system, values};
+    pub use rainstorm_core::connector::*;
+
+    /// The former name of [`is_read_once`].
+    #[deprecated(note = "use `connector::is_read_once`")]
+    #[must_use]
+    pub fn comes_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
+        is_read_once(connector, options)
+    }
+
+    /// The `filesystem` connector.
+    pub mod filesystem {
+        use std::collections::BTreeMap;
+
+        pub use rainstorm_filesystem::*;
+
+        /// The former name of [`is_read_once`].
+        #[deprecated(note = "use `connector::filesystem::is_read_once`")]
+        #[must_use]
+        pub fn comes_once(options: &BTreeMap<String, String>) -> bool {
+            is_read_once(options)
+        }
+    }
+
+    /// The `print` connector.
+    pub mod print {
+        pub use rainstorm_builtin::print::*;
+
+        /// The former name of [`is_output_closed`].
+        #[deprecated(note = "use `connector::print::is_output_closed`")]
+        #[must_use]
+        pub fn is_unread() -> bool {
+            is_output_closed()
+        }
+    }
 }
 
-/// The former name of [`is_read_once`](crate::connector::filesystem::is_read_once).
-#[deprecated(note = "use `connector::filesystem::is_read_once`")]
-#[must_use]
-pub fn filesystem_comes_once(options: &std::collections::BTreeMap<String, String>) -> bool {
-    crate::connector::filesystem::is_read_once(options)
-}
+/// Types, expressions and errors as users see them.
+pub mod wording {
+    pub use rainstorm_core::wording::*;
 
-/// The former name of [`is_output_closed`](crate::connector::print::is_output_closed).
-#[deprecated(note = "use `connector::print::is_output_closed`")]
-#[must_use]
-pub fn is_unread() -> bool {
-    crate::connector::print::is_output_closed()
-}
+    /// The former name of [`has_jargon`].
+    #[deprecated(note = "use `wording::has_jargon`")]
+    #[must_use]
+    pub fn is_foreign(message: &str) -> bool {
+        has_jargon(message)
+    }
 
-/// The former name of [`has_jargon`](crate::wording::has_jargon).
-#[deprecated(note = "use `wording::has_jargon`")]
-#[must_use]
-pub fn is_foreign(message: &str) -> bool {
-    crate::wording::has_jargon(message)
-}
+    /// The former name of [`unless_jargon`].
+    #[deprecated(note = "use `wording::unless_jargon`")]
+    #[must_use]
+    pub fn in_plain_words(message: String, instead: &str) -> String {
+        unless_jargon(message, instead)
+    }
 
-/// The former name of [`unless_jargon`](crate::wording::unless_jargon).
-#[deprecated(note = "use `wording::unless_jargon`")]
-#[must_use]
-pub fn in_plain_words(message: String, instead: &str) -> String {
-    crate::wording::unless_jargon(message, instead)
+    /// Templates for the messages of libraries.
+    pub mod sentence {
+        // A type alias would not allow `use Ours::Words`.
+        pub use rainstorm_core::wording::sentence::{Rewrite as Ours, *};
+    }
 }
-
-// A type alias would not allow `use Ours::Words`.
-pub use crate::wording::sentence::Rewrite as Ours;

@@ -5,18 +5,16 @@
 //! pass Arrow batches, watermarks and checkpoint barriers to each other in order. The engine knows
 //! neither SQL text nor the network: the planner builds graphs, and the cluster places subtasks.
 //!
-//! The modules, in the order in which data flows through them:
+//! This crate only joins the engine's crates. Linking it registers the built-in connectors and
+//! formats.
 //!
-//! - [`graph`]: the job graph and the spec of each operator
-//! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
-//! - [`storage`], [`format`](mod@format), [`connector`]: object stores, encodings, sources, sinks
-//! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
-//! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
-//! - [`operator`], [`function`]: the operators, and the SQL functions that they evaluate
-//! - `json`: validation, paths and output of JSON text, for its format and its functions
-//! - [`state`], [`memory`], [`migration`]: operator state, its budget, and older checkpoints
-//! - [`batch_query`]: queries over bounded tables, run by DataFusion's batch engine
-//! - [`wording`], [`escape`]: types, expressions, errors and values as users see them
+//! | crate | modules |
+//! | --- | --- |
+//! | `rainstorm-core` | [`graph`], [`batch`], [`option`], [`storage`], [`memory`], the traits of [`connector`] |
+//! | `rainstorm-formats` | [`format`](mod@format) |
+//! | `rainstorm-functions` | [`function`] |
+//! | `rainstorm-filesystem`, `rainstorm-builtin` | the connectors in [`connector`] |
+//! | `rainstorm-runtime` | [`task`], [`operator`], [`state`], [`migration`], [`batch_query`] |
 //!
 //! # Example
 //!
@@ -52,37 +50,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-pub mod batch;
-pub mod batch_query;
-mod cancellation;
 mod compat;
-pub mod connector;
-mod error;
-pub mod escape;
-pub mod format;
-pub mod function;
-pub mod graph;
-pub mod hash;
-mod ids;
-mod json;
-pub mod memory;
-pub mod migration;
-mod opaque;
-pub mod operator;
-pub mod option;
-pub mod reject;
-pub mod secret;
-pub mod semantics;
-pub mod state;
-pub mod storage;
-pub mod task;
-pub mod time;
-pub mod wording;
-mod work;
 
-pub use crate::compat::{held, views};
-pub use batch::{RowKind, row_kinds};
-pub use error::{Error, ErrorKind, Result};
-pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
-pub use opaque::Opaque;
-pub use rainstorm_base::threads::spawn_blocking;
+pub use rainstorm_core::{
+    Attempt, Epoch, Error, ErrorKind, Generation, JobId, Opaque, OperatorId, Result, RowKind,
+    StageId, batch, escape, hash, option, row_kinds, secret, semantics, spawn_blocking, storage,
+    time,
+};
+pub use rainstorm_runtime::{batch_query, migration, operator, reject, state, task};
+
+pub use self::compat::{connector, format, function, graph, held, memory, views, wording};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::{files_under, no_complaints, root, without_tests};
 
 /// The directories of all crates. A crate may depend only on those before it.
-const CRATES: [&str; 18] = [
+const CRATES: &[&str] = &[
     "proto",
     "cluster/base",
     "cluster/net",
@@ -15,6 +15,13 @@ const CRATES: [&str; 18] = [
     "cluster/membership",
     "cluster/sdfs",
     "cluster/logs",
+    "engine/features",
+    "engine/core",
+    "engine/formats",
+    "engine/functions",
+    "engine/connectors/filesystem",
+    "engine/connectors/builtin",
+    "engine/runtime",
     "engine",
     "engine/connectors/kafka",
     "engine/connectors/postgres",
@@ -36,7 +43,9 @@ fn manifest(directory: &str) -> String {
 }
 
 fn depends_on(directory: &str, package: &str) -> bool {
-    manifest(directory).lines().any(|line| line.split(['.', ' ']).next() == Some(package))
+    let manifest = manifest(directory);
+    let mut lines = manifest.lines().take_while(|line| *line != "[dev-dependencies]");
+    lines.any(|line| line.split(['.', ' ']).next() == Some(package))
 }
 
 #[test]
@@ -44,8 +53,8 @@ fn every_crate_has_a_place_in_the_order() {
     let mut manifests = Vec::new();
     files_under(&root(), "toml", &mut manifests);
     manifests.retain(|path| path.ends_with("Cargo.toml") && *path != root().join("Cargo.toml"));
-    let listed = CRATES.map(|directory| root().join(directory).join("Cargo.toml"));
-    assert_eq!(BTreeSet::from_iter(manifests), BTreeSet::from(listed));
+    let listed = CRATES.iter().map(|directory| root().join(directory).join("Cargo.toml"));
+    assert_eq!(BTreeSet::from_iter(manifests), listed.collect());
 }
 
 #[test]
@@ -64,7 +73,7 @@ fn crates_depend_only_on_earlier_crates() {
 
 #[test]
 fn crates_below_the_engine_do_not_link_the_query_stack() {
-    for directory in CRATES.into_iter().take_while(|directory| *directory != "engine") {
+    for directory in CRATES.iter().take_while(|directory| !directory.starts_with("engine")) {
         let manifest = manifest(directory);
         for package in ["arrow", "datafusion", "parquet", "sqlparser"] {
             assert!(!manifest.contains(&format!("\n{package}")), "{directory} uses {package}");
@@ -74,10 +83,10 @@ fn crates_below_the_engine_do_not_link_the_query_stack() {
 
 #[test]
 fn the_modules_of_each_crate_form_no_cycle() {
-    let roots = CRATES.map(|directory| (root().join(directory).join("src"), "crate::"));
+    let roots = CRATES.iter().map(|directory| (root().join(directory).join("src"), "crate::"));
     let cli = (root().join("cluster/src/cli"), "crate::cli::");
     let mut complaints = Vec::new();
-    for (folder, prefix) in roots.into_iter().chain([cli]) {
+    for (folder, prefix) in roots.chain([cli]) {
         let cycle = on_cycles(imports(&folder, prefix));
         if !cycle.is_empty() {
             complaints.push(format!("{}: {cycle:?}", folder.display()));

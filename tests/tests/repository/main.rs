@@ -131,7 +131,7 @@ fn the_engine_and_planner_do_not_use_grpc() {
     for (path, text) in sources() {
         let inside = ["engine", "planner"].iter().any(|name| path.starts_with(root().join(name)));
         // The `protobuf` format encodes users' messages, not the cluster's.
-        let is_format = path.starts_with(root().join("engine/src/format/protobuf"));
+        let is_format = path.starts_with(root().join("engine/formats/src/protobuf"));
         let knows = text.contains("tonic::") || (text.contains("prost::") && !is_format);
         if inside && knows {
             complaints.push(format!("{} uses tonic or prost", path.display()));

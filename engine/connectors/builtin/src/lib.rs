@@ -1,0 +1,32 @@
+//! The small built-in connectors. [`values`] is a short example of a source, and [`blackhole`] of
+//! a sink.
+
+pub mod blackhole;
+pub mod datagen;
+pub mod http;
+pub mod nexmark;
+pub mod print;
+mod random;
+mod row_numbers;
+pub mod system;
+#[cfg(test)]
+mod tests;
+pub mod values;
+
+use rainstorm_core::connector::BuiltInConnectors;
+#[allow(unused_imports, clippy::wildcard_imports)]
+use {
+    crate as connector, rainstorm_core::connector::*, rainstorm_core::*,
+    rainstorm_filesystem as filesystem, rainstorm_formats as format,
+    rainstorm_functions as function,
+};
+
+inventory::submit!(BuiltInConnectors(&[
+    &blackhole::Blackhole,
+    &datagen::Datagen,
+    &http::Http,
+    &nexmark::Nexmark,
+    &print::Print,
+    &system::System,
+    &values::Values,
+]));

@@ -1,0 +1,65 @@
+//! The `filesystem` connector: tables of files in any object store.
+//!
+//! A table is one file, the files of a directory, or the files that match a glob pattern. A
+//! directory that a job has written has a commit log, which says exactly which files belong to the
+//! table. `selection` applies the log to a pattern, or to the directory of a partition.
+//!
+//! - `source` reads files, and `watch` discovers new files and appended lines.
+//! - `sink` stages files, and `commit` publishes them.
+//! - `partition` maps rows to `column=value` directories.
+//! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
+//!   which files have expired, and `horizons` which commits a restore may still undo.
+//! - [`feed`] follows the commits of a table without a job.
+//! - [`infer`] derives the columns of a table from its files.
+
+mod commit;
+mod compaction;
+mod declaration;
+pub mod export;
+pub mod feed;
+mod file_format;
+mod horizons;
+pub mod infer;
+mod maintenance;
+mod options;
+mod overlap;
+mod partition;
+mod pattern;
+mod retention;
+mod selection;
+mod sink;
+mod source;
+mod system_data;
+mod table_root;
+#[cfg(test)]
+mod testing;
+pub mod upserts;
+mod watch;
+
+use rainstorm_core::connector::BuiltInConnectors;
+#[allow(unused_imports, clippy::wildcard_imports)]
+use {rainstorm_core::*, rainstorm_formats as format, rainstorm_functions as function};
+#[allow(unused_imports, clippy::wildcard_imports)]
+mod connector {
+    pub(crate) use {crate as filesystem, rainstorm_core::connector::*};
+}
+#[cfg(test)]
+use rainstorm_runtime::task;
+
+pub use commit::overwrite::{OverwriteClause, TargetRead};
+pub use declaration::TEXT_OPTIONS;
+pub use options::{
+    ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL, OPTIONS, ORDER_COLUMNS,
+    is_read_once,
+};
+pub use overlap::overlap;
+pub use partition::commit::{PREFIXES, awaits_watermark};
+pub use partition::partitioner::partition_folder;
+pub use pattern::Pattern;
+pub use sink::FilesystemSink;
+pub use source::FilesystemSource;
+#[doc(hidden)]
+pub use source::posted::PostedFile;
+pub use source::pushdown::enforces;
+
+inventory::submit!(BuiltInConnectors(&[&declaration::Filesystem]));

@@ -1,0 +1,187 @@
+//! The specs of all operators, in the same families as their implementations in
+//! [`crate::operator`].
+//!
+//! To add an operator, implement [`Spec`] in a file of its family and add a line to `operators!`
+//! below.
+
+mod aggregate;
+mod changelog;
+mod join;
+mod over;
+mod pattern;
+mod rank;
+mod stateless;
+mod window;
+
+use std::ops::Deref;
+
+use arrow::datatypes::SchemaRef;
+
+pub use self::aggregate::group_aggregate::GroupAggregateSpec;
+pub use self::changelog::complete::ChangelogCompleteSpec;
+pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
+pub use self::changelog::normalize::ChangelogNormalizeSpec;
+pub use self::changelog::time_filter::TimeFilterSpec;
+pub use self::join::changelog_join::{ChangelogJoinSpec, Horizon};
+pub use self::join::external_lookup::{ExternalLookupSpec, LookupTable};
+pub use self::join::interval_join::IntervalJoinSpec;
+#[doc(hidden)]
+pub use self::join::lookup_join::LOOKUP_TABLE;
+pub use self::join::lookup_join::LookupJoinSpec;
+pub use self::join::temporal_join::{Nearest, TemporalJoinSpec};
+pub use self::join::window_join::WindowJoinSpec;
+pub use self::over::over_aggregate::{OverAggregateSpec, OverCall};
+pub use self::over::running_aggregate::{
+    Distance, RunningAggregateSpec, RunningCall, RunningFrame,
+};
+pub use self::pattern::match_recognize::{
+    AfterMatch, MatchRecognizeSpec, PatternTime, Reference, RowOfMatch,
+};
+pub use self::pattern::row_pattern::RowPattern;
+pub use self::rank::limit::LimitSpec;
+pub use self::rank::materialize::MaterializeSpec;
+pub use self::rank::sort::SortSpec;
+pub use self::rank::temporal_sort::TemporalSortSpec;
+pub use self::rank::top_n::{Ranking, TopNSpec};
+pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
+pub use self::stateless::convert_watermark::ConvertWatermarkSpec;
+pub use self::stateless::filter::FilterSpec;
+pub use self::stateless::project::ProjectSpec;
+pub use self::stateless::replace_watermark::ReplaceWatermarkSpec;
+pub use self::stateless::unnest::UnnestSpec;
+pub use self::window::changelog_session::ChangelogSessionSpec;
+pub use self::window::final_window_aggregate::FinalWindowAggregateSpec;
+pub use self::window::local_window_aggregate::LocalWindowAggregateSpec;
+pub use self::window::session_assign::SessionAssignSpec;
+pub use self::window::window_aggregate::WindowAggregateSpec;
+use super::fields::{Fields, Reader, Value, unknown};
+use super::{Facts, OperatorNode, WindowSpec};
+use crate::Result;
+
+/// The plan-time description of an operator: its properties, validation, EXPLAIN text and identity.
+///
+/// No method has a default, so that omitting one does not compile.
+pub trait Spec {
+    /// Returns the operator's static properties.
+    fn facts(&self) -> Facts;
+
+    /// Validates the spec against the schemas of `node`, whose number of inputs is already checked.
+    /// The methods below may assume a valid spec.
+    ///
+    /// # Errors
+    /// `Invalid` with the mismatch.
+    fn check(&self, node: &OperatorNode) -> Result<()>;
+
+    /// Returns the text that EXPLAIN shows after the operator's name.
+    fn explain(&self, inputs: &[SchemaRef]) -> String;
+
+    /// Returns the strings that its id is hashed from: everything that its state depends on, and
+    /// nothing else.
+    ///
+    /// They must stay the same in every release, so they use the canonical form of expressions and
+    /// types, never the wording of EXPLAIN. Columns are referred to by their names in `inputs`,
+    /// which are digests of their lineage.
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String>;
+}
+
+macro_rules! operators {
+    ($($(#[$doc:meta])* $name:ident($spec:ty),)*) => {
+        /// The kind and parameters of an operator. Expressions and column indices refer to its
+        /// input.
+        #[derive(Debug, Clone, PartialEq)]
+        pub enum OperatorSpec {
+            $($(#[$doc])* $name($spec),)*
+        }
+
+        impl Deref for OperatorSpec {
+            type Target = dyn Spec;
+
+            fn deref(&self) -> &Self::Target {
+                match self {
+                    $(Self::$name(spec) => spec,)*
+                }
+            }
+        }
+
+        impl Fields for OperatorSpec {
+            fn write(&self, values: &mut Vec<Value>) {
+                match self {
+                    $(Self::$name(spec) => spec.write_as(stringify!($name), values),)*
+                }
+            }
+
+            fn read(reader: &mut Reader<'_>) -> Result<Self> {
+                match String::read(reader)?.as_str() {
+                    $(stringify!($name) => Fields::read(reader).map(Self::$name),)*
+                    other => Err(unknown(other)),
+                }
+            }
+        }
+    };
+}
+
+operators! {
+    /// Computes one output column per expression.
+    Project(ProjectSpec),
+    /// Keeps the rows that satisfy a predicate.
+    Filter(FilterSpec),
+    /// Emits one row for each element of a row's arrays.
+    Unnest(UnnestSpec),
+    /// Converts changes to insertions, with the row kind as the first column.
+    ChangelogEncode(ChangelogEncodeSpec),
+    /// Appends non-deterministic values to each row, and repeats them when the row is retracted.
+    Materialize(MaterializeSpec),
+    /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
+    WindowAssign(WindowSpec),
+    /// Appends the window columns to the rows of a session once it closes.
+    SessionAssign(SessionAssignSpec),
+    /// Like `SessionAssign`, for the rows that remain after applying changelog records.
+    ChangelogSession(ChangelogSessionSpec),
+    /// Aggregates per window and key, and emits a window when the watermark passes its end.
+    WindowAggregate(WindowAggregateSpec),
+    /// Pre-aggregates window slices before the exchange. It has no checkpointed state.
+    LocalWindowAggregate(LocalWindowAggregateSpec),
+    /// Merges the partial aggregates after the exchange.
+    FinalWindowAggregate(FinalWindowAggregateSpec),
+    /// Aggregates per key without a window, and emits changes.
+    GroupAggregate(GroupAggregateSpec),
+    /// Joins rows of the same window.
+    WindowJoin(WindowJoinSpec),
+    /// Joins append-only streams whose event times lie within an interval.
+    IntervalJoin(IntervalJoinSpec),
+    /// Joins streams without a time bound, and emits changes. Flink calls this a regular join.
+    ChangelogJoin(ChangelogJoinSpec),
+    /// Joins a stream (port 0) with a bounded table (port 1), which is read completely first.
+    LookupJoin(LookupJoinSpec),
+    /// Computes `OVER` functions with any frame, and emits changes.
+    OverAggregate(OverAggregateSpec),
+    /// Computes `OVER` functions over the preceding rows of an append-only stream, and emits each
+    /// row once.
+    RunningAggregate(RunningAggregateSpec),
+    /// Emits the first N rows of each key, as changes.
+    TopN(TopNSpec),
+    /// Emits the first rows of an append-only stream, in one subtask.
+    Limit(LimitSpec),
+    /// Sorts a bounded append-only stream, in one subtask.
+    Sort(SortSpec),
+    /// Converts the watermark between instants and the local time of a zone.
+    ConvertWatermark(ConvertWatermarkSpec),
+    /// Stores the rows of a source by key, and turns its upserts into a changelog.
+    ChangelogNormalize(ChangelogNormalizeSpec),
+    /// Turns a changelog into upserts, by dropping the old row of each update.
+    DropUpdateBefore(DropUpdateBeforeSpec),
+    /// Retracts or inserts rows when the current time passes them.
+    TimeFilter(TimeFilterSpec),
+    /// Joins each row with the version of its key at the row's time, or with the last version.
+    TemporalJoin(TemporalJoinSpec),
+    /// Joins a stream with the rows that a connector looks up for each batch.
+    ExternalLookupJoin(ExternalLookupSpec),
+    /// Emits one row for each match of a pattern.
+    MatchRecognize(MatchRecognizeSpec),
+    /// Emits rows in the order of their event time, in one subtask.
+    TemporalSort(TemporalSortSpec),
+    /// Supplies the old and the unchanged values that a database leaves out of its log.
+    ChangelogComplete(ChangelogCompleteSpec),
+    /// Gives rows another watermark than that of their source.
+    ReplaceWatermark(ReplaceWatermarkSpec),
+}

@@ -1,0 +1,45 @@
+//! The types and traits that all parts of Rainstorm's engine share. This crate runs nothing.
+//!
+//! The modules, in the order in which data flows through them:
+//!
+//! - [`graph`]: the job graph and the spec of each operator
+//! - [`option`], [`secret`]: the options of tables, and the passwords that they refer to
+//! - [`storage`], [`format`](mod@format), [`connector`]: object stores, and the traits and
+//!   registries of formats and connectors
+//! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
+//! - `json`: validation, paths and output of JSON text, for its format and its functions
+//! - [`memory`]: the budgets of jobs and processes
+//! - [`wording`], [`escape`]: types, expressions, errors and values as users see them
+
+pub mod batch;
+#[doc(hidden)]
+pub mod cancellation;
+pub mod connector;
+mod error;
+pub mod escape;
+pub mod format;
+pub mod graph;
+pub mod hash;
+mod ids;
+#[doc(hidden)]
+pub mod json;
+pub mod memory;
+mod opaque;
+pub mod option;
+pub mod secret;
+pub mod semantics;
+pub mod storage;
+#[doc(hidden)]
+pub mod testing;
+pub mod time;
+pub mod wording;
+#[doc(hidden)]
+pub mod work;
+
+pub use batch::{RowKind, row_kinds};
+#[doc(hidden)]
+pub use error::PARQUET_STORE;
+pub use error::{Error, ErrorKind, Result};
+pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
+pub use opaque::Opaque;
+pub use rainstorm_base::threads::spawn_blocking;

@@ -1,0 +1,143 @@
+//! Finds what deserves a warning in a JSON file: columns that never occur, and implausible times.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::Fields;
+use memchr::memmem::Finder;
+
+use super::keys::is_plain;
+use crate::format::json::edit::{each_value, valid_object};
+use crate::format::json::epoch::{EpochUnit, complaint, has_implausible_time};
+use crate::format::json::one_pass::Seen;
+use crate::format::notes::{InputNotes, Note};
+use crate::wording::shortened;
+use rainstorm_core::json::scan::members;
+use rainstorm_core::json::string::unquoted;
+
+/// How many keys of an object a warning lists.
+const LISTED_KEYS: usize = 20;
+
+/// The objects of a batch, and the rows of those that are valid.
+#[derive(Clone, Copy)]
+pub(super) struct Observed<'a> {
+    pub(super) objects: &'a [&'a [u8]],
+    pub(super) rows: &'a RecordBatch,
+    /// What the fast path has seen, if it has decoded the objects.
+    pub(super) seen: Option<&'a Seen>,
+    /// Returns the file and line of an object.
+    pub(super) place: &'a dyn Fn(usize) -> String,
+}
+
+/// The state of one reader's warnings.
+pub(super) struct Remarks {
+    pub(super) notes: InputNotes,
+    /// The indexes of the columns that have not occurred.
+    unseen: Vec<usize>,
+    is_first_batch: bool,
+    /// The indexes of the columns that have had no implausible number.
+    plausible: Vec<usize>,
+    unit: Option<EpochUnit>,
+}
+
+impl Remarks {
+    /// Watches `columns`. Those named in `optional` need not occur.
+    pub(super) fn new(columns: &Fields, optional: &[String], unit: Option<EpochUnit>) -> Self {
+        let all = 0..columns.len();
+        Self {
+            notes: InputNotes::default(),
+            unseen: all.clone().filter(|at| !optional.contains(columns[*at].name())).collect(),
+            is_first_batch: true,
+            plausible: all.collect(),
+            unit,
+        }
+    }
+
+    pub(super) fn observe(&mut self, batch: Observed<'_>) {
+        if batch.rows.num_rows() == 0 {
+            return;
+        }
+        self.note_absent_columns(batch);
+        if batch.seen.is_none_or(|seen| seen.has_numeric_times) {
+            self.note_implausible_numbers(batch);
+        }
+    }
+
+    fn note_absent_columns(&mut self, Observed { objects, rows, seen, place }: Observed<'_>) {
+        let is_first_batch = std::mem::take(&mut self.is_first_batch);
+        self.unseen.retain(|at| {
+            let name = rows.schema_ref().field(*at).name();
+            let occurs = rows.column(*at).null_count() < rows.num_rows()
+                || seen.map_or_else(|| has_key(objects, name), |it| it.keys[*at].is_exact);
+            let topic = || format!("absence of {name}");
+            if occurs {
+                self.notes.add(topic(), Note::Settled);
+            } else if is_first_batch {
+                let example = listed_keys(objects).map_or_else(String::new, |(object, keys)| {
+                    format!("; the object at {} has {keys}", place(object))
+                });
+                let text = format!("column '{name}' never occurs in the input that was read");
+                self.notes.add(topic(), Note::Suspicion(format!("{text}, so it is NULL{example}")));
+            }
+            !occurs
+        });
+    }
+
+    fn note_implausible_numbers(&mut self, Observed { objects, rows, place, .. }: Observed<'_>) {
+        self.plausible.retain(|at| {
+            if !has_implausible_time(rows.column(*at), self.unit) {
+                return true;
+            }
+            let column = Fields::from(&rows.schema_ref().fields()[*at..=*at]);
+            let mut found = objects.iter().enumerate().filter_map(|(index, object)| {
+                Some((index, implausible_number(object, &column, self.unit)?))
+            });
+            let Some((object, (name, complaint))) = found.next() else { return true };
+            let text = format!("{}: field '{name}': {complaint}", place(object));
+            self.notes.add(format!("numbers of {name}"), Note::Warning(text));
+            false
+        });
+    }
+}
+
+/// Returns the column of the first implausible date or time in an object, and the complaint.
+pub(super) fn implausible_number(
+    object: &[u8],
+    columns: &Fields,
+    unit: Option<EpochUnit>,
+) -> Option<(String, String)> {
+    let mut found = None;
+    each_value(std::str::from_utf8(object).ok()?, columns, |column, data_type, value| {
+        if found.is_none() {
+            found =
+                complaint(value, data_type, unit).map(|it| (column.name().clone(), shortened(&it)));
+        }
+    });
+    found
+}
+
+fn as_valid(object: &[u8]) -> Option<&str> {
+    valid_object(std::str::from_utf8(object).ok()?)
+}
+
+fn has_key(objects: &[&[u8]], name: &str) -> bool {
+    let (quoted, is_plain, mut buffer) = (format!("\"{name}\""), is_plain(name), String::new());
+    let finder = Finder::new(&quoted);
+    let candidates = objects.iter().filter(|object| !is_plain || finder.find(object).is_some());
+    let mut keys = candidates.filter_map(|object| as_valid(object)).flat_map(members);
+    keys.any(|(key, _)| unquoted(key, &mut buffer) == name)
+}
+
+/// Returns the index of the first valid object, and a phrase that lists its keys.
+fn listed_keys(objects: &[&[u8]]) -> Option<(usize, String)> {
+    let (index, object) =
+        objects.iter().enumerate().find_map(|(index, object)| Some((index, as_valid(object)?)))?;
+    let mut keys: Vec<_> = members(object).map(|(key, _)| key).take(LISTED_KEYS + 1).collect();
+    if let Some(last) = keys.get_mut(LISTED_KEYS) {
+        *last = "…";
+    }
+    let phrase = match keys.len() {
+        0 => "no keys".to_owned(),
+        1 => format!("the key {}", keys[0]),
+        _ => format!("the keys {}", keys.join(", ")),
+    };
+    Some((index, shortened(&phrase)))
+}

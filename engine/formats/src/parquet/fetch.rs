@@ -1,0 +1,114 @@
+//! Fetches the bytes of a Parquet file, and prefetches the next row group while one is decoded.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use parquet::arrow::arrow_reader::ArrowReaderOptions;
+use parquet::arrow::async_reader::AsyncFileReader;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The size of the first read from the end of a file, which covers most footers.
+const FOOTER_BYTES: usize = 64 << 10;
+
+/// The byte ranges that are requested together: the projected columns of a row group.
+pub(crate) type Request = Vec<Range<u64>>;
+
+type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
+
+/// Reads byte ranges of a file. Clones share prefetched data.
+#[derive(Clone)]
+pub struct ParquetBytes {
+    store: Arc<dyn ObjectStore>,
+    meta: ObjectMeta,
+    /// The expected requests, in order.
+    expected: Arc<[Request]>,
+    ahead: Arc<Mutex<Ahead>>,
+}
+
+#[derive(Default)]
+struct Ahead {
+    /// The prefetches, by the index of their request.
+    fetches: BTreeMap<usize, Fetch>,
+    /// The last request that was prefetched. Earlier ones are never prefetched again, so nothing is
+    /// fetched twice.
+    last: usize,
+}
+
+impl ParquetBytes {
+    pub fn new(store: Arc<dyn ObjectStore>, meta: ObjectMeta) -> Self {
+        Self { store, meta, expected: Arc::default(), ahead: Arc::default() }
+    }
+
+    /// Announces the coming requests. Each is prefetched when the previous one is made.
+    pub fn expect(&mut self, requests: impl Iterator<Item = Request>) {
+        self.expected = requests.collect();
+    }
+
+    /// Returns the maximum size of the prefetched data, in bytes.
+    pub(crate) fn ahead_bytes(&self) -> usize {
+        let bytes = |request: &Request| request.iter().map(|it| it.end - it.start).sum::<u64>();
+        self.expected.iter().skip(1).map(bytes).max().unwrap_or(0) as usize
+    }
+
+    /// Starts prefetching the next request, and returns this request's prefetch, if any.
+    fn advance(&self, request: &Request) -> Option<Fetch> {
+        let place = self.expected.iter().position(|expected| expected == request)?;
+        let mut ahead = self.ahead.lock().unwrap_or_else(PoisonError::into_inner);
+        if ahead.last <= place {
+            ahead.last = place + 1;
+            if let Some(next) = self.expected.get(place + 1).cloned() {
+                let (store, file) = (Arc::clone(&self.store), self.meta.clone());
+                let fetch = tokio::spawn(async move { fetched(&*store, &file, &next).await });
+                ahead.fetches.insert(place + 1, AbortOnDropHandle::new(fetch));
+            }
+        }
+        ahead.fetches.remove(&place)
+    }
+}
+
+/// Fetches ranges of a file, and fails if the file may have been replaced.
+async fn fetched(
+    store: &dyn ObjectStore,
+    file: &ObjectMeta,
+    ranges: &Request,
+) -> Result<Vec<Bytes>> {
+    let bytes = store.get_ranges(&file.location, ranges).await;
+    if file.e_tag.is_some() && store.head(&file.location).await?.e_tag != file.e_tag {
+        return Err(ParquetError::External("it was replaced while it was read".into()));
+    }
+    Ok(bytes?)
+}
+
+impl AsyncFileReader for ParquetBytes {
+    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes>> {
+        self.store.get_range(&self.meta.location, range).map(|bytes| Ok(bytes?)).boxed()
+    }
+
+    fn get_byte_ranges(&mut self, ranges: Request) -> BoxFuture<'_, Result<Vec<Bytes>>> {
+        let fetch = async move {
+            match self.advance(&ranges) {
+                Some(fetch) => fetch.await.map_err(|error| ParquetError::External(error.into()))?,
+                None => fetched(&*self.store, &self.meta, &ranges).await,
+            }
+        };
+        fetch.boxed()
+    }
+
+    fn get_metadata<'a>(
+        &'a mut self,
+        options: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>>> {
+        let size = self.meta.size;
+        let reader = ParquetMetaDataReader::new()
+            .with_prefetch_hint(Some(FOOTER_BYTES))
+            .with_arrow_reader_options(options);
+        async move { Ok(Arc::new(reader.load_and_finish(self, size).await?)) }.boxed()
+    }
+}

@@ -1,0 +1,20 @@
+//! Runs the tasks of a streaming job, or a batch query, in one process.
+//!
+//! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
+//! - [`reject`]: rejected rows and dead letters
+//! - [`operator`]: the operators
+//! - [`state`], [`migration`]: operator state, and the checkpoints of earlier releases
+//! - [`batch_query`]: queries over bounded tables, run by DataFusion's batch engine
+
+pub mod batch_query;
+pub mod migration;
+pub mod operator;
+pub mod reject;
+pub mod state;
+pub mod task;
+
+// The tests read and write the tables of these connectors.
+#[cfg(test)]
+use rainstorm_builtin as _;
+#[allow(unused_imports, clippy::wildcard_imports)]
+use {rainstorm_core::*, rainstorm_formats as format, rainstorm_functions as function};

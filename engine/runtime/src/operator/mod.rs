@@ -1,0 +1,493 @@
+//! The operators, in one folder per family.
+//!
+//! | family | operators |
+//! | --- | --- |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, ConvertWatermark, ReplaceWatermark |
+//! | `aggregate` | GroupAggregate, and the accumulators |
+//! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
+//! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, TemporalJoin, LookupJoin, ExternalLookupJoin |
+//! | `over` | OverAggregate, RunningAggregate |
+//! | `pattern` | MatchRecognize |
+//! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
+//! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, TimeFilter |
+//!
+//! `spilling` wraps a keyed operator, so that its state may exceed the memory budget.
+//!
+//! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
+
+mod aggregate;
+mod batch_watermark;
+mod build;
+mod changelog;
+mod join;
+mod late_rows;
+mod over;
+mod pattern;
+mod rank;
+mod spilling;
+mod stateless;
+#[cfg(test)]
+pub(crate) mod testing;
+mod window;
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::RecordBatch;
+
+use crate::Result;
+use crate::batch::Batch;
+use crate::memory::{MemoryBudget, Reservation};
+use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+pub(crate) use aggregate::accumulators::exact_sum_bytes;
+pub(crate) use batch_watermark::batch_watermark;
+pub use build::{build, can_spill};
+pub(crate) use join::probe::match_counts::MatchCounts;
+pub(crate) use spilling::Spilling;
+pub use window::two_phase::split_window_aggregates;
+
+/// The [timer](Operator::next_timer) of an operator that has deferred work.
+///
+/// Until that work is done, the task delivers more rows only in order to reach a barrier.
+pub const AT_ONCE: TimestampMs = TimestampMs::MIN;
+
+/// A step of a dataflow that consumes batches and emits batches.
+///
+/// An operator is synchronous and knows no clock, channel or thread. Its task merges watermarks,
+/// aligns barriers and calls it in this order:
+///
+/// 1. [`restore`](Self::restore), once, if the job starts from a checkpoint.
+/// 2. [`process`](Self::process) for each batch, [`watermark`](Self::watermark) when event time
+///    advances, and [`processing_time`](Self::processing_time) when a timer is due.
+/// 3. [`flush`](Self::flush) and then [`snapshot`](Self::snapshot) at each checkpoint barrier.
+/// 4. [`end`](Self::end) for each bounded input that is exhausted, and a last `flush`.
+///
+/// Only `process` and the three methods about state are required, so that an operator cannot
+/// omit its state by accident. A stateless operator implements [`Transform`] instead.
+///
+/// An input is called a *port*. A join has port 0 (left) and port 1 (right); other operators
+/// have only port 0. If the input can contain retractions, its batches carry
+/// [weights](Batch::weights). An operator must never retract a row that it has not emitted.
+///
+/// To use a new operator in jobs, give it a [`Spec`](crate::graph::Spec) and add it to [`build`].
+///
+/// # Example
+///
+/// An operator that forwards its input and counts the rows across restarts:
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
+/// use arrow::datatypes::Int64Type;
+/// use rainstorm_core::batch::Batch;
+/// use rainstorm_runtime::operator::{Operator, Output};
+/// use rainstorm_runtime::state::{StateReader, StateWriter};
+/// use rainstorm_core::time::TimestampMs;
+/// use rainstorm_core::{Error, Result};
+///
+/// /// State: the list `seen`, version 1, with one row. Runs as a single subtask.
+/// struct CountRows {
+///     seen: i64,
+/// }
+///
+/// impl Operator for CountRows {
+///     fn process(
+///         &mut self,
+///         _port: usize,
+///         batch: Batch,
+///         _now: TimestampMs,
+///         out: &mut Output,
+///     ) -> Result<()> {
+///         self.seen += batch.num_rows() as i64;
+///         out.push(batch)
+///     }
+///
+///     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+///         let seen: ArrayRef = Arc::new(Int64Array::from(vec![self.seen]));
+///         let rows = RecordBatch::try_from_iter([("seen", seen)])
+///             .map_err(|error| Error::compute("write the row count", error))?;
+///         writer.list("seen", 1, rows)
+///     }
+///
+///     fn restore(&mut self, state: &StateReader) -> Result<()> {
+///         for rows in state.list("seen", 1)? {
+///             self.seen += rows.column(0).as_primitive::<Int64Type>().value(0);
+///         }
+///         Ok(())
+///     }
+///
+///     fn memory_bytes(&self) -> usize {
+///         size_of::<Self>()
+///     }
+/// }
+/// ```
+pub trait Operator: Send {
+    /// Processes a batch from `port`. `now` is the processing time.
+    ///
+    /// # Errors
+    /// `Compute` if an expression fails on these rows.
+    fn process(
+        &mut self,
+        port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()>;
+
+    /// Writes the state, or its changes since the last snapshot. Called at a barrier, after a
+    /// [`flush`](Self::flush).
+    ///
+    /// Table names, versions and columns are a stored format. To change a table, raise its
+    /// version and add a step to [`migration`](crate::migration).
+    ///
+    /// # Errors
+    /// `Compute` if an accumulator cannot produce its state; `Memory` if the copy exceeds the
+    /// budget.
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()>;
+
+    /// Loads the state from a checkpoint, which may have been taken at another parallelism.
+    /// Called at most once, before any input, unless the operator has a
+    /// [`spill_layout`](Self::spill_layout).
+    ///
+    /// # Errors
+    /// `Restore` if the state does not have the expected layout.
+    fn restore(&mut self, state: &StateReader) -> Result<()>;
+
+    /// Returns an estimate of the memory in use, which counts against the job's budget. Called
+    /// often, so it must not scan the state.
+    fn memory_bytes(&self) -> usize;
+
+    /// Describes the state so that it can be spilled to disk; `None` keeps it in memory.
+    ///
+    /// [`restore`](Self::restore) is then also called between other calls, with the rows of keys
+    /// that the operator does not have. It must add them to the state and to the next snapshot.
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        None
+    }
+
+    /// Returns the size of the state on local disk, in bytes.
+    fn spilled_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Returns the watermark that a timer at `now` would reach, if event time derives from the clock.
+    fn clock_watermark(&self, _now: TimestampMs) -> Option<TimestampMs> {
+        None
+    }
+
+    /// Announces that the input may retract rows that it never inserted, as a changelog does that is
+    /// read from its middle. An operator that stores rows then drops and counts such retractions,
+    /// instead of waiting for their rows. Called before [`restore`](Self::restore).
+    fn expect_unmatched(&mut self) {}
+
+    /// Announces that only the key of a retraction is used, so its other values must not cause an
+    /// error.
+    fn expect_deletions(&mut self) {}
+
+    /// Returns whether the operator is ready for rows from `port`. While it is not, the task
+    /// leaves them in their channels. The default is always ready.
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    /// Advances event time and returns the watermark of the output. The default forwards
+    /// `watermark`.
+    ///
+    /// `watermark` is the minimum over all inputs and never decreases. Rows emitted by this call
+    /// precede the returned watermark, which is forwarded only if it exceeds the previous one.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
+        Ok(watermark)
+    }
+
+    /// Returns the processing time at which [`processing_time`](Self::processing_time) is due.
+    /// The default sets no timer.
+    fn next_timer(&self) -> Option<TimestampMs> {
+        None
+    }
+
+    /// Fires the timer, once `now` has reached [`next_timer`](Self::next_timer).
+    ///
+    /// Returns the watermark of the output if it derives from the clock. Rows emitted by this
+    /// call precede that watermark.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn processing_time(
+        &mut self,
+        _now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        Ok(None)
+    }
+
+    /// Emits buffered changes. An operator that buffers output must implement this, because a
+    /// snapshot must not contain unemitted changes.
+    ///
+    /// Called before each barrier, when no input is waiting, when the buffer timeout expires, and
+    /// at the end of the input.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// The [`flush`](Self::flush) that precedes a barrier. The default is that method.
+    ///
+    /// # Errors
+    /// Those of `flush`.
+    fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
+        self.flush(out)
+    }
+
+    /// Reports that all channels of `port` have ended. The end of the last port is preceded by
+    /// [`Watermark::MAX`] and followed by a final [`flush`](Self::flush).
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Continues a call that [paused](Output::pause), and may pause again. An operator that
+    /// pauses must implement this.
+    ///
+    /// # Errors
+    /// Those of the paused call.
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns whether no further input can ever change the output, as with a `LIMIT` that has
+    /// been reached. The task can then stop reading.
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    /// Returns the numbers of dropped and anomalous rows since the operator started. The task
+    /// counts input and output rows itself.
+    fn counts(&self) -> Counts {
+        Counts::default()
+    }
+}
+
+/// A stateless operator with one input and no timers. Watermarks pass through it unchanged.
+pub trait Transform: Send {
+    /// Emits the result for a batch.
+    ///
+    /// # Errors
+    /// `Compute` if an expression fails on these rows.
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
+
+    /// See [`Operator::expect_deletions`].
+    fn expect_deletions(&mut self) {}
+}
+
+/// Emitted bytes are charged to the budget in steps of this size.
+const BYTES_PER_RESERVATION: usize = 4 << 20;
+/// An output is [full](Output::is_full) with this many batches, or after a batch larger than
+/// `SMALL_BATCH_BYTES`.
+const SMALL_BATCHES_MAX: usize = 64;
+const SMALL_BATCH_BYTES: usize = 32 << 10;
+
+/// Collects the batches that an operator emits.
+///
+/// Large outputs count against the memory budget, because one call may emit an operator's whole
+/// state.
+#[derive(Debug, Default)]
+pub struct Output {
+    /// A reservation covers its own batch and the uncovered ones before it.
+    batches: VecDeque<(Batch, Option<Reservation>)>,
+    /// The budget, and the consumer name that the output is charged to.
+    account: Option<(Arc<MemoryBudget>, &'static str)>,
+    is_paused: bool,
+    unaccounted_bytes: usize,
+    /// The late rows of the current call; `None` if they go to no table.
+    late: Option<Vec<RecordBatch>>,
+    /// The keys that the task is asked to look up, and the rows that it has found.
+    lookup: (Option<RecordBatch>, Option<Vec<RecordBatch>>),
+}
+
+impl Output {
+    /// Creates an output whose bytes are charged to `operator`.
+    pub(crate) fn of(operator: &'static str, budget: Arc<MemoryBudget>) -> Self {
+        Self { account: Some((budget, operator)), ..Self::default() }
+    }
+
+    /// Emits a batch; an empty one is dropped.
+    ///
+    /// # Errors
+    /// `Memory` if the pending output exceeds the budget.
+    pub fn push(&mut self, batch: Batch) -> Result<()> {
+        let has_others = !self.batches.is_empty();
+        if let Some((budget, operator)) = &self.account
+            && has_others
+            && !batch.is_empty()
+        {
+            self.unaccounted_bytes += batch.memory_bytes();
+            if self.unaccounted_bytes > BYTES_PER_RESERVATION {
+                let bytes = std::mem::take(&mut self.unaccounted_bytes);
+                self.batches.push_back((batch, Some(budget.hold(operator, bytes)?)));
+                return Ok(());
+            }
+        }
+        self.push_own(batch);
+        Ok(())
+    }
+
+    /// Emits rows that are moved out of the operator's state and are therefore already counted. An
+    /// empty batch is dropped.
+    pub fn push_own(&mut self, batch: Batch) {
+        if !batch.is_empty() {
+            self.batches.push_back((batch, None));
+        }
+    }
+
+    /// Reports rows that were dropped because they are late. `rows` is called only if late rows go
+    /// to a table.
+    ///
+    /// # Errors
+    /// Those of `rows`.
+    pub fn push_late(&mut self, rows: impl FnOnce() -> Result<RecordBatch>) -> Result<()> {
+        if let Some(late) = &mut self.late {
+            late.push(rows()?);
+        }
+        Ok(())
+    }
+
+    /// Keeps late rows until they are [taken](Self::take_late).
+    pub(crate) fn keep_late(&mut self) {
+        self.late.get_or_insert_default();
+    }
+
+    /// Removes the late rows.
+    pub(crate) fn take_late(&mut self) -> Vec<RecordBatch> {
+        self.late.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Checks that the budget has room for a result of `bytes`, before it is computed.
+    ///
+    /// # Errors
+    /// `Memory` if it does not.
+    pub fn expect(&self, bytes: usize) -> Result<()> {
+        match &self.account {
+            Some((budget, operator)) if bytes > BYTES_PER_RESERVATION => {
+                budget.hold(operator, bytes).map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Signals that the current call has more to emit.
+    ///
+    /// The task forwards the pending batches and then calls [`Operator::resume`], with no other
+    /// input in between. A fan-out of any size therefore needs little memory.
+    pub fn pause(&mut self) {
+        self.is_paused = true;
+    }
+
+    /// Pauses until the task has looked up these keys in the operator's table.
+    fn look_up(&mut self, keys: RecordBatch) {
+        self.lookup.0 = Some(keys);
+        self.pause();
+    }
+
+    /// Removes the keys that must be looked up and [answered](Self::answer) before a resumption.
+    pub(crate) fn take_lookup(&mut self) -> Option<RecordBatch> {
+        self.lookup.0.take()
+    }
+
+    /// Stores the result of a [lookup](crate::connector::lookup::LookupSource::look_up).
+    pub(crate) fn answer(&mut self, found: Option<Vec<RecordBatch>>) {
+        self.lookup.1 = found;
+    }
+
+    fn take_answer(&mut self) -> Option<Vec<RecordBatch>> {
+        self.lookup.1.take()
+    }
+
+    /// Returns whether an operator that emits many batches, which may be tiny, should pause now.
+    fn is_full(&self) -> bool {
+        let is_large = |(batch, _): &(Batch, _)| batch.memory_bytes() > SMALL_BATCH_BYTES;
+        self.batches.len() >= SMALL_BATCHES_MAX || self.batches.back().is_some_and(is_large)
+    }
+
+    /// Clears the pause flag. If it was set, the caller must resume the operator.
+    pub(crate) fn take_pause(&mut self) -> bool {
+        std::mem::take(&mut self.is_paused)
+    }
+
+    /// Removes the emitted batches, in order.
+    pub fn drain(&mut self) -> impl Iterator<Item = Batch> + '_ {
+        self.unaccounted_bytes = 0;
+        std::iter::from_fn(|| self.batches.pop_front().map(|(batch, _)| batch))
+    }
+
+    /// Puts rows that were removed back in front.
+    pub(crate) fn put_back(&mut self, batch: Batch) {
+        self.batches.push_front((batch, None));
+    }
+
+    /// Returns whether there are no pending batches and the operator is not paused.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.batches.is_empty() && !self.is_paused
+    }
+}
+
+/// The subtask that an operator is built for.
+#[derive(Debug, Clone)]
+pub struct OperatorContext {
+    /// The index of the subtask, from 0.
+    pub subtask: usize,
+    /// The number of subtasks.
+    pub parallelism: usize,
+    /// The key groups that the subtask owns.
+    pub key_groups: Range<u16>,
+    /// The number of key groups of the job.
+    pub key_group_count: u16,
+    /// The job's state TTL; `None` retains state forever.
+    pub state_ttl: Option<Duration>,
+}
+
+impl OperatorContext {
+    /// Returns the effective TTL, given an optional override in which zero means no expiry.
+    fn ttl_of(&self, own: Option<Duration>) -> Option<Duration> {
+        own.or(self.state_ttl).filter(|ttl| !ttl.is_zero())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::Batch;
+
+    #[test]
+    fn what_is_emitted_at_once_counts_until_it_is_handed_on() {
+        let megabytes = |count: usize| {
+            let numbers = arrow::array::Int64Array::from(vec![7; count << 17]);
+            let columns = [("a", Arc::new(numbers) as arrow::array::ArrayRef)];
+            Batch::insert(arrow::array::RecordBatch::try_from_iter(columns).unwrap())
+        };
+        let budget = Arc::new(MemoryBudget::new(20 << 20));
+        let mut output = Output::of("Sort", Arc::clone(&budget));
+        output.push(megabytes(30)).unwrap();
+        assert_eq!(budget.held_bytes(), 0, "one batch is what every operator emits");
+        output.push(megabytes(3)).unwrap();
+        output.push(megabytes(3)).unwrap();
+        assert_eq!(budget.held_bytes(), 6 << 20);
+        output.push_own(megabytes(30));
+        assert_eq!(budget.held_bytes(), 6 << 20);
+        let refused = output.push(megabytes(15)).unwrap_err().to_string();
+        assert!(refused.starts_with("Sort (others 0 bytes) holds"), "{refused}");
+        assert_eq!(output.drain().count(), 4);
+        assert_eq!(budget.held_bytes(), 0);
+    }
+}
