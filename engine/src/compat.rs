@@ -32,6 +32,10 @@ pub mod graph {
     // Re-exports instead of aliases, because variants cannot be imported through an alias.
     #[doc(hidden)]
     pub use rainstorm_core::graph::{ColumnOrigins as Origins, RequiredDistribution as Needs};
+
+    /// The former name of [`OneSidedBound`].
+    #[deprecated(note = "renamed to `OneSidedBound`")]
+    pub type Horizon = OneSidedBound;
 }
 
 /// Formats: how rows are stored in files and messages.
@@ -91,6 +95,16 @@ pub mod connector {
     #[must_use]
     pub fn comes_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
         is_read_once(connector, options)
+    }
+
+    /// The maintenance of a table's stored data.
+    pub mod maintenance {
+        pub use rainstorm_core::connector::maintenance::*;
+        // Re-exports, because a trait cannot have an alias.
+        #[doc(hidden)]
+        pub use rainstorm_core::connector::maintenance::{
+            BackgroundMaintenance as Upkeep, RetainedCheckpoints as Horizon,
+        };
     }
 
     /// The `filesystem` connector.

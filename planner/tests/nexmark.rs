@@ -56,7 +56,7 @@ fn rows<'a>(batches: impl IntoIterator<Item = (&'a RecordBatch, Option<&'a [i8]>
                 weights.map_or(1, |weights| i64::from(weights[row]));
         }
     }
-    assert!(counts.values().all(|count| *count >= 0), "more rows taken back than given");
+    assert!(counts.values().all(|count| *count >= 0), "more rows retracted than inserted");
     counts
         .into_iter()
         .flat_map(|(row, count)| std::iter::repeat_n(row, usize::try_from(count).unwrap()))

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_goes_on_with_the_tables_that_it_has_written_into() {
+    fn a_job_resumes_with_the_tables_that_it_has_written_into() {
         let graph = simulated_graph::graph(1);
         let key = |id| OperatorKey(OperatorId(id));
         let of = |tables: &[(u64, &str)]| Manifest {

@@ -2,6 +2,10 @@
 
 use crate::master::Master;
 
+/// The former name of [`Consolidator`](crate::Consolidator).
+#[deprecated(note = "renamed to `Consolidator`")]
+pub type Fold = crate::Consolidator;
+
 impl Master {
     /// The former name of [`resume_submitted`](Self::resume_submitted).
     #[deprecated(note = "renamed to `resume_submitted`")]

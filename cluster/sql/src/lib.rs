@@ -21,7 +21,7 @@
 //! - `statements`: lists and cancels planning and batch queries
 //! - `limits`: how many statements may run, in all and for each user
 //! - `job_names`: the names and ids of jobs
-//! - `answer`: folds the changes of a bounded result into its final rows
+//! - `answer`: consolidates the changes of a bounded result into its final rows
 //! - `events`: what a client is sent while its script runs
 //! - `sql_state`: the SQLSTATE codes of errors
 
@@ -56,7 +56,9 @@ mod subscription;
 mod testing;
 mod users;
 
-pub use self::answer::fold::Fold;
+pub use self::answer::consolidate::Consolidator;
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use self::compat::Fold;
 pub use self::grpc::{
     Current, alignment_service, client_service, ingest_service, session_service, statement_service,
     user_service, worker_service,

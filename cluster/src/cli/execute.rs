@@ -231,7 +231,8 @@ pub(crate) async fn execute(
     }
 }
 
-/// Starts a script. The leader folds its bounded results, except those whose changes may be shown.
+/// Starts a script. The leader consolidates its bounded results, except those whose changes may be
+/// shown.
 async fn start(
     connection: &mut ClusterClient,
     script: ExecuteRequest,

@@ -100,7 +100,7 @@ async fn second_commit(directory: &Path) {
 }
 
 #[tokio::test]
-async fn an_interrupted_script_goes_on_where_it_was() {
+async fn an_interrupted_script_resumes_where_it_was() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("copy.sql"), COPYING).unwrap();
     let often = ["--set", "execution.checkpointing.interval=100ms"];
@@ -208,7 +208,7 @@ async fn what_workers_print_comes_out_of_local() {
         sum += line.trim_matches(|c: char| !c.is_ascii_digit()).parse::<u64>().expect(&line);
     }
     assert_eq!(sum, 500_500);
-    // Nobody reads any more, and printing goes on.
+    // Nobody reads any more, and printing continues.
     drop(lines);
     let ran = run(directory.path(), &["run", "print.sql", "--master", &address]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);

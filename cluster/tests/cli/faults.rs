@@ -62,9 +62,9 @@ impl Load {
         };
         let (_, index) = load.store.list_at_index(&JOURNAL.into()).await.unwrap();
         let faults = async {
-            load.goes_on().await;
+            load.wait_for_progress().await;
             faults(&load).await;
-            load.goes_on().await;
+            load.wait_for_progress().await;
             load.is_over.set(true);
         };
         let all = async {
@@ -97,9 +97,10 @@ impl Load {
     }
 
     /// Waits until each writer has done a whole round more.
-    pub(crate) async fn goes_on(&self) {
+    pub(crate) async fn wait_for_progress(&self) {
         for (rounds, before) in self.rounds.iter().zip(self.rounds.clone()) {
-            eventually("writes go on", async || rounds.get().checked_sub(before.get() + 2)).await;
+            eventually("writes continue", async || rounds.get().checked_sub(before.get() + 2))
+                .await;
         }
     }
 
@@ -128,9 +129,10 @@ impl Load {
         .await;
     }
 
-    /// Waits until the others have gone on without a master, and as much longer as was asked for.
+    /// Waits until the others have made progress without a master, and as much longer as was asked
+    /// for.
     pub(crate) async fn outage(&self) {
-        self.goes_on().await;
+        self.wait_for_progress().await;
         SystemClock.sleep(Duration::from_secs(setting("RAINSTORM_MASTERS_OUTAGE", 0))).await;
     }
 }
@@ -143,7 +145,7 @@ async fn masters_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
             let leader = quorum.settle(&MASTERS).await;
             let victim = if kill % 2 == 0 { &leader } else { MASTERS[random.random_range(0..3)] };
             quorum.kill(victim).await;
-            load.goes_on().await;
+            load.wait_for_progress().await;
             quorum.start(victim).await;
         }
     })

@@ -172,9 +172,9 @@ async fn what_is_appended_is_shown_by_tail_as_it_comes() {
         append.stdin.as_mut().unwrap().write_all(written.as_bytes()).await.unwrap();
         assert_eq!(next().await, shown);
     }
-    std::fs::write(here.join("lines"), "anew\n").unwrap();
+    std::fs::write(here.join("lines"), "next\n").unwrap();
     run(here, &["fs", "put", "lines", "/log"]).await;
-    assert_eq!(next().await, "anew");
+    assert_eq!(next().await, "next");
 }
 
 #[tokio::test]

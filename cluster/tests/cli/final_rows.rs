@@ -1,4 +1,4 @@
-//! The leader folds bounded results, and the command line prints them.
+//! The leader consolidates bounded results, and the command line prints them.
 
 use std::fs::File;
 
@@ -25,7 +25,8 @@ fn numbers(last: u64) -> String {
     )
 }
 
-/// Calls `Statements.Run`, and returns whether the result was folded, its start and its batches.
+/// Calls `Statements.Run`, and returns whether the result was consolidated, its start and its
+/// batches.
 async fn call(address: &str, query: &str, changes: bool) -> (bool, RowsStarted, Vec<RecordBatch>) {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
     let mut client = StatementsClient::new(endpoint.connect().await.unwrap());
@@ -73,9 +74,9 @@ async fn the_leader_applies_retractions_order_and_limit_unless_changes_are_wante
     assert!(!call(&address, "SELECT x FROM numbers", false).await.0);
 }
 
-/// The command line itself folds the result of a pipe.
+/// The command line itself consolidates the result of a pipe.
 #[tokio::test]
-async fn a_folded_result_prints_like_that_of_a_pipe() {
+async fn the_leader_and_the_command_line_consolidate_a_result_alike() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     // The widest value is in the last batch of the result.

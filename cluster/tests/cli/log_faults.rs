@@ -82,7 +82,7 @@ async fn damage_is_told_where_it_is_read_and_the_rest_is_found() {
 }
 
 #[tokio::test]
-async fn a_node_whose_disk_takes_no_more_counts_what_it_drops_and_goes_on() {
+async fn a_node_whose_disk_takes_no_more_counts_what_it_drops_and_keeps_running() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     let (_master, at) = master(here, &[]).await;

@@ -51,13 +51,13 @@ async fn logs_of_all_nodes_are_searched_and_followed_at_once() {
     assert_eq!(run(here, &submit).await.code, Some(0));
     let mut followed = String::new();
     while !followed.contains("job state changed job_id=spread state=running") {
-        followed += &lines.next_line().await.unwrap().expect("it goes on");
+        followed += &lines.next_line().await.unwrap().expect("another line");
         followed += "\n";
     }
     assert!(followed.contains("INFO  m  job created job_id=spread"), "{followed}");
     assert_eq!(run(here, &["cancel", "spread"]).await.code, Some(0));
     while !followed.contains("state=cancelled") {
-        followed += &lines.next_line().await.unwrap().expect("it goes on");
+        followed += &lines.next_line().await.unwrap().expect("another line");
     }
 
     let json = ["--format", "json", "--grep", "state=running", "-C", "1", "--job", "spread"];

@@ -160,7 +160,7 @@ async fn another_cluster_at_an_address_that_is_remembered_stops_nobody() {
 }
 
 #[tokio::test]
-async fn local_starts_three_masters_and_goes_on_with_their_files() {
+async fn local_starts_three_masters_and_restarts_with_their_files() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     for command in [&["fs", "put", "-", "/kept"][..], &["fs", "stat", "/kept"]] {

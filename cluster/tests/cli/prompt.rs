@@ -80,7 +80,7 @@ impl Prompt {
 const SLOW: &str = "CREATE TABLE slow (n BIGINT) WITH ('connector' = 'datagen',
   'rows-per-second' = '100', 'fields.n.kind' = 'sequence', 'fields.n.start' = '1',
   'fields.n.end' = '200');
-CREATE TABLE endless (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '100');
+CREATE TABLE counter (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '100');
 ";
 
 fn slow() -> TempDir {
@@ -95,7 +95,7 @@ async fn all_that_is_typed_while_a_query_runs_is_run_after_it() {
     let mut prompt = Prompt::start(place.path(), "");
     prompt.shows("> ").await;
     prompt.press("\\i slow.sql\r").await;
-    prompt.shows("table endless created").await;
+    prompt.shows("table counter created").await;
     prompt.press("SELECT 'counted ' || CAST(count(*) AS STRING) FROM slow;\r").await;
     // More than a terminal keeps of what nobody reads.
     for number in 0..200 {
@@ -123,8 +123,8 @@ async fn an_interrupt_ends_the_query_and_drops_what_was_typed_before_it() {
     let mut prompt = Prompt::start(place.path(), "");
     prompt.shows("> ").await;
     prompt.press("\\i slow.sql\r").await;
-    prompt.shows("table endless created").await;
-    prompt.press("SELECT n FROM endless;\r").await;
+    prompt.shows("table counter created").await;
+    prompt.press("SELECT n FROM counter;\r").await;
     prompt.shows("------").await;
     prompt.press("SELECT 'a' || 'b';\r\u{3}SELECT 'c' || 'd';\r").await;
     prompt.shows("note: 1 pending input line was discarded").await;
@@ -144,8 +144,8 @@ async fn a_prompt_that_is_asked_to_end_ends_with_its_query_and_keeps_its_history
         let pid = rest.split_once(' ').unwrap().0.to_owned();
         if during_a_query {
             prompt.press("\\i slow.sql\r").await;
-            prompt.shows("table endless created").await;
-            prompt.press("SELECT n FROM endless;\r").await;
+            prompt.shows("table counter created").await;
+            prompt.press("SELECT n FROM counter;\r").await;
             prompt.shows("------").await;
         } else {
             prompt.press("SELECT 1 + 1 AS two;\r").await;
@@ -158,7 +158,7 @@ async fn a_prompt_that_is_asked_to_end_ends_with_its_query_and_keeps_its_history
     }
     let history = std::fs::read_to_string(place.path().join(".rainstorm_history")).unwrap();
     assert!(history.contains("SELECT 1 + 1 AS two;\n"), "{history}");
-    assert!(history.contains("SELECT n FROM endless;\n"), "{history}");
+    assert!(history.contains("SELECT n FROM counter;\n"), "{history}");
 }
 
 #[tokio::test]
@@ -169,7 +169,7 @@ async fn words_and_commands_do_what_they_say() {
     prompt.press("help\r").await;
     prompt.shows("also quit, exit and Ctrl-D").await;
     prompt.press("\\i slow.sql\r").await;
-    prompt.shows("table endless created").await;
+    prompt.shows("table counter created").await;
     prompt.press(".tables\r").await;
     prompt.shows(" slow    | table | datagen\r\n").await;
     // Tab completes what the prompt shows; typed ahead of it, it is text.
@@ -233,8 +233,8 @@ async fn an_updating_result_is_a_table_that_is_redrawn() {
     let mut prompt = Prompt::start(place.path(), "");
     prompt.shows("> ").await;
     prompt.press("\\i slow.sql\r").await;
-    prompt.shows("table endless created").await;
-    prompt.press("SELECT COUNT(*) > 100 AS many FROM endless;\r").await;
+    prompt.shows("table counter created").await;
+    prompt.press("SELECT COUNT(*) > 100 AS many FROM counter;\r").await;
     // The cursor returns to the top of the last frame: its header, rule, row and footer.
     prompt.shows("\u{1b}[4A").await;
     prompt.shows(" true\r\n\u{1b}[K(1 row)").await;

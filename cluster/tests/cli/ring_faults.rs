@@ -35,12 +35,12 @@ async fn nodes_are_killed_at_any_moment_and_a_disk_is_wiped_while_another_node_i
         quorum.kill("w1").await;
         quorum.kill("w2").await;
         std::fs::remove_dir_all(quorum.path("w2/sdfs")).unwrap();
-        load.goes_on().await;
+        load.wait_for_progress().await;
         quorum.grow(&["w2", "w1"]).await;
         for _ in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
             let victim = WORKERS[random.random_range(0..3)];
             quorum.kill(victim).await;
-            load.goes_on().await;
+            load.wait_for_progress().await;
             quorum.start(victim).await;
         }
     })
@@ -106,7 +106,7 @@ async fn every_chunk_of_a_running_node_is_flipped() {
         while glob::glob(&pattern.to_string_lossy()).unwrap().flatten().filter_map(flip).count()
             == 0
         {
-            load.goes_on().await;
+            load.wait_for_progress().await;
         }
     })
     .await;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use crate::clusters::local;
 use crate::{Ran, interrupt, rainstorm, run};
 
-const ENDLESS: &str = "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
+const UNBOUNDED: &str = "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
   'rows-per-second' = '100', 'fields.n.kind' = 'random');
 CREATE TABLE hole (n BIGINT) WITH ('connector' = 'blackhole');
 INSERT INTO hole SELECT n FROM numbers;
@@ -31,18 +31,18 @@ async fn refused(directory: &Path, arguments: &[&str]) -> String {
 
 #[tokio::test]
 async fn a_name_that_runs_is_refused_at_once() {
-    let place = directory(&[("endless.sql", ENDLESS)]);
+    let place = directory(&[("unbounded.sql", UNBOUNDED)]);
     let here = place.path();
     let (_cluster, address, _) = local(here).await;
-    let submit = ["submit", "endless.sql", "--name", "x", "--master", &address];
+    let submit = ["submit", "unbounded.sql", "--name", "x", "--master", &address];
     let ran = run(here, &submit).await;
     assert_eq!((ran.code, ran.stdout.as_str()), (Some(0), "x\n"), "{}", ran.stderr);
     let told = "error: job x is running: cancel it or choose another name\n";
     assert_eq!(refused(here, &submit).await, told);
-    let restore = ["submit", "endless.sql", "--name", "x", "--restore", "--master", &address];
+    let restore = ["submit", "unbounded.sql", "--name", "x", "--restore", "--master", &address];
     assert_eq!(refused(here, &restore).await, told);
     // The data directory tells where the cluster is.
-    let other = run(here, &["submit", "endless.sql", "--name", "y"]).await;
+    let other = run(here, &["submit", "unbounded.sql", "--name", "y"]).await;
     assert_eq!((other.code, other.stdout.as_str()), (Some(0), "y\n"), "{}", other.stderr);
     assert_eq!(run(here, &["cancel", "x"]).await.code, Some(0));
     assert!(refused(here, &["cancel", "x"]).await.contains("job x was cancelled already"));
@@ -52,9 +52,9 @@ async fn a_name_that_runs_is_refused_at_once() {
 
 #[tokio::test]
 async fn what_has_no_insert_is_not_submitted() {
-    let tables = ENDLESS.replace("INSERT INTO hole SELECT n FROM numbers;", "");
+    let tables = UNBOUNDED.replace("INSERT INTO hole SELECT n FROM numbers;", "");
     let query = format!("{tables}SELECT n FROM numbers;");
-    let both = format!("SELECT 1;{ENDLESS}");
+    let both = format!("SELECT 1;{UNBOUNDED}");
     let place = directory(&[("query.sql", &query), ("empty.sql", ""), ("both.sql", &both)]);
     let here = place.path();
     let (_cluster, _, _) = local(here).await;
@@ -69,7 +69,7 @@ async fn what_has_no_insert_is_not_submitted() {
 
 #[tokio::test]
 async fn without_a_checkpoint_there_is_nothing_to_restore() {
-    let bounded = ENDLESS.replace("'rows-per-second' = '100'", "'number-of-rows' = '10'");
+    let bounded = UNBOUNDED.replace("'rows-per-second' = '100'", "'number-of-rows' = '10'");
     let place = directory(&[("copy.sql", &bounded)]);
     let here = place.path();
     let told = refused(here, &["run", "copy.sql", "--restore"]).await;
@@ -82,13 +82,13 @@ async fn without_a_checkpoint_there_is_nothing_to_restore() {
 
 #[tokio::test]
 async fn a_job_that_waits_for_workers_says_so() {
-    let place = directory(&[("endless.sql", ENDLESS)]);
+    let place = directory(&[("unbounded.sql", UNBOUNDED)]);
     let here = place.path();
     let mut master = rainstorm(here, &["master", "--listen", "127.0.0.1:0"]).spawn().unwrap();
     let mut lines = BufReader::new(master.stdout.take().unwrap()).lines();
     let line = lines.next_line().await.unwrap().unwrap();
     let address = line.strip_prefix("master ").unwrap();
-    let arguments = ["run", "endless.sql", "--parallelism", "3", "--master", address];
+    let arguments = ["run", "unbounded.sql", "--parallelism", "3", "--master", address];
     let mut child = rainstorm(here, &arguments).spawn().unwrap();
     let mut told = BufReader::new(child.stderr.take().unwrap()).lines();
     assert_eq!(

@@ -197,8 +197,8 @@ async fn missing_files_and_masters_are_named() {
     assert_eq!(ran.code, Some(2));
 }
 
-/// Endless insertions.
-fn endless() -> Vec<Event> {
+/// The events of an unbounded, append-only result.
+fn unbounded() -> Vec<Event> {
     let batch = counts(&["ATL"], &[1]);
     vec![job_started(), Event::RowsStarted(rows_started(&batch, false, false)), rows(&batch, None)]
 }
@@ -206,7 +206,7 @@ fn endless() -> Vec<Event> {
 #[tokio::test]
 async fn a_closed_pipe_ends_the_program_without_a_word() {
     let directory = script();
-    let (address, _) = start(endless(), Then::Repeat, false).await;
+    let (address, _) = start(unbounded(), Then::Repeat, false).await;
     let arguments = ["run", "flights.sql", "--master", &address, "--format", "csv"];
     let mut child = rainstorm(directory.path(), &arguments).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -220,7 +220,7 @@ async fn a_closed_pipe_ends_the_program_without_a_word() {
 #[tokio::test]
 async fn one_interrupt_cancels_the_job_cleanly() {
     let directory = script();
-    let (address, seen) = start(endless(), Then::Wait, false).await;
+    let (address, seen) = start(unbounded(), Then::Wait, false).await;
     let arguments = ["run", "flights.sql", "--master", &address, "--format", "csv"];
     let mut child = rainstorm(directory.path(), &arguments).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -234,7 +234,7 @@ async fn one_interrupt_cancels_the_job_cleanly() {
 #[tokio::test]
 async fn a_second_interrupt_ends_the_program_at_once() {
     let directory = script();
-    let (address, _) = start(endless(), Then::Wait, true).await;
+    let (address, _) = start(unbounded(), Then::Wait, true).await;
     let arguments = ["run", "flights.sql", "--master", &address, "--format", "csv"];
     let mut child = rainstorm(directory.path(), &arguments).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();

@@ -28,7 +28,7 @@ async fn running_cluster() -> Cluster {
     let files = [
         ("counting.sql", format!("{TICKS}{COUNTING}")),
         ("failing.sql", format!("{TICKS}{FAILING}")),
-        ("endless.sql", format!("{TICKS}SELECT n FROM ticks;")),
+        ("unbounded.sql", format!("{TICKS}SELECT n FROM ticks;")),
         ("values.sql", VALUES.to_owned()),
         ("invalid.sql", "SELECT missing;".to_owned()),
         ("imported.log", r#"{"level":"warn","message":"pinned","user":"ada"}"#.to_owned() + "\n"),
@@ -109,8 +109,8 @@ const EXITING: &[&str] = &[
 ];
 
 /// Starts an unbounded query, and waits for its first line.
-async fn endless_query(cluster: &Cluster) -> Child {
-    let mut query = cluster.command(&words("run endless.sql --format csv")).spawn().unwrap();
+async fn unbounded_query(cluster: &Cluster) -> Child {
+    let mut query = cluster.command(&words("run unbounded.sql --format csv")).spawn().unwrap();
     let mut lines = BufReader::new(query.stdout.as_mut().unwrap()).lines();
     lines.next_line().await.unwrap().unwrap();
     query
@@ -125,12 +125,12 @@ async fn exit_codes_are_kept() {
         outputs.push((format!("rainstorm {command}"), output));
     }
 
-    let query = endless_query(&cluster).await;
+    let query = unbounded_query(&cluster).await;
     let process = query.id().unwrap().to_string();
     assert!(Command::new("kill").args(["-INT", &process]).status().await.unwrap().success());
     outputs.push(("an interrupted query".to_owned(), query.wait_with_output().await.unwrap()));
 
-    let mut query = endless_query(&cluster).await;
+    let mut query = unbounded_query(&cluster).await;
     drop(query.stdout.take());
     let output = query.wait_with_output().await.unwrap();
     outputs.push(("a query whose output is closed".to_owned(), output));

@@ -211,9 +211,9 @@ impl Walk<'_> {
         };
         let is_literal = |expr: &Expr| matches!(expr, Expr::Literal(..));
         let extended = operators_of(&call).and_then(|(mut operators, operands)| {
-            let goes_on = operators.iter().all(|before| before.chains_with(arithmetic));
+            let extends_chain = operators.iter().all(|before| before.chains_with(arithmetic));
             operators.push(arithmetic);
-            (goes_on && !operands.iter().all(is_literal)).then_some(operators)
+            (extends_chain && !operands.iter().all(is_literal)).then_some(operators)
         });
         let Some(operators) = extended else {
             return self.call(arithmetic, vec![Expr::ScalarFunction(call), right]);
@@ -239,12 +239,12 @@ impl Walk<'_> {
         right: Expr,
         is_rewritten: bool,
     ) -> Result<Transformed<Expr>> {
-        let goes_on = |call: &ScalarFunction| {
+        let extends_chain = |call: &ScalarFunction| {
             let is_chain = call.func.name() == CHECKED_CHAIN;
             let operators = operators_of(call).filter(|_| is_chain).map(|(operators, _)| operators);
             operators.is_some_and(|operators| operators.iter().all(|it| it.chains_with(last)))
         };
-        if matches!(&left, Expr::ScalarFunction(call) if goes_on(call)) {
+        if matches!(&left, Expr::ScalarFunction(call) if extends_chain(call)) {
             return self.chain(last, left, right).map(Transformed::yes);
         }
         let (mut operators, mut first) = (vec![last], &left);

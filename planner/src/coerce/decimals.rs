@@ -57,8 +57,8 @@ impl DecimalOperations {
         let (left, right) =
             (literals[0].as_ref().unwrap_or(left), literals[1].as_ref().unwrap_or(right));
         let right_type = right.get_type(schema).ok().filter(is_exact)?;
-        let goes_on = DecimalRules::parts(left).is_some();
-        if !goes_on && !self.0.differ(&left.get_type(schema).ok()?, op, &right_type) {
+        let extends_chain = DecimalRules::parts(left).is_some();
+        if !extends_chain && !self.0.differ(&left.get_type(schema).ok()?, op, &right_type) {
             return None;
         }
         Some(self.0.call(self.left_operand(left, schema), op, right.clone()))

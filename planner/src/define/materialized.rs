@@ -90,7 +90,7 @@ impl Definer<'_> {
         };
         let output = job.query.filter(|it| !job.bounded && it.changelog == ChangelogMode::Retract);
         let Some(output) = output else { return Ok(Key::None) };
-        // Compaction folds only by such keys.
+        // Only such keys allow compaction by key.
         let is_sortable = |column: &usize| {
             schema.fields().get(*column).map(|field| field.data_type()).is_some_and(|it| {
                 !holds_floats(it) && RowConverter::supports_fields(&[SortField::new(it.clone())])

@@ -31,7 +31,7 @@ fn graphs(steps: &[Step]) -> String {
     for step in steps {
         match step {
             Step::Job(job) => {
-                let ends = if job.bounded { "bounded" } else { "endless" };
+                let ends = if job.bounded { "bounded" } else { "unbounded" };
                 let _ = writeln!(text, "Job ({ends})\n{}", graph_text(&job.graph));
                 for warning in &job.warnings {
                     let _ = writeln!(text, "Warning: {warning}");
@@ -304,7 +304,7 @@ fn joins_without_a_bound_keep_every_row() {
 }
 
 #[test]
-fn the_first_rows_of_what_never_ends_are_updated() {
+fn the_first_rows_of_unbounded_input_are_updated() {
     let queries = [
         "SELECT k FROM endless ORDER BY v DESC LIMIT 3;",
         "SELECT k, COUNT(*) FROM endless GROUP BY k LIMIT 1 OFFSET 2;",

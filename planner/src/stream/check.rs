@@ -53,8 +53,8 @@ fn table_as_of(node: &Derived<'_>, is_looked_up: bool) -> Result<()> {
     }
     for (place, input) in node.inputs.iter().enumerate() {
         let is_right = matches!(node.plan, LogicalPlan::Join(_)) && place == 1;
-        let goes_on = is_looked_up && node_of::<TemporalTable>(node.plan).is_none();
-        table_as_of(input, (is_right || goes_on) && as_of(input.plan).is_some())?;
+        let is_in_lookup = is_looked_up && node_of::<TemporalTable>(node.plan).is_none();
+        table_as_of(input, (is_right || is_in_lookup) && as_of(input.plan).is_some())?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Column, JoinSide};
 use datafusion::logical_expr::{Between, BinaryExpr, Cast, Expr, Operator};
 use rainstorm_engine::function::{ADD_IN_ZONE, TO_COARSER};
-use rainstorm_engine::graph::Horizon;
+use rainstorm_engine::graph::OneSidedBound;
 use rainstorm_engine::time::is_instant;
 
 use super::rules::unaliased;
@@ -28,11 +28,11 @@ pub(crate) struct Bounds {
 
 impl Bounds {
     /// Returns the single bound if the other one is open.
-    pub(super) fn horizon(&self) -> Option<Horizon> {
+    pub(super) fn one_sided(&self) -> Option<OneSidedBound> {
         let times = [self.left_time, self.right_time];
         match (self.lower_ms, self.upper_ms) {
-            (i64::MIN, reach_ms) => Some(Horizon { side: 1, times, reach_ms }),
-            (lower_ms, i64::MAX) => Some(Horizon { side: 0, times, reach_ms: -lower_ms }),
+            (i64::MIN, reach_ms) => Some(OneSidedBound { side: 1, times, reach_ms }),
+            (lower_ms, i64::MAX) => Some(OneSidedBound { side: 0, times, reach_ms: -lower_ms }),
             _ => None,
         }
     }

@@ -4,7 +4,7 @@ use datafusion::common::{JoinSide, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Join, Operator};
-use rainstorm_engine::graph::{ChangelogMode, Horizon};
+use rainstorm_engine::graph::{ChangelogMode, OneSidedBound};
 use rainstorm_engine::time::Zone;
 
 use super::aggregate::times_of_window;
@@ -26,7 +26,7 @@ pub(crate) enum JoinMethod {
     Interval(Bounds),
     /// A regular join, for inputs that have no time bounds or that retract rows. It keeps all rows,
     /// except that one side can expire if time is bounded in one direction.
-    Unbounded(Option<Horizon>),
+    Unbounded(Option<OneSidedBound>),
 }
 
 /// The windows on which the two sides of a window join are matched.
@@ -60,10 +60,10 @@ impl JoinMethod {
             JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full
         );
         Ok(match bounds(join, left, right)?.filter(|_| emits_pairs) {
-            Some(bounds) if bounds.horizon().is_none() => Self::Interval(bounds),
+            Some(bounds) if bounds.one_sided().is_none() => Self::Interval(bounds),
             Some(bounds) if join.join_type == JoinType::Inner => {
                 let is_local = left.zone_of(bounds.left_time) != Zone::UTC;
-                Self::Unbounded(bounds.horizon().filter(|_| !is_local))
+                Self::Unbounded(bounds.one_sided().filter(|_| !is_local))
             }
             _ => Self::Unbounded(None),
         })
@@ -203,14 +203,14 @@ pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> 
             joined(left_times, right_times, delayed, true, State::Interval)
         }
         // A row may match one of any age.
-        JoinMethod::Unbounded(horizon) => Properties {
+        JoinMethod::Unbounded(bound) => Properties {
             changes: changes_of(join.join_type, changes),
             upsert_keys: upsert_keys(join, left, right),
             ..joined(
                 vec![None; left.times.len()],
                 vec![None; right.times.len()],
                 OutputWatermark::None,
-                horizon.is_some(),
+                bound.is_some(),
                 State::EveryRow,
             )
         },

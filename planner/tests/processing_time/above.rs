@@ -14,7 +14,7 @@ const WINDOW_MS: i64 = 1_000;
 /// The first three windows end before this time.
 const END_MS: TimestampMs = START_MS + 3_500;
 /// More events than the source emits until then. The first ones contain enough bids.
-const ENDLESS: u64 = 1_000_000_000;
+const EVENTS_MANY: u64 = 1_000_000_000;
 const EVENTS_SEEN: u64 = 40_000;
 /// The maximum delay from the end of a window to its rows, because each stage buffers briefly.
 const DELAY_MS: i64 = 200;
@@ -36,7 +36,7 @@ type Rows = Vec<(TimestampMs, Vec<i64>)>;
 async fn rows(query: &str, parallelism: usize) -> Rows {
     let script = format!("{}\n{VIEWS}\n{query};", paced_source());
     let mut rows = Vec::new();
-    for (came, batch) in run(&script, ENDLESS, parallelism, END_MS).await {
+    for (came, batch) in run(&script, EVENTS_MANY, parallelism, END_MS).await {
         let ends = batch.column(0).as_primitive::<TimestampMillisecondType>();
         for row in 0..batch.num_rows() {
             let end = ends.value(row);

@@ -12,8 +12,8 @@ const DUE: Duration = Duration::from_mins(1);
 const SILENCE: Duration = Duration::from_millis(300);
 
 /// Reads the changes that a program shows as CSV until they come to just the `due` rows and no others
-/// follow, and ends it; fails where they do not. Rows of a join may stand for a moment that one yet to
-/// come takes back.
+/// follow, and ends it; fails where they do not. A join may briefly show rows that a later row
+/// retracts.
 pub(crate) async fn expect_shown(mut child: Child, due: &[&str]) -> Result<(), Failed> {
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
     // The header comes first.

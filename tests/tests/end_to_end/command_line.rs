@@ -193,13 +193,13 @@ async fn a_table_gets_the_rows_of_every_job_of_one_name() -> Result<(), Failed> 
     expect_equal(&place.script(&count, &["--format", "csv"]).await?, "COUNT(*),SUM(n)\n8,12\n")
 }
 
-const ENDLESS: &str =
+const UNBOUNDED: &str =
     "CREATE TEMPORARY TABLE t (a BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '100');
 SELECT a FROM t;";
 
 async fn a_second_engine_is_refused() -> Result<(), Failed> {
     let place = Place::new();
-    let mut first = place.start(["sql", "-c", ENDLESS, "--format", "csv"]);
+    let mut first = place.start(["sql", "-c", UNBOUNDED, "--format", "csv"]);
     // Its first row says that it is up.
     let mut rows = BufReader::new(first.stdout.take().expect("a pipe")).lines();
     rows.next_line().await?;
@@ -213,7 +213,7 @@ async fn a_second_engine_is_refused() -> Result<(), Failed> {
 
 async fn a_closed_output_ends_silently() -> Result<(), Failed> {
     let place = Place::new();
-    let mut child = place.start(["sql", "-c", ENDLESS, "--format", "csv"]);
+    let mut child = place.start(["sql", "-c", UNBOUNDED, "--format", "csv"]);
     let mut stdout = child.stdout.take().expect("a pipe");
     stdout.read_exact(&mut [0; 2]).await?;
     drop(stdout);

@@ -16,7 +16,10 @@ use super::program::{Place, ended, expect_contains, expect_equal, trial};
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
         trial("killed::files_as_they_come_are_copied_once", files_as_they_come_are_copied_once),
-        trial("killed::a_job_goes_on_without_its_workers", a_job_goes_on_without_its_workers),
+        trial(
+            "killed::a_job_survives_the_loss_of_its_workers",
+            a_job_survives_the_loss_of_its_workers,
+        ),
         trial("killed::a_submitted_job_outlives_its_master", a_submitted_job_outlives_its_master),
     ]
 }
@@ -52,7 +55,7 @@ pub(crate) async fn serving(place: &Place, arguments: &[&str]) -> Result<(Child,
     Ok((child, address))
 }
 
-async fn a_job_goes_on_without_its_workers() -> Result<(), Failed> {
+async fn a_job_survives_the_loss_of_its_workers() -> Result<(), Failed> {
     let place = Place::new();
     let (_master, master) = serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
     let arguments = ["worker", "--slots", "2", "--master", &master];

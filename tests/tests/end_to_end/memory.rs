@@ -81,7 +81,7 @@ const LASTING: [Case; 7] = [
         query: "SELECT k % 10, COUNT(DISTINCT s), MAX(s) FROM b GROUP BY k % 10",
     },
     Case {
-        name: "texts_to_take_back",
+        name: "texts_to_retract",
         columns: "g BIGINT, last STRING",
         query: "SELECT g, MAX(s) FROM (SELECT k, MAX(k % 10) AS g, MAX(s) AS s FROM b GROUP BY k)
             AS one GROUP BY g",

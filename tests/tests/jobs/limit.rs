@@ -13,8 +13,8 @@ use crate::testbed::{Answer, Testbed, script, with};
 /// machine that is busy with other tests.
 const END: Duration = Duration::from_secs(20);
 
-/// Random numbers without an end, and a table for them.
-fn endless(rows_per_second: &str) -> String {
+/// An unbounded source of random numbers, and a table for them.
+fn unbounded(rows_per_second: &str) -> String {
     tables(&format!("{rows_per_second} 'fields.n.kind' = 'random'"))
 }
 
@@ -34,7 +34,7 @@ fn tables(options: &str) -> String {
 
 const COUNT: &str = "SELECT count(*) AS c FROM taken;";
 
-/// Runs a script that ends soon; it would go on for days without a LIMIT.
+/// Runs a script that ends soon; it would run for days without a LIMIT.
 async fn run(testbed: &Testbed, request: ExecuteRequest) -> Answer {
     let answer = tokio::time::timeout(END, testbed.run(request)).await;
     let answer = answer.expect("enough rows end the job");
@@ -51,7 +51,7 @@ fn numbers(answer: &Answer) -> Vec<i64> {
 async fn an_insert_with_a_limit_commits_and_finishes_though_its_source_has_no_end() {
     let testbed = Testbed::with_slots(3).await;
     for parallelism in ["1", "3"] {
-        let text = endless("").replace("taken", &format!("taken{parallelism}"))
+        let text = unbounded("").replace("taken", &format!("taken{parallelism}"))
             + &format!("INSERT INTO taken{parallelism} SELECT n FROM numbers LIMIT 5000 OFFSET 7;")
             + &COUNT.replace("taken", &format!("taken{parallelism}"));
         let request = with(script(&text), &[("parallelism.default", parallelism)]);
@@ -86,7 +86,7 @@ async fn a_select_with_a_limit_ends_and_what_follows_it_runs() {
     let text = counting("") + "SELECT 2 * n AS n FROM (SELECT n FROM numbers LIMIT 5) WHERE n > 3;";
     let answer = run(&testbed, in_order(&text)).await;
     assert_eq!(numbers(&answer), [8, 10], "the first rows are those of the inner query");
-    let text = endless("")
+    let text = unbounded("")
         + "SELECT n FROM numbers LIMIT 10; INSERT INTO taken SELECT n FROM numbers LIMIT 2;
            INSERT INTO taken SELECT n FROM numbers LIMIT 0; SELECT n FROM numbers LIMIT 0;"
         + COUNT;
@@ -114,7 +114,7 @@ async fn windows_that_are_open_when_there_is_enough_are_not_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_count_goes_on_after_a_restore_at_another_parallelism() {
+async fn the_count_continues_after_a_restore_at_another_parallelism() {
     let testbed = Testbed::with_slots(3).await;
     let slow = counting("'rows-per-second' = '2000',");
     let text = slow.clone() + "INSERT INTO taken SELECT n FROM numbers LIMIT 3000 OFFSET 100;";

@@ -16,7 +16,7 @@ fn overwrite(rows: u64, rows_per_second: u64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_overwrite_that_is_started_anew_leaves_every_row_once() {
+async fn a_restarted_overwrite_leaves_every_row_once() {
     let testbed = Testbed::start().await;
     let settings = [("execution.checkpointing.interval", "100 ms")];
     let named = ExecuteRequest { job_name: "over".into(), ..script(&overwrite(6000, 2000)) };
@@ -71,7 +71,7 @@ async fn a_job_that_did_not_finish_is_started_again_only_on_purpose() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_that_is_started_anew_takes_no_later_step_of_the_run_before() {
+async fn a_restarted_script_takes_no_later_step_of_the_run_before() {
     let testbed = Testbed::start().await;
     let tables = "CREATE TABLE first (n BIGINT) WITH ('connector' = 'filesystem',
              'path' = 'sdfs:///first', 'format' = 'csv');
@@ -87,7 +87,8 @@ async fn a_script_that_is_started_anew_takes_no_later_step_of_the_run_before() {
     let named = ExecuteRequest { job_name: "steps".into(), ..script(&text) };
     let named = with(named, &[("execution.checkpointing.interval", "100 ms")]);
     assert!(testbed.run(named.clone()).await.finished);
-    // Interrupted in its first step, the second run goes on; of its second step there is nothing.
+    // Interrupted in its first step, the second run resumes there. Its second step has no
+    // checkpoint.
     let answer = testbed.run_until(named.clone(), |_, progress| progress.epoch >= 3).await;
     testbed.wait_for(&answer.jobs[0], &["cancelled"]).await;
     let answer = testbed.run(ExecuteRequest { restore: Some(Restore { epoch: 0 }), ..named }).await;
@@ -139,7 +140,7 @@ async fn an_overwrite_that_goes_back_to_an_older_checkpoint_leaves_every_row_onc
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_was_stopped_goes_on_at_another_parallelism() {
+async fn a_job_that_was_stopped_resumes_at_another_parallelism() {
     let testbed = Testbed::start().await;
     let text = numbers(2000, 2000);
     let settings = [("execution.checkpointing.interval", "100 ms"), ("parallelism.default", "1")];
@@ -156,7 +157,7 @@ async fn a_job_that_was_stopped_goes_on_at_another_parallelism() {
     let answer = testbed.run(request.clone()).await;
     assert!(answer.finished, "{answer:?}");
     let resumed = testbed.wait_for(&answer.jobs[0], &["finished"]).await;
-    assert!(resumed.rows_in < 2000, "does not begin anew: {resumed:?}");
+    assert!(resumed.rows_in < 2000, "does not restart from the beginning: {resumed:?}");
     testbed.holds_each_once(2000).await;
 
     // Once more: the job had finished, so that only its last commit is repeated.
@@ -189,7 +190,7 @@ async fn a_job_that_goes_back_to_an_older_checkpoint_counts_nothing_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_goes_on_with_the_step_that_was_interrupted() {
+async fn a_script_resumes_with_the_step_that_was_interrupted() {
     let testbed = Testbed::start().await;
     let text = numbers(1000, 1_000_000)
         + "CREATE TABLE slow (n BIGINT) WITH (
@@ -290,7 +291,7 @@ async fn tasks_move_when_a_worker_leaves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_goes_on_by_itself_when_a_worker_is_lost() {
+async fn a_job_resumes_by_itself_when_a_worker_is_lost() {
     let testbed = Testbed::with_slots(1).await;
     let directory = tempfile::tempdir().expect("a directory");
     let second = worker(&testbed, directory.path()).await;
@@ -321,7 +322,7 @@ async fn a_job_goes_on_by_itself_when_a_worker_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_file_is_read_by_all_and_goes_on_at_another_parallelism() {
+async fn one_file_is_read_by_all_and_resumes_at_another_parallelism() {
     let testbed = Testbed::with_slots(3).await;
     let tables = "CREATE TABLE numbers (n BIGINT, s STRING) WITH ('connector' = 'filesystem',
              'path' = 'sdfs:///numbers', 'format' = 'json');
@@ -389,12 +390,12 @@ async fn another_job_starts_from_a_savepoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_starts_from_its_own_savepoint_takes_back_what_came_after() {
+async fn a_job_that_starts_from_its_own_savepoint_rolls_back_what_came_after() {
     goes_back_to_own_savepoint("", "own").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_goes_on_from_the_savepoint_of_its_second_step() {
+async fn a_script_resumes_from_the_savepoint_of_its_second_step() {
     let first = "CREATE TABLE b (n INT) WITH ('connector' = 'blackhole'); INSERT INTO b VALUES (1); SELECT 1;";
     goes_back_to_own_savepoint(first, "own-2").await;
 }

@@ -12,7 +12,7 @@ const TABLES: &str = "
     CREATE TABLE two (id BIGINT)
       WITH ('connector' = 'filesystem', 'path' = 'sdfs:///two', 'format' = 'csv');";
 
-/// Two endless INSERTs with a setting between them.
+/// Two unbounded INSERTs with a setting between them.
 fn two_jobs() -> String {
     format!(
         "{TABLES} SET 'execution.checkpointing.interval' = '100 ms';
@@ -57,7 +57,7 @@ const ALL_ONCE: &str = "\
 +------+------+-------------+";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn endless_inserts_with_a_setting_between_them_run_side_by_side() {
+async fn unbounded_inserts_with_a_setting_between_them_run_side_by_side() {
     let testbed = Testbed::start().await;
     let named = ExecuteRequest { job_name: "both".into(), ..script(&two_jobs()) };
     let answer = until_both_have_checkpoints(&testbed, named.clone(), [0, 0]).await;
@@ -75,7 +75,7 @@ async fn endless_inserts_with_a_setting_between_them_run_side_by_side() {
 
     let restored = ExecuteRequest { restore: Some(Restore { epoch: 0 }), ..named };
     let answer = until_both_have_checkpoints(&testbed, restored, epochs).await;
-    assert_eq!(answer.restored, epochs, "each goes on from its own checkpoint");
+    assert_eq!(answer.restored, epochs, "each resumes from its own checkpoint");
     for job in &answer.jobs {
         testbed.wait_for(job, &["cancelled"]).await;
     }
@@ -106,7 +106,7 @@ async fn jobs_side_by_side_are_cancelled_by_the_name_of_their_script() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bounded_insert_runs_to_its_end_beside_an_endless_one() {
+async fn a_bounded_insert_runs_to_its_end_beside_an_unbounded_one() {
     let testbed = Testbed::start().await;
     let text = format!(
         "{TABLES} SET 'parallelism.default' = '1';
@@ -130,10 +130,10 @@ async fn a_bounded_insert_runs_to_its_end_beside_an_endless_one() {
     assert_eq!(answer.jobs, ["mixed", "mixed-2", "mixed-3"]);
     let epoch = testbed.wait_for("mixed", &["cancelled"]).await.epoch;
     // What had finished only repeats its last commit.
-    let goes_on =
+    let has_resumed =
         |_: &Answer, progress: &Progress| progress.job_id == "mixed" && progress.epoch > epoch;
     let restored = ExecuteRequest { restore: Some(Restore { epoch: 0 }), ..named };
-    let answer = testbed.run_until(restored, goes_on).await;
+    let answer = testbed.run_until(restored, has_resumed).await;
     assert_eq!(answer.restored[0], epoch, "{answer:?}");
     testbed.wait_for("mixed", &["cancelled"]).await;
     assert_eq!(holds_each_once(&testbed, "one").await, ALL_ONCE);

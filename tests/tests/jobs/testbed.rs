@@ -18,7 +18,7 @@ use rainstorm_proto::client::{ExecuteRequest, Failed, ListJobsRequest, Progress,
 #[derive(Debug, Default)]
 pub(crate) struct Answer {
     pub(crate) jobs: Vec<String>,
-    /// The checkpoint that each of them goes on from.
+    /// The checkpoint that each of them resumes from.
     pub(crate) restored: Vec<u64>,
     /// And the checkpoints that stay until they have one of their own.
     pub(crate) kept: Vec<u64>,

@@ -118,7 +118,7 @@ impl Checkpoint {
 impl Subtask {
     async fn report(&mut self) -> Result<()> {
         let mut event = self.events.recv().await;
-        // A LIMIT says so, and sources go on to their end.
+        // A LIMIT reports that it is satisfied, but the sources still read to their end.
         if matches!(event, Some(TaskEvent::Satisfied)) {
             event = self.events.recv().await;
         }

@@ -68,7 +68,7 @@ impl Case {
         }
         tables.extend([Table::changelog(random), Table::upserts(random)]);
         let root = generate::query_of_updates(random);
-        // What expires before the end takes nothing back, but is missed by rows that come only then.
+        // State that expires before the end retracts nothing, but later rows no longer find it.
         let is_settled = !root.has_times() && interpret::answer(&root, &tables, false).is_some();
         let ttl_seconds = if is_settled && random.percent(50) { 60 } else { 7200 };
         // DataFusion by itself is wrong about constant conditions above totals, which are frequent here.

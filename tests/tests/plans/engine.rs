@@ -103,8 +103,9 @@ pub(crate) fn run_within(graph: JobGraph, spill_bytes: usize) -> Result<Emitted,
     Ok(taken(&emitted))
 }
 
-/// Runs a job for some seconds, with a checkpoint at the end of each, and goes on from the last with another graph.
-/// Batches come once a second, so that they do at the same times as without that.
+/// Runs a job for some seconds, with a checkpoint at the end of each, and resumes from the last
+/// with another graph. Batches come once a second, so that they do at the same times as without
+/// that.
 ///
 /// # Errors
 /// As [`run`].

@@ -69,7 +69,7 @@ impl Table {
         all
     }
 
-    /// Makes lines of which many take a row back, which may come later or never.
+    /// Makes a changelog with many retractions. The retracted row may come later or never.
     pub(crate) fn changelog(random: &mut Random) -> Self {
         let rows = (0..6).map(|_| [integer(random, 0, 3), integer(random, -5, 20), text(random)]);
         let rows = rows.collect::<Vec<_>>();

@@ -155,18 +155,18 @@ mod tests {
         let pauses = [0, 1, 2].map(|n| fixed.after(at(n * 3_600_000), &lost(n)));
         assert_eq!(pauses, [Some(second), Some(second), None]);
         let mut rate = RestartPolicy::new(RestartStrategy::failure_rate(2, 60 * second, second));
-        let goes_on = [0, 50, 70, 100].map(|n| rate.after(at(n * 1000), &lost(n)).is_some());
-        assert_eq!(goes_on, [true, true, true, false]);
+        let restarts = [0, 50, 70, 100].map(|n| rate.after(at(n * 1000), &lost(n)).is_some());
+        assert_eq!(restarts, [true, true, true, false]);
     }
 
     #[test]
     fn numbers_make_no_other_failure_but_workers_do() {
         for (text, expected) in [("write part-", 10), ("send rows to worker w", 20)] {
             let mut restarts = RestartPolicy::new(RestartStrategy::default());
-            let goes_on = |n: &i64| {
+            let restarts = |n: &i64| {
                 restarts.after(at(*n), &failure(ErrorKind::Retry, &format!("{text}{n}"))).is_some()
             };
-            assert_eq!((0..20).take_while(goes_on).count(), expected);
+            assert_eq!((0..20).take_while(restarts).count(), expected);
         }
     }
 

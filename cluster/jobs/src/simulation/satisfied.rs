@@ -140,7 +140,7 @@ fn a_limit_that_is_satisfied_ends_the_sources_and_then_the_job() {
 }
 
 #[test]
-fn a_source_that_feeds_others_too_goes_on() {
+fn a_source_that_feeds_others_too_keeps_running() {
     let mut case = Case::running(graph(true));
     case.says(WorkerMessage::Satisfied(task(1)));
     assert_eq!(case.ended(), []);

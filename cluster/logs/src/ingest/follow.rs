@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_an_end_is_cut() {
+    fn an_unterminated_line_is_cut() {
         let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let path = logs.path().join("a.log");
         let mut files = Files::new(text(path.clone()), kept.path());

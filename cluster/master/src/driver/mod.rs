@@ -9,7 +9,7 @@
 //! - `status`: logs the job's state, and saves it for the next leader
 //! - `committer`: publishes and rolls back the output of sinks
 //! - `outboxes`: has workers publish the output of sinks that deliver exactly once
-//! - `upkeep`: runs compaction and retention on the job's tables
+//! - `table_maintenance`: runs compaction and retention on the job's tables
 
 mod adoption;
 pub mod attempts;
@@ -22,7 +22,7 @@ mod removed_data;
 mod sources;
 mod status;
 mod store_effects;
-mod upkeep;
+mod table_maintenance;
 pub(crate) mod worker_channel;
 
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ use self::outboxes::Outboxes;
 use self::sources::{InitialSplits, enumerated_stages};
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
-use self::upkeep::TableUpkeep;
+use self::table_maintenance::TableMaintenance;
 use self::worker_channel::{Command, WorkerChannel};
 use crate::context::Context;
 use crate::convert::{SharedGraph, deploy_request};
@@ -95,7 +95,7 @@ struct Driver {
     held: Option<HeldHead>,
     tables: Arc<Committer>,
     outboxes: Arc<Outboxes>,
-    upkeep: TableUpkeep,
+    maintenance: TableMaintenance,
     /// The failure of a commit that was given up because the job was being stopped.
     interruption: Option<Failure>,
     /// The path of the last checkpoint, if it is a savepoint.
@@ -177,7 +177,7 @@ async fn drive_to_end(
     let stopping = CancellationToken::new();
     let tables = Arc::new(Committer::new(runner.connectors_of(&store)));
     let mut driver = Driver {
-        upkeep: TableUpkeep::new(&tables, &run.graph, &job, &clock),
+        maintenance: TableMaintenance::new(&tables, &run.graph, &job, &clock),
         tables,
         outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
         interruption: None,
@@ -225,7 +225,7 @@ async fn drive_to_end(
             }
         }
     }
-    driver.end_upkeep(&mut messages).await;
+    driver.end_maintenance(&mut messages).await;
     driver.finish(losses).await;
 }
 

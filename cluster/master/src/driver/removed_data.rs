@@ -27,8 +27,8 @@ impl JobRunner {
         for spec in tables(graph) {
             // The tasks report a sink or source that cannot be created.
             let sink = connector::sink(spec, &self.connectors).ok();
-            if let Some(upkeep) = sink.and_then(|sink| sink.upkeep()) {
-                upkeep.check_restore(job, Epoch(checkpoint.checkpoint.epoch)).await?;
+            if let Some(maintenance) = sink.and_then(|sink| sink.upkeep()) {
+                maintenance.check_restore(job, Epoch(checkpoint.checkpoint.epoch)).await?;
             }
         }
         self.check_sources(graph, checkpoint).await

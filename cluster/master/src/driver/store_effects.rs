@@ -16,7 +16,7 @@ use tokio::task::JoinError;
 
 use super::Driver;
 use super::preparation::Preparation;
-use super::upkeep::horizon_of;
+use super::table_maintenance::retained_checkpoints;
 use crate::convert::SharedGraph;
 use crate::driver::attempts::{AttemptRecord, StoredGraph};
 
@@ -158,11 +158,11 @@ impl Driver {
         // The path is kept, because a later attempt may have to repeat this commit.
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
         let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
-        let keepers = self.upkeep.keepers();
+        let compactors = self.maintenance.compactors();
         self.store_effect.spawn(async move {
-            keepers.before_commit(&committables, savepoint.is_some()).await?;
+            compactors.before_commit(&committables, savepoint.is_some()).await?;
             tables.publish(&graph, &id, &committables).await?;
-            keepers.after_commit(&committables);
+            compactors.after_commit(&committables);
             if outboxes.any_table().is_some() {
                 outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
             }
@@ -192,19 +192,22 @@ impl Driver {
         });
     }
 
-    /// Ends the upkeep of the job's tables. A finished job waits for a last round, because the
+    /// Ends the maintenance of the job's tables. A finished job waits for a last round, because the
     /// process may exit with it. Cancelling the job ends that wait.
-    pub(super) async fn end_upkeep(&mut self, messages: &mut mpsc::UnboundedReceiver<Message>) {
+    pub(super) async fn end_maintenance(
+        &mut self,
+        messages: &mut mpsc::UnboundedReceiver<Message>,
+    ) {
         if matches!(self.end, Some((JobState::Finished, _))) {
             let cancelled = async {
                 while messages.recv().await.is_some_and(|it| !matches!(it, Message::Cancel)) {}
             };
             tokio::select! {
-                () = self.upkeep.finish() => {}
+                () = self.maintenance.finish() => {}
                 () = cancelled => {}
             }
         }
-        self.upkeep.stop().await;
+        self.maintenance.stop().await;
     }
 
     /// Records the outcome of an effect, and returns the message for the manager.
@@ -215,12 +218,12 @@ impl Driver {
             Ok((held, message)) => {
                 if let Some(held) = held {
                     let (job, is_named) = (&self.run.config.job, self.run.is_named);
-                    self.upkeep.set_horizon(horizon_of(&held.head, job, is_named));
+                    self.maintenance.set_retained(retained_checkpoints(&held.head, job, is_named));
                     self.held = Some(held);
                 }
                 if let Message::Prepared(prepared) = &message {
                     self.keep_initial_splits(prepared);
-                    self.upkeep.start();
+                    self.maintenance.start();
                 }
                 message
             }

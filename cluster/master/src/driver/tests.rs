@@ -67,11 +67,11 @@ struct Test {
 
 impl Test {
     async fn start(connector: &str) -> Self {
-        Self::go_on(connector, files(), None).await
+        Self::start_over_files(connector, files(), None).await
     }
 
     /// Starts the job on a new master over existing files.
-    async fn go_on(
+    async fn start_over_files(
         connector: &str,
         files: Arc<dyn ObjectStore>,
         restore: Option<RestorePoint>,
@@ -177,7 +177,7 @@ async fn a_job_ends_once_head_names_its_last_checkpoint() {
 }
 
 #[tokio::test]
-async fn a_job_goes_on_from_its_last_checkpoint_with_another_worker() {
+async fn a_job_resumes_from_its_last_checkpoint_with_another_worker() {
     let test = Test::start("datagen").await;
     let one = test.join("one").await;
     one.asked("start").await;
@@ -224,7 +224,9 @@ async fn what_sinks_made_ready_is_lost_only_with_the_attempt_whose_rows_come_aga
     test.job.send(Message::Savepoint);
     one.asked("trigger 3").await;
     test.makes_ready("one", 1, 3, &[(3, "c")], failed());
-    let next = Test::go_on("datagen", Arc::clone(&test.files), Some(RestorePoint::Latest)).await;
+    let next =
+        Test::start_over_files("datagen", Arc::clone(&test.files), Some(RestorePoint::Latest))
+            .await;
     let two = next.join("two").await;
     two.asked("start").await;
     assert_eq!(*two.positions.lock().unwrap(), ["2"], "the rows of c are read again");

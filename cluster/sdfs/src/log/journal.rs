@@ -217,12 +217,12 @@ fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Wal, Image
         return Err(FsError::corrupt(name, "its snapshot or its log is missing"));
     }
     let image = replay.finish();
-    let goes_on = last.as_ref().is_some_and(|log| log.next_sequence() == covered + 1);
-    if !is_replicated || (last.is_some() && !goes_on) {
+    let is_contiguous = last.as_ref().is_some_and(|log| log.next_sequence() == covered + 1);
+    if !is_replicated || (last.is_some() && !is_contiguous) {
         // No configuration is stored yet, or the last log file cannot be continued.
         write(disk, directory, covered, image.clone())?;
     }
-    let log = match last.filter(|_| goes_on) {
+    let log = match last.filter(|_| is_contiguous) {
         Some(log) => log,
         None => Wal::create(disk, directory, covered + 1).map_err(AppendError::into_error)?,
     };

@@ -1,7 +1,7 @@
 //! The final rows of a bounded result. Retractions, ORDER BY and LIMIT are applied within the memory
 //! limit of the process.
 
-pub(crate) mod fold;
+pub(crate) mod consolidate;
 
 use arrow::array::{AsArray as _, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
@@ -13,9 +13,9 @@ use rainstorm_engine::{Error, Result, spawn_blocking};
 use rainstorm_proto::client::{Rows, RowsStarted};
 use tokio::runtime::Handle;
 
-use self::fold::Fold;
+use self::consolidate::Consolidator;
 
-/// The name of the fold in errors about memory.
+/// The name of the result in errors about memory.
 const MEMORY_HOLDER: &str = "the result of the query";
 
 /// A result whose rows are known only at its end.
@@ -23,7 +23,7 @@ pub(crate) struct PendingRows {
     started: RowsStarted,
     /// The number of columns, with those that only sort.
     width: usize,
-    fold: Fold,
+    consolidator: Consolidator,
     memory: MemoryBudget,
 }
 
@@ -67,9 +67,9 @@ impl PendingRows {
         }
         let schema = schema_of(&started.schema)?;
         let width = schema.fields().len();
-        let fold = Fold::new(schema, started.retracts).map_err(failed)?;
+        let consolidator = Consolidator::new(schema, started.retracts).map_err(failed)?;
         let memory = MemoryBudget::in_process(NO_JOB_LIMIT);
-        Ok(Some(Self { started: started.clone(), width, fold, memory }))
+        Ok(Some(Self { started: started.clone(), width, consolidator, memory }))
     }
 
     /// Adds changes. This takes long enough to need a thread that serves no connections.
@@ -80,18 +80,22 @@ impl PendingRows {
         for batch in StreamReader::try_new(&*rows.batches, None).map_err(failed)? {
             let batch = batch.map_err(failed)?;
             let (rows, weights) = split_weights(&batch, self.width).map_err(failed)?;
-            self.fold.push(rows, weights).map_err(failed)?;
+            self.consolidator.push(rows, weights).map_err(failed)?;
         }
         // The final rows are a second copy.
-        self.memory.resize(MEMORY_HOLDER, self.memory.held_bytes(), 2 * self.fold.memory_bytes())
+        self.memory.resize(
+            MEMORY_HOLDER,
+            self.memory.held_bytes(),
+            2 * self.consolidator.memory_bytes(),
+        )
     }
 
     /// Ends the result.
     pub(crate) async fn finish(self) -> Result<FinalRows> {
         on_blocking_thread(move || {
-            let Self { started, fold, memory, .. } = self;
-            let rows = fold.result(&started).map_err(failed)?;
-            Ok(FinalRows { rows, warning: fold.warning(), _memory: memory })
+            let Self { started, consolidator, memory, .. } = self;
+            let rows = consolidator.result(&started).map_err(failed)?;
+            Ok(FinalRows { rows, warning: consolidator.warning(), _memory: memory })
         })
         .await
     }

@@ -59,7 +59,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Handles an event, and returns the result that is being folded after it.
+    /// Handles an event, and returns the result that is being consolidated after it.
     async fn pass(
         &self,
         event: Event,

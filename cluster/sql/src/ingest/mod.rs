@@ -1,10 +1,10 @@
 //! Stores the rows that are posted to `http` tables. It runs on the leader.
 //!
 //! - `queue`: combines the requests for one log into commits
-//! - `upkeep`: applies the retention periods, and deletes the logs of dropped tables
+//! - `maintenance`: applies the retention periods, and deletes the logs of dropped tables
 
+mod maintenance;
 mod queue;
-mod upkeep;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

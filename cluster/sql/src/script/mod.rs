@@ -138,7 +138,7 @@ impl Scripts {
         events: &Events,
     ) -> Result<(), Stop> {
         if resumed.is_none() {
-            // Only a keeper submits the job of a view.
+            // Only a reconciler submits the job of a view.
             request.variables.remove(VIEW_VARIABLE);
             // With an earlier id, a new table could get the directory of another.
             request.variables.remove(RUN_ID);

@@ -51,7 +51,7 @@ impl Scripts {
                     log_ddl(&planned);
                 }
                 // An embedded cluster resumes no jobs by itself, but its sessions need current views.
-                planned.shared_catalog().inspect(|snapshot| self.keep_views(snapshot));
+                planned.shared_catalog().inspect(|snapshot| self.reconcile_views(snapshot));
                 return Ok(planned);
             }
         }

@@ -1,4 +1,4 @@
-//! Sessions that return final answers, for protocols whose clients cannot fold changes.
+//! Sessions that return final answers, for protocols whose clients cannot consolidate changes.
 //!
 //! The service runs on any master and sends each statement to the leader. It keeps a copy of each
 //! session, so a session survives a change of leader.

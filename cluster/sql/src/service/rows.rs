@@ -144,7 +144,7 @@ impl Execution {
             self.receive().await?;
         }
         if self.ready.is_empty() {
-            // This releases the memory of the fold.
+            // This releases the memory of the consolidated rows.
             self.result = None;
         }
         Ok(self.ready.pop_front())

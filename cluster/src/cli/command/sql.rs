@@ -55,11 +55,11 @@ fn run_stdin(session: &mut Session<'_>, context: &Context) -> Result<()> {
             }
             None => (pending.take(), true),
         };
-        let goes_on = match text {
+        let continues = match text {
             Some(text) => handle(session, &text)?,
             None => true,
         };
-        if last || !goes_on {
+        if last || !continues {
             return Ok(());
         }
     }

@@ -9,7 +9,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use rainstorm_engine::escape;
 use rainstorm_proto::client::{RowsStarted, SortColumn};
-use rainstorm_sql::Fold;
+use rainstorm_sql::Consolidator;
 
 use super::stdout::write_exact;
 use super::{Style, terminal_width};
@@ -25,7 +25,7 @@ const DEFAULT_HEIGHT: usize = 24;
 
 /// The current rows of an unbounded result, and the frame that shows them.
 pub(super) struct LiveTable {
-    fold: Fold,
+    consolidator: Consolidator,
     /// The result's description, with the order in which its rows are shown.
     order: RowsStarted,
     /// The number of lines of the frame on the screen.
@@ -45,8 +45,8 @@ impl LiveTable {
         let ascending = |index| SortColumn { index, descending: false, nulls_first: false };
         let mut order = started.clone();
         order.order_by.extend(key.chain(0..started.visible).filter(is_sortable).map(ascending));
-        let fold = Fold::new(SchemaRef::clone(schema), true)?;
-        Ok(Self { fold, order, lines: 0, is_outdated: true, next_frame: Instant::now() })
+        let consolidator = Consolidator::new(SchemaRef::clone(schema), true)?;
+        Ok(Self { consolidator, order, lines: 0, is_outdated: true, next_frame: Instant::now() })
     }
 
     pub(super) fn push(
@@ -55,7 +55,7 @@ impl LiveTable {
         weights: Option<&Int8Array>,
     ) -> Result<(), ArrowError> {
         self.is_outdated = true;
-        self.fold.push(rows, weights)
+        self.consolidator.push(rows, weights)
     }
 
     /// Returns the time until the next frame is due, or `None` if the screen is current.
@@ -75,7 +75,7 @@ impl LiveTable {
         let size = terminal_size::terminal_size_of(io::stdout());
         let height = size.map_or(DEFAULT_HEIGHT, |(_, height)| usize::from(height.0));
         let style = Style { width: terminal_width(), ..style };
-        let rows = self.fold.result(&self.order)?;
+        let rows = self.consolidator.result(&self.order)?;
         let lines = frame(&rows, style, height.saturating_sub(RESERVED_LINES))?;
         // Wrapping is off, so that each line takes one line of the screen.
         let mut text = self.move_to_top() + "\x1b[?7l";

@@ -24,7 +24,7 @@ use rainstorm_engine::function::shown_in_zone;
 use rainstorm_engine::time::{Zone, take_shown_zone};
 use rainstorm_engine::{RowKind, row_kinds};
 use rainstorm_proto::client::RowsStarted;
-use rainstorm_sql::Fold;
+use rainstorm_sql::Consolidator;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
@@ -72,7 +72,7 @@ struct Style {
     /// The terminal's width.
     width: Option<usize>,
     records: Expanded,
-    /// The zone in which instants are shown. Rows are sorted and folded as instants.
+    /// The zone in which instants are shown. Rows are sorted and consolidated as instants.
     zone: Zone,
 }
 
@@ -101,9 +101,9 @@ pub(crate) struct RowWriter {
 enum Mode {
     /// The leader sends all final rows at once. They are written together, in one layout.
     Whole(Vec<RecordBatch>),
-    /// Changes are folded here, and the rows are written when the result is complete. This serves
-    /// the result of a pipe, which may be previewed, and the leader of an earlier release.
-    Final(Fold),
+    /// Changes are consolidated here, and the rows are written when the result is complete. This
+    /// serves the result of a pipe, which may be previewed, and the leader of an earlier release.
+    Final(Consolidator),
     /// The first rows are buffered to compute column widths. The mode then becomes `Direct`.
     Buffered(Vec<RecordBatch>),
     /// The current rows are redrawn in place.
@@ -130,7 +130,7 @@ enum Layout {
 }
 
 impl RowWriter {
-    /// Begins a result. The changes of a bounded result are folded, unless the format is
+    /// Begins a result. The changes of a bounded result are consolidated, unless the format is
     /// `changelog`. Rows that do not depend on the end of the input are written as they arrive.
     /// `width` is the terminal's width.
     ///
@@ -154,7 +154,7 @@ impl RowWriter {
         let mode = if started.bounded && format == Format::Table && !waits {
             Mode::Buffered(Vec::new())
         } else if started.bounded && waits && !shows_changes {
-            Mode::Final(Fold::new(Arc::clone(&schema), started.retracts)?)
+            Mode::Final(Consolidator::new(Arc::clone(&schema), started.retracts)?)
         } else {
             Mode::direct(format == Format::Changelog || (started.retracts && !started.bounded))
         };
@@ -165,15 +165,15 @@ impl RowWriter {
         Self { style, started, preview: None, mode, rows: 0, schema }
     }
 
-    /// Writes the rows together, because the leader has folded them.
+    /// Writes the rows together, because the leader has consolidated them.
     pub(crate) fn at_once(self) -> Self {
         Self { mode: Mode::Whole(Vec::new()), ..self }
     }
 
     /// Adds a preview if the rows wait for the end of a pipe and a user watches.
     pub(crate) fn with_preview(self, out: &Destination) -> Self {
-        let is_folded = matches!(self.mode, Mode::Final(_));
-        Self { preview: Preview::of(&self.started, out).filter(|_| is_folded), ..self }
+        let is_consolidated = matches!(self.mode, Mode::Final(_));
+        Self { preview: Preview::of(&self.started, out).filter(|_| is_consolidated), ..self }
     }
 
     /// Shows the result as a table that is redrawn in place, if it is unbounded and updating.
@@ -228,11 +228,11 @@ impl RowWriter {
     ) -> io::Result<()> {
         let rows = with_intervals(rows).map_err(io::Error::other)?;
         match &mut self.mode {
-            Mode::Final(fold) => {
+            Mode::Final(consolidator) => {
                 if let Some(preview) = &mut self.preview {
                     preview.push(&rows, weights, out)?;
                 }
-                return fold.push(rows, weights).map_err(io::Error::other);
+                return consolidator.push(rows, weights).map_err(io::Error::other);
             }
             Mode::Whole(batches) => {
                 batches.push(rows);
@@ -266,8 +266,8 @@ impl RowWriter {
     /// # Errors
     /// If formatting or writing fails.
     pub(crate) fn flush_buffered(&mut self, out: &mut dyn Write) -> io::Result<()> {
-        if let (Mode::Final(fold), Some(preview)) = (&self.mode, &mut self.preview) {
-            return preview.show(fold, &self.started, self.style, out);
+        if let (Mode::Final(consolidator), Some(preview)) = (&self.mode, &mut self.preview) {
+            return preview.show(consolidator, &self.started, self.style, out);
         }
         if let Mode::Live(table) = &mut self.mode {
             return table.draw(self.style).map(drop);
@@ -285,7 +285,7 @@ impl RowWriter {
 
     /// Returns a doubt about the final rows, if there is one.
     pub(crate) fn warning(&self) -> Option<String> {
-        if let Mode::Final(fold) = &self.mode { fold.warning() } else { None }
+        if let Mode::Final(consolidator) = &self.mode { consolidator.warning() } else { None }
     }
 
     /// Ends the result and returns the number of rows that were shown.
@@ -298,10 +298,10 @@ impl RowWriter {
             self.push(RecordBatch::new_empty(Arc::clone(&self.schema)), None, out)?;
         }
         let text = match self.mode {
-            Mode::Final(fold) => {
-                let rows = fold.result(&self.started).map_err(io::Error::other)?;
+            Mode::Final(consolidator) => {
+                let rows = consolidator.result(&self.started).map_err(io::Error::other)?;
                 // The text is as large as the rows, so the collected batches go first.
-                drop(fold);
+                drop(consolidator);
                 self.rows = rows.num_rows();
                 self.style.inserted(&rows).map_err(io::Error::other)?
             }
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn only_folded_results_are_not_streamed() {
+    fn only_consolidated_results_are_not_streamed() {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
         let at_once = |format, bounded, retracts| {
             let started = RowsStarted { visible: 1, bounded, retracts, ..RowsStarted::default() };

@@ -1,4 +1,4 @@
-//! Previews a folded result while the pipe that it reads is still open.
+//! Previews a consolidated result while the pipe that it reads is still open.
 //!
 //! The pipe of `cat file` ends, and its query prints final rows. The pipe of `tail -F` does not.
 //! Only time tells them apart, so the preview starts when the first rows have waited for a while.
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use arrow::array::{Int8Array, RecordBatch};
 use rainstorm_proto::client::RowsStarted;
-use rainstorm_sql::Fold;
+use rainstorm_sql::Consolidator;
 
 use super::{Destination, Mode, RowWriter, Style};
 use crate::cli::stderr::write_stderr;
@@ -34,7 +34,7 @@ enum Kind {
 }
 
 impl Preview {
-    /// Returns the preview of a folded result, if it depends on a pipe and a user can see it.
+    /// Returns the preview of a consolidated result, if it depends on a pipe and a user can see it.
     pub(super) fn of(started: &RowsStarted, out: &Destination) -> Option<Self> {
         let kind = if !out.is_terminal() {
             io::stderr().is_terminal().then_some(Kind::Hint { is_told: false })?
@@ -56,7 +56,7 @@ impl Preview {
         matches!(self.kind, Kind::Changes(Some(_)))
     }
 
-    /// Takes changes that also go into the fold.
+    /// Takes changes that also go into the consolidator.
     pub(super) fn push(
         &mut self,
         rows: &RecordBatch,
@@ -74,7 +74,7 @@ impl Preview {
     /// Shows the rows that are due.
     pub(super) fn show(
         &mut self,
-        fold: &Fold,
+        consolidator: &Consolidator,
         started: &RowsStarted,
         style: Style,
         out: &mut dyn Write,
@@ -83,13 +83,13 @@ impl Preview {
         match &mut self.kind {
             Kind::Changes(writer) => {
                 write_stderr("note: the input is still open; changes are shown as they come\n");
-                let rows = fold.current_rows().map_err(io::Error::other)?;
+                let rows = consolidator.current_rows().map_err(io::Error::other)?;
                 let mode = Mode::direct(started.retracts);
                 let changes = RowWriter::in_mode(mode, style, started.clone(), rows.schema());
                 writer.insert(Box::new(changes)).push(rows, None, out)
             }
             Kind::Snapshots(shown) => {
-                let rows = fold.result(started).map_err(io::Error::other)?;
+                let rows = consolidator.result(started).map_err(io::Error::other)?;
                 if shown.as_ref() == Some(&rows) {
                     return Ok(());
                 }

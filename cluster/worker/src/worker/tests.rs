@@ -423,7 +423,7 @@ async fn two_workers_run_a_job_to_its_end_and_hand_in_the_final_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_of_a_running_job_is_where_the_next_attempt_goes_on() {
+async fn a_checkpoint_of_a_running_job_is_where_the_next_attempt_resumes() {
     let mut cluster = Cluster::start(2).await;
     let graph = bids(500_000_000, is_bid());
     let first = splits(&graph).await;
@@ -541,7 +541,7 @@ async fn state_is_restored_exactly_at_another_parallelism() {
 struct SlowStore {
     store: InMemory,
     asked: Notify,
-    goes_on: Notify,
+    released: Notify,
 }
 
 impl std::fmt::Display for SlowStore {
@@ -559,7 +559,7 @@ impl ObjectStore for SlowStore {
         options: PutOptions,
     ) -> object_store::Result<PutResult> {
         self.asked.notify_one();
-        self.goes_on.notified().await;
+        self.released.notified().await;
         self.store.put_opts(location, payload, options).await
     }
 
@@ -625,7 +625,7 @@ async fn other_reports_do_not_wait_until_state_is_written() {
     }
     assert_eq!(count(&rows.await.unwrap().unwrap()) as i64, KEYS);
     cluster.finished(0, 5).await;
-    state.goes_on.notify_one();
+    state.released.notify_one();
     assert_eq!(cluster.snapshots(0).await[0].epoch, epoch);
     cluster.shut_down().await;
 }

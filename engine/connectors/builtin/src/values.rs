@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_endless_table_never_ends_and_others_end_at_once() {
+    async fn an_unbounded_table_never_ends_and_others_end_at_once() {
         let clock = Arc::new(SimulatedClock::new(0));
         for (bounded, last) in [("true", "End".to_owned()), ("false", not_before(Instant::MAX))] {
             let source = source(&[("rows", THREE), ("bounded", bounded)], &clock);

@@ -62,7 +62,8 @@ impl History {
         })
     }
 
-    /// Returns whether deletions were folded away before the follower with these splits read them.
+    /// Returns whether compaction dropped deletions before the follower with these splits read
+    /// them.
     #[must_use]
     pub fn is_ahead_of(&self, splits: &[SplitState]) -> bool {
         let undiscovered = next_commits(splits).flatten().filter(|next| *next > 0);

@@ -8,7 +8,7 @@
 //! - `sink` stages files, and `commit` publishes them.
 //! - `partition` maps rows to `column=value` directories.
 //! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
-//!   which files have expired, and `horizons` which commits a restore may still undo.
+//!   which files have expired, and `retained_checkpoints` which commits a restore may still undo.
 //! - [`feed`] follows the commits of a table without a job.
 //! - [`infer`] derives the columns of a table from its files.
 
@@ -18,13 +18,13 @@ mod declaration;
 pub mod export;
 pub mod feed;
 mod file_format;
-mod horizons;
 pub mod infer;
 mod maintenance;
 mod options;
 mod overlap;
 mod partition;
 mod pattern;
+mod retained_checkpoints;
 mod retention;
 mod selection;
 mod sink;

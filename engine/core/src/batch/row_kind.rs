@@ -71,12 +71,12 @@ pub fn row_kinds(
     let mut kinds = Vec::with_capacity(count);
     while kinds.len() < count {
         let (row, next) = (kinds.len(), kinds.len() + 1);
-        let taken_back = weights.value(row) < 0;
-        let replaced = taken_back
+        let is_retraction = weights.value(row) < 0;
+        let replaced = is_retraction
             && next < count
             && weights.value(next) > 0
             && same.iter().all(|compare| compare(row, next).is_eq());
-        match (replaced, taken_back) {
+        match (replaced, is_retraction) {
             (true, _) => kinds.extend([RowKind::UpdateBefore, RowKind::UpdateAfter]),
             (false, true) => kinds.push(RowKind::Delete),
             (false, false) => kinds.push(RowKind::Insert),

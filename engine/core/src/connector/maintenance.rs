@@ -45,7 +45,7 @@ pub enum Outcome {
 
 /// The checkpoints to which a job can still be restored. Any later checkpoint may join them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Horizon {
+pub struct RetainedCheckpoints {
     /// The job, as in [`CommitId::job`](super::CommitId::job).
     pub job: JobId,
     /// Its retained checkpoints and its savepoints. Empty if it will never be rolled back.
@@ -56,16 +56,16 @@ pub struct Horizon {
 ///
 /// The master runs it beside the job's commits, and once more when the job finishes.
 #[async_trait]
-pub trait Upkeep: Debug + Send + Sync {
+pub trait BackgroundMaintenance: Debug + Send + Sync {
     /// Returns the time between rounds while the job commits nothing.
     fn idle_interval(&self) -> Duration;
 
-    /// Stores the job's horizon with the table. This is called before the first commit that a
-    /// restore could undo, at every savepoint, before a round, and when the job ends.
+    /// Stores the job's retained checkpoints with the table. This is called before the first commit
+    /// that a restore could undo, at every savepoint, before a round, and when the job ends.
     ///
     /// # Errors
     /// `Storage`; calling again is safe.
-    async fn record(&self, horizon: &Horizon) -> Result<()>;
+    async fn record(&self, retained: &RetainedCheckpoints) -> Result<()>;
 
     /// Does one round of work. Rounds of one sink never overlap. A round has a thread of its own,
     /// so it may compute for long, and it may be dropped at any await point.

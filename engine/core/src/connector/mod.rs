@@ -87,7 +87,7 @@ pub use registry::{
 };
 pub use shared::{LOOKUPS_READY, RowAction, SharedTable};
 
-use self::maintenance::{Maintenance, Outcome, Upkeep};
+use self::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use crate::batch::Batch;
 use crate::format::notes::InputNotes;
 pub use crate::graph::CONTROL_COLUMNS;
@@ -318,7 +318,7 @@ pub trait Sink: Debug + Send + Sync {
     }
 
     /// Returns the background work on the table, if it needs any.
-    fn upkeep(&self) -> Option<Arc<dyn Upkeep>> {
+    fn upkeep(&self) -> Option<Arc<dyn BackgroundMaintenance>> {
         None
     }
 
@@ -390,8 +390,8 @@ pub trait SinkWriter: Send {
         watermark: Option<Watermark>,
     ) -> Result<Vec<Committable>>;
 
-    /// Returns the rows that the table has rejected for good since the last call. A writer rejects
-    /// rows only if its table has [`SINK_DEAD_LETTER_TABLE`]. Otherwise it fails.
+    /// Returns the rows that the table has permanently rejected since the last call. A writer
+    /// rejects rows only if its table has [`SINK_DEAD_LETTER_TABLE`]. Otherwise it fails.
     fn take_rejected(&mut self) -> Vec<RejectedRow> {
         Vec::new()
     }

@@ -19,8 +19,8 @@ pub(super) fn described(path: &Path) -> std::io::Result<Option<String>> {
         let kind = kind(metadata.file_type());
         return Ok(Some(format!("is {kind}, not a regular file")));
     }
-    let endless = metadata.len() == 0 && has_content_without_length(path)?;
-    Ok(endless.then(|| "has content but no length, so it is not a regular file".to_owned()))
+    let lacks_length = metadata.len() == 0 && has_content_without_length(path)?;
+    Ok(lacks_length.then(|| "has content but no length, so it is not a regular file".to_owned()))
 }
 
 /// Returns whether the kernel generates the file's content, as in /proc. An empty log may be

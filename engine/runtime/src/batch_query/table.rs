@@ -29,7 +29,7 @@ use crate::batch::Batch;
 use crate::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
 use crate::graph::{RowCheck, SourceSpec};
 use crate::operator::{self, Operator, OperatorContext, Output};
-use crate::reject::Screen;
+use crate::reject::RowFilter;
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
@@ -193,7 +193,7 @@ impl PartitionStream for Partition {
             reader: None,
             memory: MemoryConsumer::new(CONSUMER).register(context.memory_pool()),
             chain: None,
-            screen: None,
+            row_filter: None,
             counted_rows: 0,
             reader_skipped_rows: 0,
             spec: Arc::clone(&self.spec),
@@ -220,7 +220,7 @@ struct Reading {
     reader: Option<Box<dyn SplitReader>>,
     /// The reader's memory.
     memory: MemoryReservation,
-    screen: Option<Screen>,
+    row_filter: Option<RowFilter>,
     /// The rejected rows that have been added to `counts`.
     counted_rows: u64,
     /// The malformed rows that the readers that have ended counted themselves.
@@ -252,7 +252,7 @@ impl Reading {
             self.counts.note(&self.spec.table, reader.take_notes());
             let held = self.memory.try_resize(reader.memory_bytes());
             held.map_err(|error| Error::compute("read a table", error))?;
-            match self.screen(read, details, skipped)? {
+            match self.filter_rows(read, details, skipped)? {
                 Read::Rows(rows) => {
                     let rows = self.prepare(rows)?;
                     if rows.num_rows() > 0 {
@@ -269,14 +269,14 @@ impl Reading {
     }
 
     /// Removes and counts the rejected rows of a read. `skipped` is the count of its reader.
-    fn screen(&mut self, read: Read, details: RowDetails, skipped: u64) -> Result<Read> {
-        let screen = match &mut self.screen {
-            Some(screen) => screen,
-            none => none.insert(Screen::new(&self.spec)?),
+    fn filter_rows(&mut self, read: Read, details: RowDetails, skipped: u64) -> Result<Read> {
+        let row_filter = match &mut self.row_filter {
+            Some(row_filter) => row_filter,
+            none => none.insert(RowFilter::new(&self.spec)?),
         };
         let now = self.clock.now_ms();
         let read = if let Read::Rows(rows) = read {
-            let (rows, weights) = screen.admit(rows, details, now)?.into_parts();
+            let (rows, weights) = row_filter.admit(rows, details, now)?.into_parts();
             if weights.is_some_and(|weights| weights.values().contains(&-1)) {
                 let table = &self.spec.table;
                 return Err(Error::Invalid(format!(
@@ -285,10 +285,10 @@ impl Reading {
             }
             Read::Rows(rows)
         } else {
-            screen.reject(details.rejected, now)?;
+            row_filter.reject(details.rejected, now)?;
             read
         };
-        let rejected = screen.rejected_rows(self.reader_skipped_rows + skipped);
+        let rejected = row_filter.rejected_rows(self.reader_skipped_rows + skipped);
         let before = std::mem::replace(&mut self.counted_rows, rejected);
         let accepted = if let Read::Rows(rows) = &read { rows.num_rows() as u64 } else { 0 };
         self.counts.add(&self.spec.table, accepted, rejected.saturating_sub(before));

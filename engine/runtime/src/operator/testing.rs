@@ -368,7 +368,7 @@ pub(crate) fn run_in_pieces(
     pieces: &[(usize, u8)],
 ) -> Vec<String> {
     let mut rows: BTreeMap<String, i64> = BTreeMap::new();
-    let mut fold = |lines: Vec<String>| {
+    let mut consolidate = |lines: Vec<String>| {
         for line in lines {
             let (sign, row) = line.split_at(1);
             let count = rows.entry(row.to_owned()).or_default();
@@ -384,7 +384,7 @@ pub(crate) fn run_in_pieces(
             0 => drop(test.snapshot()),
             1 => {
                 let state = test.snapshot();
-                fold(test.lines());
+                consolidate(test.lines());
                 test = test.restored(&state, 0, 1);
             }
             _ => {}
@@ -395,7 +395,7 @@ pub(crate) fn run_in_pieces(
         }
     }
     test.end(0);
-    fold(test.lines());
+    consolidate(test.lines());
     let copies = |(row, count): (String, i64)| {
         std::iter::repeat_n(format!("+{row}"), usize::try_from(count).unwrap_or(0))
     };

@@ -5,9 +5,9 @@
 
 mod letter;
 mod log;
-mod screen;
+mod row_filter;
 
 pub use self::letter::check_column;
 pub(crate) use self::letter::{DeadLetter, late_letters, letter_rows};
 pub(crate) use self::log::RejectionLog;
-pub(crate) use self::screen::Screen;
+pub(crate) use self::row_filter::RowFilter;

@@ -9,7 +9,7 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{
-    ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, OperatorSpec, WindowJoinSpec,
+    ChangelogJoinSpec, ChangelogMode, IntervalJoinSpec, OneSidedBound, OperatorSpec, WindowJoinSpec,
 };
 use rainstorm_engine::time::Zone;
 use rainstorm_engine::wording::with_sql_types;
@@ -53,8 +53,8 @@ impl Lowering<'_> {
                 let zone = left.properties.zone_of(bounds.left_time);
                 self.interval_join(join, inputs, bounds, zone)
             }
-            JoinMethod::Unbounded(horizon) => {
-                self.changelog_join(join, node, [left, right], inputs, horizon)
+            JoinMethod::Unbounded(bound) => {
+                self.changelog_join(join, node, [left, right], inputs, bound)
             }
             JoinMethod::Lookup => internal_err!("a lookup join of two streams"),
         }
@@ -205,13 +205,13 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         known: [&Derived<'_>; 2],
         (left, right): (Relation, Relation),
-        horizon: Option<Horizon>,
+        bound: Option<OneSidedBound>,
     ) -> Result<Relation> {
         let sides = self.sides(join, left, right, &[])?;
-        let horizon = horizon.and_then(|it| {
+        let horizon = bound.and_then(|it| {
             let times =
                 [sides.left.node_column(it.times[0])?, sides.right.node_column(it.times[1])?];
-            Some(Horizon { times, ..it })
+            Some(OneSidedBound { times, ..it })
         });
         let filter =
             self.condition([join.left.schema(), join.right.schema()], &sides, conditions(join))?;
@@ -245,8 +245,8 @@ impl Lowering<'_> {
     ) -> Result<()> {
         let is_one_row =
             |side: &&Derived<'_>| side.properties.upsert_keys.iter().any(Vec::is_empty);
-        let is_endless = known.iter().any(|side| !side.properties.bounded);
-        if spec.on.is_empty() && is_endless && !known.iter().any(is_one_row) {
+        let is_unbounded = known.iter().any(|side| !side.properties.bounded);
+        if spec.on.is_empty() && is_unbounded && !known.iter().any(is_one_row) {
             self.warn(
                 "a join without an equality compares each row with every row of the \
                 other side, in a single task"
@@ -256,7 +256,7 @@ impl Lowering<'_> {
         let grows = |side: usize| {
             let (own, other) = (&known[side].properties, &known[1 - side].properties);
             spec.ttl[side].is_none()
-                && spec.horizon.is_none_or(|horizon| horizon.side != side)
+                && spec.horizon.is_none_or(|bound| bound.side != side)
                 && !own.bounded
                 && (!other.bounded || own.changes == ChangelogMode::Retract)
         };

@@ -314,8 +314,8 @@ pub(crate) fn stored_sink_of(table: &TableDefinition) -> SinkSpec {
     lines_sink_of(table, None)
 }
 
-/// Returns the sink of a table's lines. The sink of an upsert table knows the key, by which
-/// compaction folds them.
+/// Returns the sink of a table's lines. The sink of an upsert table knows the key, which compaction
+/// needs.
 fn lines_sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
     let Some(mut lines) = table.lines() else { return sink_of(table, overwrite) };
     if table.has_upserts() {

@@ -298,7 +298,7 @@ fn unknown_settings_have_their_place() {
 
 const PIPELINE: &str = "
     CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '10');
-    CREATE TABLE endless (n BIGINT) WITH ('connector' = 'datagen');
+    CREATE TABLE counter (n BIGINT) WITH ('connector' = 'datagen');
     CREATE TABLE a (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/a', 'format' = 'csv');
     CREATE TABLE b (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/b', 'format' = 'csv');
     CREATE VIEW doubled AS SELECT n * 2 AS n FROM a;";
@@ -373,7 +373,7 @@ fn settings_end_a_job_and_definitions_do_not() {
     check_steps(
         "INSERT INTO a SELECT n FROM numbers; DROP VIEW doubled; DROP TABLE numbers;
          CREATE OR REPLACE TABLE b (n BIGINT) WITH ('connector' = 'blackhole');
-         INSERT INTO b SELECT n FROM endless;",
+         INSERT INTO b SELECT n FROM counter;",
         &["view doubled dropped", "table numbers dropped", "table b created", "job(a b)"],
     );
 }
@@ -399,7 +399,7 @@ fn inserts_have_the_settings_of_their_place() {
     let steps = plan(
         &mut session,
         "SET 'parallelism.default' = '3'; SET 'table.exec.state.ttl' = '1 min';
-         INSERT INTO a SELECT n FROM endless;
+         INSERT INTO a SELECT n FROM counter;
          SET 'table.exec.source.idle-timeout' = '2 s'; SET 'pipeline.name' = 'second';
          INSERT INTO b SELECT n FROM numbers;
          RESET; SET 'execution.checkpointing.interval' = '0';",
@@ -455,17 +455,17 @@ fn partitions_are_committed_by_a_watermark_that_comes() {
 }
 
 #[test]
-fn an_insert_goes_on_beside_one_that_never_ends() {
+fn an_insert_runs_beside_an_unbounded_one() {
     check_steps(
-        "INSERT INTO a SELECT n FROM endless; SET 'parallelism.default' = '2';
-         INSERT INTO b SELECT n FROM endless;",
+        "INSERT INTO a SELECT n FROM counter; SET 'parallelism.default' = '2';
+         INSERT INTO b SELECT n FROM counter;",
         &["job(a)", "parallelism.default set to 2", "job(b)"],
     );
     let mut session = Session::default();
     plan(&mut session, PIPELINE).expect("plans");
     check_errors(
         &mut session,
-        "INSERT INTO a SELECT n FROM endless; SET 'parallelism.default' = '2';
+        "INSERT INTO a SELECT n FROM counter; SET 'parallelism.default' = '2';
 INSERT INTO b SELECT n FROM doubled",
         &[
             "invalid_statement 2:13: this statement is never reached: the preceding INSERT INTO a is unbounded",
@@ -558,19 +558,19 @@ INSERT INTO b SELECT n FROM again; END;",
 }
 
 #[test]
-fn what_waits_for_an_endless_insert_is_refused() {
+fn what_waits_for_an_unbounded_insert_is_refused() {
     let mut session = Session::default();
     plan(&mut session, PIPELINE).expect("plans");
     check_errors(
         &mut session,
-        "INSERT INTO a SELECT n FROM endless;\nSELECT * FROM b",
+        "INSERT INTO a SELECT n FROM counter;\nSELECT * FROM b",
         &[
             "invalid_statement 2:1: this statement is never reached: the preceding INSERT INTO a is unbounded",
         ],
     );
     check_errors(
         &mut session,
-        "INSERT INTO a SELECT n FROM endless;\nINSERT INTO b SELECT n FROM a",
+        "INSERT INTO a SELECT n FROM counter;\nINSERT INTO b SELECT n FROM a",
         &[
             "invalid_statement 2:13: this statement is never reached: the preceding INSERT INTO a is unbounded",
         ],

@@ -20,7 +20,7 @@ impl Interpreter<'_> {
         rows
     }
 
-    /// Returns the rows of the changelog that have come more often than they were taken back.
+    /// Returns the rows of the changelog that were inserted more often than they were retracted.
     pub(super) fn standing(&self) -> Vec<Row> {
         let lines =
             self.tables[CHANGELOG].batches.iter().flatten().filter_map(|it| it.split_last());

@@ -258,11 +258,11 @@ impl CheckpointStore {
         change: impl Fn(&HeldHead) -> Option<Head>,
     ) -> Result<HeldHead> {
         let owner = |held: &HeldHead| (held.head.generation, held.head.leader_epoch);
-        let anew = current.anew;
+        let is_fresh = current.anew;
         let mut current = current.clone();
         while let Some(head) = change(&current) {
             let error = match self.replace(Some(&current), head).await {
-                Ok(held) => return Ok(HeldHead { anew, ..held }),
+                Ok(held) => return Ok(HeldHead { anew: is_fresh, ..held }),
                 Err(error) => error,
             };
             let Some(found) = self.head().await.ok().flatten() else { return Err(error) };
@@ -270,7 +270,7 @@ impl CheckpointStore {
                 return Err(error);
             }
             // A write of unknown outcome was applied, or a savepoint was removed concurrently.
-            current = HeldHead { anew, ..found };
+            current = HeldHead { anew: is_fresh, ..found };
         }
         Ok(current)
     }

@@ -113,7 +113,7 @@ async fn an_older_generation_commits_nothing() {
 }
 
 #[tokio::test]
-async fn a_job_that_starts_anew_keeps_the_old_checkpoints_until_it_has_one_of_its_own() {
+async fn a_job_that_starts_fresh_keeps_the_old_checkpoints_until_it_has_one_of_its_own() {
     let store = open(&Arc::default(), "a");
     let (mut current, _) = claim(&store, 1, None).await.expect("claim");
     for epoch in 1..=2 {
@@ -157,7 +157,7 @@ async fn writes_of_unknown_outcome_are_settled_by_reading_back() {
 
     objects.inject(&before);
     objects.inject(&[WriteOutcome::Lost; WRITE_ATTEMPTS_MAX]);
-    let failed = checkpoint(&store, &found, 4).await.expect_err("lost for good");
+    let failed = checkpoint(&store, &found, 4).await.expect_err("lost permanently");
     assert_eq!(failed.to_string(), "cannot write jobs/j/head");
     let unchanged = store.head().await.expect("read").expect("head");
     assert_eq!(unchanged.head, found.head);
@@ -179,7 +179,7 @@ async fn an_old_savepoint_to_which_a_job_goes_back_is_its_latest_checkpoint() {
 }
 
 #[tokio::test]
-async fn a_savepoint_is_removed_while_its_job_goes_on() {
+async fn a_savepoint_is_removed_while_its_job_keeps_running() {
     let store = open(&Arc::default(), "a");
     let (mut current, _) = claim(&store, 1, None).await.expect("claim");
     let saved = manifest(1, 1);

@@ -1,20 +1,21 @@
-//! Keeps the jobs of materialized views as the catalog describes them.
+//! Reconciles the jobs of materialized views with the catalog.
 //!
-//! Statements only change the catalog. Each build of a view has a task on the leader, its *keeper*,
-//! which starts, stops and removes its job. So an interrupted statement leaves nothing half done.
+//! Statements only change the catalog. Each build of a view has a task on the leader, its
+//! *reconciler*, which starts, stops and removes its job. So an interrupted statement leaves
+//! nothing half done.
 //!
-//! - `steps`: the statements, which wait for the keepers
+//! - `steps`: the statements, which wait for the reconcilers
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `status`: the rows of `rainstorm.materialized_views`
-//! - `keeper`: the task of one build
+//! - `reconciler`: the task of one build
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
 //! - `origins`: whether a new build would lose rows
 
 mod backlog;
 mod inputs;
-mod keeper;
 mod origins;
+mod reconciler;
 pub(crate) mod status;
 mod steps;
 pub(super) mod warnings;
@@ -35,33 +36,33 @@ use rainstorm_proto::client::ExecuteRequest;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use self::keeper::{Keeper, Report};
+use self::reconciler::{Reconciler, Report};
 use super::Scripts;
 use crate::planning::VIEW_VARIABLE;
 use crate::session::catalog::Snapshot;
 
-/// The keepers of one leader.
+/// The reconcilers of one leader.
 #[derive(Default)]
 pub(crate) struct Views {
-    /// The report of each keeper, by the name of its build.
-    keepers: Mutex<BTreeMap<String, watch::Receiver<Report>>>,
+    /// The report of each reconciler, by the name of its build.
+    reconcilers: Mutex<BTreeMap<String, watch::Receiver<Report>>>,
     /// The time as of which the rows of each build are current. It outlives the runs of the job.
     refreshed: Mutex<BTreeMap<String, TimestampMs>>,
     /// The builds that keep results of an earlier release, which have been corrected since.
     with_old_results: Mutex<BTreeSet<String>>,
-    /// The version of the catalog whose views all have keepers.
+    /// The version of the catalog whose views all have reconcilers.
     seen: Mutex<Weak<Snapshot>>,
     /// Cancelled when the master stops leading.
     pub(crate) stopped: CancellationToken,
 }
 
 impl Views {
-    fn keepers(&self) -> MutexGuard<'_, BTreeMap<String, watch::Receiver<Report>>> {
-        self.keepers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn reconcilers(&self) -> MutexGuard<'_, BTreeMap<String, watch::Receiver<Report>>> {
+        self.reconcilers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn report_of(&self, build: &str) -> Option<Report> {
-        self.keepers().get(build).map(|reports| reports.borrow().clone())
+        self.reconcilers().get(build).map(|reports| reports.borrow().clone())
     }
 
     /// Records a time as of which a build is current, and returns the latest one that is known.
@@ -83,28 +84,29 @@ impl Views {
 
     /// Forgets a build that has been removed.
     fn forget(&self, build: &str) {
-        self.keepers().remove(build);
+        self.reconcilers().remove(build);
         self.with_old_results().remove(build);
         self.refreshed.lock().unwrap_or_else(PoisonError::into_inner).remove(build);
     }
 
     /// Returns whether a job belongs to a view.
     pub(super) fn has_job(&self, name: &str) -> bool {
-        self.keepers().contains_key(name)
+        self.reconcilers().contains_key(name)
     }
 }
 
 impl Scripts {
-    /// Starts the keeper of a build unless it runs, and returns its reports. They end when the build
-    /// has been removed.
-    fn keep(self: &Arc<Self>, build: &str) -> watch::Receiver<Report> {
+    /// Starts a build's reconciler unless it is running, and returns its reports. The reports end
+    /// when the build has been removed.
+    fn reconcile(self: &Arc<Self>, build: &str) -> watch::Receiver<Report> {
         let start = || {
             let (sender, receiver) = watch::channel(Report::default());
-            let keeper = Box::pin(Keeper::new(Arc::clone(self), build.to_owned(), sender).run());
-            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(keeper));
+            let reconciler =
+                Box::pin(Reconciler::new(Arc::clone(self), build.to_owned(), sender).run());
+            tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(reconciler));
             receiver
         };
-        self.views.keepers().entry(build.to_owned()).or_insert_with(start).clone()
+        self.views.reconcilers().entry(build.to_owned()).or_insert_with(start).clone()
     }
 
     fn checkpoints_of(&self, build: &str) -> CheckpointStore {
@@ -112,24 +114,24 @@ impl Scripts {
         CheckpointStore::new(Arc::clone(&self.node.files), directory, &self.node.writer)
     }
 
-    /// Starts the keepers of the views in a catalog.
-    pub(super) fn keep_views(self: &Arc<Self>, snapshot: &Arc<Snapshot>) {
+    /// Starts the reconcilers of the views in a catalog.
+    pub(super) fn reconcile_views(self: &Arc<Self>, snapshot: &Arc<Snapshot>) {
         let mut seen = self.views.seen.lock().unwrap_or_else(PoisonError::into_inner);
         if std::mem::replace(&mut *seen, Arc::downgrade(snapshot)).ptr_eq(&seen) {
             return;
         }
         for (_, record) in snapshot.catalog.materialized_views() {
-            self.keep(&record.build_name(record.build));
+            self.reconcile(&record.build_name(record.build));
         }
     }
 
-    /// Hands a script of an earlier leader to a keeper if it is the job of a view. Returns whether
-    /// it is.
+    /// Hands a script of an earlier leader to a reconciler if it is the job of a view. Returns
+    /// whether it is.
     pub(super) async fn adopt_view_job(self: &Arc<Self>, name: &str) -> Result<bool> {
         let submission = self.node.job_records().read(name).await?.submission;
         let is_view = submission.is_some_and(|it| it.request.variables.contains_key(VIEW_VARIABLE));
         if is_view {
-            self.keep(name);
+            self.reconcile(name);
         }
         Ok(is_view)
     }
@@ -153,7 +155,7 @@ impl Scripts {
             let commit = async move { planner.catalog.commit(&base, &catalog).await };
             let internal = |error: tokio::task::JoinError| Error::Internal(error.to_string());
             if record == before || tokio::spawn(commit).await.map_err(internal)?? {
-                self.keep(&record.build_name(record.build));
+                self.reconcile(&record.build_name(record.build));
                 return Ok(record);
             }
         }

@@ -6,7 +6,7 @@ use rainstorm_engine::Result;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Materialization, Unreadable};
 
-use super::keeper::Report;
+use super::reconciler::Report;
 use crate::script::Scripts;
 
 /// The state of a materialized view.

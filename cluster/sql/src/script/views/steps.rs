@@ -12,8 +12,8 @@ use rainstorm_planner::script::{ViewAction, ViewStep};
 use tokio::sync::watch;
 
 use super::dropped;
-use super::keeper::{Report, TICK};
 use super::origins::advice;
+use super::reconciler::{Report, TICK};
 use crate::events::{Events, Stop};
 use crate::script::{ScriptRun, Scripts};
 use crate::statements::Listing;
@@ -22,7 +22,7 @@ use crate::statements::Listing;
 const LISTING_DELAY: Duration = Duration::from_secs(15);
 
 impl ScriptRun {
-    /// Changes a view in the catalog, and waits until its keeper has acted.
+    /// Changes a view in the catalog, and waits until its reconciler has acted.
     pub(in crate::script) async fn view_step(
         &self,
         step: &ViewStep,
@@ -62,7 +62,7 @@ impl Scripts {
             Box::pin(self.check_history(&step.name)).await?;
         }
         let record = self.change_view((&step.name, &step.id), change).await?;
-        let reports = self.keep(&record.build_name(record.build));
+        let reports = self.reconcile(&record.build_name(record.build));
         while !self.has_acted(step, record.build, &reports).await? {
             self.node.clock.sleep(TICK / 2).await;
         }
@@ -113,7 +113,7 @@ impl Scripts {
 
     /// Waits until all builds of a dropped view are gone.
     async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
-        let mut builds: Vec<String> = self.views.keepers().keys().cloned().collect();
+        let mut builds: Vec<String> = self.views.reconcilers().keys().cloned().collect();
         for directory in ["jobs", Materialization::DIRECTORY] {
             let listed = self.node.files.list_with_delimiter(Some(&Path::from(directory))).await;
             let listed =
@@ -123,8 +123,8 @@ impl Scripts {
             );
         }
         builds.retain(|name| name.rsplit_once('-').is_some_and(|(view, _)| view == id));
-        let keepers: Vec<_> = builds.iter().map(|build| self.keep(build)).collect();
-        for mut reports in keepers {
+        let reconcilers: Vec<_> = builds.iter().map(|build| self.reconcile(build)).collect();
+        for mut reports in reconcilers {
             while reports.changed().await.is_ok() {}
         }
         Ok(())

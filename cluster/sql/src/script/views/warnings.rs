@@ -12,8 +12,8 @@ use rainstorm_planner::catalog::{Catalog, Materialization};
 use rainstorm_planner::script::{Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
 
-use super::keeper::Report;
 use super::origins::Removal;
+use super::reconciler::Report;
 use super::sources_of;
 use super::status::Fault;
 use crate::events::{Events, Stop, send};

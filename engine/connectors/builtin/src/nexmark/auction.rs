@@ -58,8 +58,8 @@ fn expires(generator: &Generator, auctions: &Selection) -> ArrayRef {
     let (draws, config) = (generator.draws(Stream::Length), &generator.config);
     auctions.times(|event| {
         let time = config.time_ms(event);
-        let horizon = (config.time_ms(event + events_in_flight) - time) as u64;
-        time + 1 + below(draws.at(event), (2 * horizon).max(1)) as i64
+        let in_flight_ms = (config.time_ms(event + events_in_flight) - time) as u64;
+        time + 1 + below(draws.at(event), (2 * in_flight_ms).max(1)) as i64
     })
 }
 

@@ -55,8 +55,8 @@ pub(crate) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// Returns whether it is a base file, into which upserts were folded.
-    pub(crate) fn is_folded(&self) -> bool {
+    /// Returns whether a compaction by key wrote it, as a base file or a deletion file.
+    pub(crate) fn is_compacted_by_key(&self) -> bool {
         self.rewritten.is_some_and(|it| it.folded.is_some())
     }
 

@@ -28,7 +28,7 @@ pub(crate) fn job_of(name: &str) -> Option<&str> {
     })
 }
 
-/// Returns whether a file is a concatenation of others, or the result of a fold.
+/// Returns whether a file is a concatenation of others, or the result of a compaction by key.
 pub(crate) fn is_rewritten(name: &str) -> bool {
     is_compacted(name) || has_id_after("base-", name)
 }

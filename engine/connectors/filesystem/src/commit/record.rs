@@ -71,8 +71,8 @@ pub(crate) struct Rewritten {
     /// The number of runs in its provenance.
     #[serde(default)]
     pub(crate) runs: u64,
-    /// Set if upserts were folded into the file, which then has no provenance: the authors of the
-    /// folded commits, with the lowest and the highest checkpoint of each generation.
+    /// Set if a compaction by key wrote the file, which then has no provenance: the authors of the
+    /// compacted commits, with the lowest and the highest checkpoint of each generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) folded: Option<Vec<Author>>,
 }
@@ -159,7 +159,7 @@ pub(crate) struct LogState {
     /// The last commit that took rows out of the table: an overwrite, a removal or a rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_removal: Option<u64>,
-    /// The last commit with a deletion that was dropped when upserts were folded.
+    /// The last commit with a deletion that a compaction by key has dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) dropped_until: Option<u64>,
     /// The settings of the sink that has committed last. Release 0.1.0 did not record them.

@@ -47,7 +47,7 @@ impl Edit {
     /// Replaces upsert files by base files, which were written under their
     /// [unplaced](locations::unplaced) names. `authors` are those of the inputs. `dropped_until` is
     /// the last commit with a deletion that the base files omit.
-    pub(crate) fn fold(
+    pub(crate) fn compact_by_key(
         inputs: &[Entry<'_>],
         outputs: Vec<TableFile>,
         mut authors: Vec<Author>,

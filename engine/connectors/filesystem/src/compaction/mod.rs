@@ -1,7 +1,7 @@
 //! Rewrites the small files of a table as fewer, larger ones.
 //!
 //! The `policy` chooses neighboring files, `layout` checks that they can be joined, and each merge
-//! is one commit. `keyed` folds the upserts of a table with a primary key.
+//! is one commit. `keyed` compacts the upserts of a table with a primary key.
 
 pub(crate) mod keyed;
 mod layout;

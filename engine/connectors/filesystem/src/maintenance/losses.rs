@@ -13,7 +13,9 @@ use crate::Result;
 use crate::connector::filesystem::commit::packs::FOLDER;
 use crate::connector::filesystem::commit::record::{Author, Reason};
 use crate::connector::filesystem::commit::snapshot::Snapshot;
-use crate::connector::filesystem::horizons::{Horizons, read_records, write_record};
+use crate::connector::filesystem::retained_checkpoints::{
+    WriterCheckpoints, read_records, write_record,
+};
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 
@@ -32,7 +34,7 @@ struct Loss {
     first: u64,
     /// The last checkpoint that is known to precede the removal.
     last: u64,
-    /// Whether the job had stored a horizon. Jobs of release 0.1.0 have checkpoints without one.
+    /// Whether the job had recorded its retained checkpoints. Jobs of release 0.1.0 did not.
     had_horizon: bool,
 }
 
@@ -47,16 +49,16 @@ pub(super) async fn record(
     reason: Reason,
 ) -> Result<Option<Path>> {
     let root = snapshot.root();
-    let horizons = Horizons::read(root).await?;
+    let writers = WriterCheckpoints::read(root).await?;
     let names: HashSet<&str> = names.iter().map(String::as_str).collect();
     let mut removed = snapshot.entries();
     removed.retain(|entry| names.contains(entry.name));
     let mut firsts = BTreeMap::new();
     for entry in &removed {
         for author in snapshot.authors(entry).await? {
-            if horizons.knows(&author) || entry.times.is_none() {
+            if writers.knows(&author) || entry.times.is_none() {
                 // A base file knows only the last checkpoint that it has rows of.
-                let epoch = if entry.is_folded() { 0 } else { author.epoch };
+                let epoch = if entry.is_compacted_by_key() { 0 } else { author.epoch };
                 let first = firsts.entry((author.job, author.sink)).or_insert(epoch);
                 *first = epoch.min(*first);
             }
@@ -66,7 +68,7 @@ pub(super) async fn record(
         return Ok(None);
     }
     let loss = |((job, sink), first): ((String, String), u64)| {
-        let retained = horizons.checkpoints(&job, &sink).and_then(|all| all.last().copied());
+        let retained = writers.checkpoints(&job, &sink).and_then(|all| all.last().copied());
         let last = snapshot.last_epoch(&job, &sink).max(retained).unwrap_or(first);
         Loss { job, sink, first, last, had_horizon: retained.is_some() }
     };
@@ -100,9 +102,9 @@ pub(super) async fn find(
     let entries = snapshot.entries();
     let is_undone = |it: &Author| it.job == job && it.sink == sink && it.epoch > checkpoint;
     // A rollback drops a base file whose commits it undoes altogether.
-    let mut folded = entries.iter().filter_map(|it| it.rewritten?.folded.as_ref());
-    let is_folded = folded.any(|all| all.iter().any(is_undone) && !all.iter().all(is_undone));
-    Ok(is_folded.then(|| "later upserts have been merged into its base files".to_owned()))
+    let mut bases = entries.iter().filter_map(|it| it.rewritten?.folded.as_ref());
+    let is_mixed = bases.any(|all| all.iter().any(is_undone) && !all.iter().all(is_undone));
+    Ok(is_mixed.then(|| "later upserts have been merged into its base files".to_owned()))
 }
 
 /// Deletes the records that refuse no restore, or only those that another record refuses.
@@ -111,16 +113,16 @@ pub(super) async fn prune(root: &TableRoot) -> Result<()> {
     if records.is_empty() {
         return Ok(());
     }
-    let horizons = Horizons::read(root).await?;
+    let writers = WriterCheckpoints::read(root).await?;
     let (mut refused, mut needless) = (HashSet::new(), Vec::new());
     for (path, record) in &records {
         let mut is_needed = false;
         for Loss { job, sink, first, last, had_horizon } in &record.losses {
-            let Some(checkpoints) = horizons.checkpoints(job, sink) else {
+            let Some(checkpoints) = writers.checkpoints(job, sink) else {
                 is_needed |= !had_horizon;
                 continue;
             };
-            // The horizon may not list the job's newest checkpoints yet.
+            // The record may not list the job's newest checkpoints yet.
             is_needed |= checkpoints.last().is_none_or(|newest| newest < last);
             for checkpoint in checkpoints.iter().filter(|it| (*first..=*last).contains(*it)) {
                 is_needed |= refused.insert((job, sink, checkpoint));

@@ -25,15 +25,15 @@ pub(super) use self::settings::Settings;
 use super::commit::log::Entry;
 use super::commit::record::Reason;
 use super::commit::snapshot::{Edit, Snapshot};
-use super::compaction::keyed::{FoldRequest, KeyedTable};
+use super::compaction::keyed::{KeyedRequest, KeyedTable};
 use super::compaction::{self, Policy, Request};
-use super::horizons::Horizons;
 use super::options::Options;
+use super::retained_checkpoints::WriterCheckpoints;
 use super::retention::Retention;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
 use crate::connector::ConnectorContext;
-use crate::connector::maintenance::{Horizon, Upkeep};
+use crate::connector::maintenance::{BackgroundMaintenance, RetainedCheckpoints};
 use crate::graph::{SinkSpec, SinkTarget};
 use crate::time::{Instant, TimestampMs};
 use crate::{Epoch, Error, JobId, Result};
@@ -84,7 +84,7 @@ impl Maintainer {
         self.context.clock.now_ms()
     }
 
-    /// Merges small files, after folding the deltas of a primary-key table.
+    /// Merges small files, after compacting the deltas of a primary-key table by key.
     async fn compact(&self, snapshot: &mut Snapshot, policy: Policy) -> Result<()> {
         let request = Request {
             options: &self.options,
@@ -97,7 +97,7 @@ impl Maintainer {
         if let Some(keyed) = KeyedTable::of(&self.spec, &self.context) {
             let (file_bytes, grace) = (request.file_bytes, self.settings.grace_period);
             let is_now = policy == Policy::Now;
-            keyed.fold(snapshot, FoldRequest { file_bytes, grace, is_now }).await?;
+            keyed.compact(snapshot, KeyedRequest { file_bytes, grace, is_now }).await?;
         }
         compaction::run(snapshot, &request).await.map(drop)
     }
@@ -185,13 +185,13 @@ impl Maintainer {
 }
 
 #[async_trait]
-impl Upkeep for Maintainer {
+impl BackgroundMaintenance for Maintainer {
     fn idle_interval(&self) -> Duration {
         self.settings.idle_interval()
     }
 
-    async fn record(&self, horizon: &Horizon) -> Result<()> {
-        Horizons::record(&self.root()?, self.spec.id, horizon).await
+    async fn record(&self, retained: &RetainedCheckpoints) -> Result<()> {
+        WriterCheckpoints::record(&self.root()?, self.spec.id, retained).await
     }
 
     async fn run(&self) -> Result<()> {

@@ -6,7 +6,7 @@ use datafusion::common::ScalarValue;
 
 use crate::connector::filesystem::FilesystemSink;
 use crate::connector::filesystem::testing::{Table, id};
-use crate::connector::maintenance::{Horizon, Maintenance, Outcome};
+use crate::connector::maintenance::{Maintenance, Outcome, RetainedCheckpoints};
 use crate::connector::{ConnectorContext, Sink};
 use crate::time::SimulatedClock;
 use crate::{Epoch, JobId};
@@ -29,7 +29,11 @@ async fn commit(table: &Table, sink: &FilesystemSink, epoch: u64, rows: &[&str])
 
 async fn retain(sink: &FilesystemSink, checkpoints: &[u64]) {
     let checkpoints = checkpoints.iter().copied().map(Epoch).collect();
-    sink.upkeep().unwrap().record(&Horizon { job: JobId::new("j"), checkpoints }).await.unwrap();
+    sink.upkeep()
+        .unwrap()
+        .record(&RetainedCheckpoints { job: JobId::new("j"), checkpoints })
+        .await
+        .unwrap();
 }
 
 async fn can_restore(sink: &FilesystemSink, epoch: u64) -> bool {

@@ -29,7 +29,7 @@ use super::options::Options;
 use super::partition::commit::Trigger;
 use super::selection::table_above;
 use super::table_root::TableRoot;
-use crate::connector::maintenance::{Maintenance, Outcome, Upkeep};
+use crate::connector::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use crate::connector::options::has_order_columns;
 use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
 use crate::format::{Format, check_type};
@@ -241,7 +241,7 @@ impl Sink for FilesystemSink {
         Ok(())
     }
 
-    fn upkeep(&self) -> Option<Arc<dyn Upkeep>> {
+    fn upkeep(&self) -> Option<Arc<dyn BackgroundMaintenance>> {
         Some(Arc::<Maintainer>::clone(&self.maintainer))
     }
 

@@ -1,10 +1,10 @@
 //! The `filesystem` source. Each file is a split, which several readers can share.
 
+mod base_files;
 mod blocks;
 mod context;
 mod csv_notes;
 pub(crate) mod file_metadata;
-mod folded;
 mod listing;
 mod locate;
 mod messages;
@@ -33,7 +33,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use object_store::path::Path;
 
-use self::folded::Claims;
+use self::base_files::Claims;
 use self::pieces::{FilePieces, OnlyPiece};
 use self::position::Position;
 use self::pushdown::Predicates;
@@ -242,7 +242,7 @@ impl Source for FilesystemSource {
         Ok(match self.open_file(split, &mut position).await {
             Ok(Some(file)) => Box::new(FileReader::new(file, position, self.limit)?),
             Ok(None) => Box::new(EndedReader(Position { ended: true, ..position })),
-            Err(error) => self.open_folded(split).await?.ok_or(error)?,
+            Err(error) => self.open_base_files(split).await?.ok_or(error)?,
         })
     }
 
@@ -265,7 +265,7 @@ impl Divisible for FilesystemSource {
         let opened = self.open_file(split, &mut position).await.transpose();
         if let Some(file) = opened {
             if file.is_err()
-                && let Some(reader) = self.open_folded(split).await?
+                && let Some(reader) = self.open_base_files(split).await?
             {
                 return Ok(Box::new(OnlyPiece::new(id, position, reader)));
             }

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_end_takes_all_that_follows() {
+    fn an_unterminated_record_takes_all_that_follows() {
         let mut content = b"1\n\"2".to_vec();
         content.resize(RECORD_BYTES_MAX + (3 << 20), b'x');
         let pieces = cut(&content, 1 << 20);

@@ -109,7 +109,7 @@ impl KafkaTarget {
         Ok(Self { table: Arc::clone(table), ledger, follower: Mutex::default() })
     }
 
-    fn bookkeeper(&self, settings: &Settings) -> ClientResult<Producer> {
+    fn ledger_producer(&self, settings: &Settings) -> ClientResult<Producer> {
         Producer::new(settings, ProducerMode::Bookkeeping, usize::MAX, &self.table.context.clock)
     }
 
@@ -121,7 +121,7 @@ impl KafkaTarget {
         let settings = self.table.settings().await?;
         let reader = LogReader::new(&settings, &self.ledger.topic, false)?;
         Ok(Follower {
-            producer: self.bookkeeper(&settings)?,
+            producer: self.ledger_producer(&settings)?,
             reader,
             entries: Entries::new(),
             end: 0,
@@ -152,7 +152,7 @@ impl KafkaTarget {
     /// An end offset would not prove as much: a leader that has been replaced without knowing it
     /// reports an outdated one, and a missed entry makes a publisher repeat a checkpoint.
     async fn read_committed(&self, settings: &Settings) -> ClientResult<Entries> {
-        let (producer, topic) = (self.bookkeeper(settings)?, &self.ledger.topic);
+        let (producer, topic) = (self.ledger_producer(settings)?, &self.ledger.topic);
         let reader = LogReader::new(settings, topic, true)?;
         producer.partition_count(topic).await?;
         // It is a tombstone, so other readers ignore it and compaction removes it.
@@ -170,7 +170,7 @@ impl KafkaTarget {
     /// Creates the progress topic if it is missing, and checks that it keeps its entries.
     async fn prepare_topic(&self, settings: &Settings) -> ClientResult<()> {
         let topic = &self.ledger.topic;
-        let (producer, admin) = (self.bookkeeper(settings)?, Admin::new(settings)?);
+        let (producer, admin) = (self.ledger_producer(settings)?, Admin::new(settings)?);
         let advice = format!(
             "create it with cleanup.policy=compact, or name such a topic in '{}'",
             PROGRESS_TOPIC.key

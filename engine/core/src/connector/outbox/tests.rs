@@ -263,7 +263,7 @@ async fn a_rollback_is_refused_unless_duplicates_are_accepted() {
     let world = World::new();
     let [first, second] = two_checkpoints(&world).await;
     world.publish(&first).await.unwrap();
-    // As seen from a backup, the job has gone on for several generations.
+    // As seen from a backup, the job has since run for several generations.
     let later = checkpoint(5, 2);
     world.publish(&publication(later, second.committables)).await.unwrap();
     let (run, restored) = (run(), Some(first.checkpoint));

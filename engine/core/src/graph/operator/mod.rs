@@ -22,7 +22,7 @@ pub use self::changelog::complete::ChangelogCompleteSpec;
 pub use self::changelog::drop_update_before::DropUpdateBeforeSpec;
 pub use self::changelog::normalize::ChangelogNormalizeSpec;
 pub use self::changelog::time_filter::TimeFilterSpec;
-pub use self::join::changelog_join::{ChangelogJoinSpec, Horizon};
+pub use self::join::changelog_join::{ChangelogJoinSpec, OneSidedBound};
 pub use self::join::external_lookup::{ExternalLookupSpec, LookupTable};
 pub use self::join::interval_join::IntervalJoinSpec;
 #[doc(hidden)]

@@ -68,7 +68,7 @@ fn with_slot<V, T>(
 ///
 /// # Errors
 /// `Memory` or `ProcessMemory` if a value did not fit, even if `work` took that for a fault of one
-/// row and went on.
+/// row and continued.
 pub fn charging_to<T>(budget: Option<&Arc<MemoryBudget>>, work: impl FnOnce() -> T) -> Result<T> {
     let account = Account { budget: budget.cloned(), ..Account::default() };
     let (done, account) = with_slot(&ACCOUNT, account, work);

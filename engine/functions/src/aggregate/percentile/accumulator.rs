@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_goes_on_where_another_has_stopped() {
+    fn a_state_resumes_where_another_has_stopped() {
         let values: ArrayRef = Arc::new(Float64Array::from(vec![Some(1.0), None, Some(1.0)]));
         for (distinct, expected) in [(false, 1.0_f64), (true, 2.5)] {
             let mut first = of_doubles(Fraction::HALF, distinct);

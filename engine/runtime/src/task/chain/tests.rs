@@ -159,7 +159,7 @@ fn a_watermark_that_has_not_risen_is_not_passed_on() {
 }
 
 #[test]
-fn only_timers_that_are_due_fire_and_their_watermark_goes_on() {
+fn only_timers_that_are_due_fire_and_their_watermark_is_forwarded() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [Some(50), Some(70)]);
     assert_eq!(chain.next_timer(), Some(50));
@@ -238,7 +238,7 @@ fn each_operator_gets_its_own_state_back() {
 }
 
 #[test]
-fn an_operator_is_resumed_once_its_rows_have_gone_on_and_before_its_watermark_does() {
+fn an_operator_is_resumed_once_its_rows_are_forwarded_and_before_its_watermark_is() {
     let told = Told::default();
     let mut chain = two(&told, [None; 2]);
     for _ in 0..2 {

@@ -46,8 +46,9 @@ impl Stopwatch {
     pub fn total(&self, activity: Activity) -> Duration {
         let total_ns = self.totals_ns[activity as usize].load(Relaxed);
         let current = self.current.load(Relaxed);
-        let goes_on = current % ACTIVITIES == activity as u64;
-        let open_ns = if goes_on { self.now_ns().saturating_sub(current / ACTIVITIES) } else { 0 };
+        let is_current = current % ACTIVITIES == activity as u64;
+        let open_ns =
+            if is_current { self.now_ns().saturating_sub(current / ACTIVITIES) } else { 0 };
         Duration::from_nanos(total_ns + open_ns)
     }
 

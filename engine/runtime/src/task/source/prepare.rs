@@ -6,7 +6,7 @@ use crate::Result;
 use crate::batch::Batch;
 use crate::connector::{RejectedRow, RowDetails};
 use crate::graph::SourceSpec;
-use crate::reject::{DeadLetter, Screen};
+use crate::reject::{DeadLetter, RowFilter};
 use crate::task::chain::{Chain, Step};
 use crate::time::TimestampMs;
 
@@ -22,7 +22,7 @@ pub(crate) struct Prepared {
 /// Removes the rejected rows from the reads of one subtask, and runs [`SourceSpec::steps`] on the
 /// others. An error in those steps belongs to the query, and fails the job.
 pub(crate) struct Preparer {
-    screen: Screen,
+    row_filter: RowFilter,
     chain: Chain,
 }
 
@@ -30,17 +30,17 @@ impl Preparer {
     /// Creates the preparer of a source. `chain` has the operators of [`SourceSpec::steps`].
     pub(crate) fn new(spec: &SourceSpec, mut chain: Chain) -> Result<Self> {
         chain.expect_deletions(|_| spec.deletes_by_key());
-        Ok(Self { screen: Screen::new(spec)?, chain })
+        Ok(Self { row_filter: RowFilter::new(spec)?, chain })
     }
 
     /// Keeps a dead letter for each rejected row. The task takes them after each event.
     pub(crate) fn keep_dead_letters(&mut self) {
-        self.screen.keep_letters();
+        self.row_filter.keep_letters();
     }
 
     /// Returns the dead letters since the last call.
     pub(crate) fn take_dead_letters(&mut self) -> Vec<DeadLetter> {
-        self.screen.take_letters()
+        self.row_filter.take_letters()
     }
 
     /// Prepares the rows of one read, of which there may be none.
@@ -56,7 +56,7 @@ impl Preparer {
         details: RowDetails,
         now: TimestampMs,
     ) -> Result<Prepared> {
-        let batch = self.screen.admit(rows, details, now)?;
+        let batch = self.row_filter.admit(rows, details, now)?;
         let accepted_rows = batch.num_rows() as u64;
         if accepted_rows == 0 {
             return Ok(Prepared { batch: None, accepted_rows });
@@ -69,7 +69,7 @@ impl Preparer {
     /// # Errors
     /// `MalformedRow` if the policy is to fail.
     pub(crate) fn reject(&mut self, rejected: Vec<RejectedRow>, now: TimestampMs) -> Result<()> {
-        self.screen.reject(rejected, now)
+        self.row_filter.reject(rejected, now)
     }
 
     /// Returns the number of rows that were rejected so far.
@@ -80,6 +80,6 @@ impl Preparer {
     /// Like [`rejected_rows`](Self::rejected_rows), for readers that count `skipped` rows
     /// themselves. Such a reader reports either all of these rows or none.
     pub(crate) fn rejected_rows_with(&self, skipped: u64) -> u64 {
-        self.screen.rejected_rows(skipped)
+        self.row_filter.rejected_rows(skipped)
     }
 }

@@ -61,7 +61,9 @@ impl Committer<'_> {
         let reduced: HashSet<&str> = gone.map(|name| folder_of(name)).collect();
         for entry in &mut table {
             // A base file has only later rows if no file of the base has left its partition.
-            if entry.is_adopted || (entry.is_folded() && !reduced.contains(entry.folder())) {
+            if entry.is_adopted
+                || (entry.is_compacted_by_key() && !reduced.contains(entry.folder()))
+            {
                 entry.change = Change::Append;
             }
         }

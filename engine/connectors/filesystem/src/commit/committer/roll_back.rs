@@ -88,13 +88,13 @@ impl Committer<'_> {
         Ok(Ok(commit))
     }
 
-    /// Returns whether a file has folded upserts that are all undone. Fails if only some are.
+    /// Returns whether a file is a base file whose commits are all undone. Fails if only some are.
     fn is_undone_base(&self, entry: &Entry<'_>, author: &Author) -> Result<bool> {
-        let Some(folded) = entry.rewritten.and_then(|it| it.folded.as_ref()) else {
+        let Some(authors) = entry.rewritten.and_then(|it| it.folded.as_ref()) else {
             return Ok(false);
         };
-        let undone = folded.iter().filter(|other| author.undoes(other)).count();
-        if undone == 0 || undone == folded.len() {
+        let undone = authors.iter().filter(|other| author.undoes(other)).count();
+        if undone == 0 || undone == authors.len() {
             return Ok(undone > 0);
         }
         Err(Error::Restore {

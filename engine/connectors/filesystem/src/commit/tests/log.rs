@@ -67,7 +67,7 @@ async fn who_slept_while_commits_were_packed_finds_its_place() {
 }
 
 #[tokio::test]
-async fn what_was_replaced_or_taken_back_does_not_return_with_a_pack() {
+async fn what_was_replaced_or_rolled_back_does_not_return_with_a_pack() {
     let table = Table::csv();
     let sink = table.sink();
     commit(&table, &sink, "j", 1..15).await;
@@ -95,7 +95,7 @@ async fn what_was_replaced_or_taken_back_does_not_return_with_a_pack() {
 }
 
 #[tokio::test]
-async fn a_table_that_was_removed_begins_anew_for_all_who_write_it() {
+async fn a_table_that_was_removed_restarts_empty_for_all_who_write_it() {
     let table = Table::csv();
     let (one, other) = (table.sink(), table.sink());
     commit(&table, &one, "a", 1..5).await;

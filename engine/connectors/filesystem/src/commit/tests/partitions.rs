@@ -105,7 +105,7 @@ async fn nothing_is_marked_where_nobody_knows_the_time() {
 }
 
 #[tokio::test]
-async fn a_job_that_goes_on_marks_what_it_had_published_before() {
+async fn a_job_that_resumes_marks_what_it_had_published_before() {
     let table = by_partition_time();
     let sink = table.sink();
     let first = ready(&table, &sink, "j-1-1-0", &["1|1"], 0).await;
@@ -115,11 +115,11 @@ async fn a_job_that_goes_on_marks_what_it_had_published_before() {
     sink.roll_back(&after("j", 2, 1, false, &[(1, 1)])).await.unwrap();
     let second = ready(&table, &sink, "j-2-1-0", &[], 30 * HOUR).await;
     sink.commit(&after("j", 2, 2, false, &[(1, 1)]), &second).await.unwrap();
-    assert_eq!(marks(&table), ["day=1"], "what was taken back is not marked");
+    assert_eq!(marks(&table), ["day=1"], "what was rolled back is not marked");
     // A run from the beginning commits its own partitions, even if the last run's all ended.
     sink.commit(&after("j", 2, 3, true, &[(1, 1)]), &[]).await.unwrap();
-    let anew = ready(&table, &sink, "j-3-1-0", &["5|1"], 0).await;
-    sink.commit(&id("j", 3, 4, false), &anew).await.unwrap();
+    let restarted = ready(&table, &sink, "j-3-1-0", &["5|1"], 0).await;
+    sink.commit(&id("j", 3, 4, false), &restarted).await.unwrap();
     assert_eq!(marks(&table), ["day=1"]);
     let later = ready(&table, &sink, "j-3-1-1", &[], 98 * HOUR).await;
     sink.commit(&id("j", 3, 5, false), &later).await.unwrap();

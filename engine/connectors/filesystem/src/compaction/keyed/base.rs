@@ -19,7 +19,7 @@ use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::format::{Compression, Encoder, Format};
 
-/// The kinds of files that a fold writes. Both are in the table's format.
+/// The kinds of files that a compaction by key writes. Both are in the table's format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// `base-ID-NUMBER.FORMAT`
@@ -29,7 +29,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// Returns the kind of a file that a fold wrote.
+    /// Returns the kind of a file that a compaction by key wrote.
     pub(super) fn of(name: &str) -> Self {
         if base_name(name).contains(".deleted") { Self::Deletions } else { Self::Base }
     }
@@ -40,7 +40,7 @@ impl Kind {
     }
 }
 
-/// Where and how the files of one fold are written.
+/// Where and how the files of one compaction are written.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
     pub(super) table: &'a KeyedTable,
@@ -85,7 +85,7 @@ impl<'a> SortedWriter<'a> {
     }
 
     /// Returns the files. A base without rows is one empty file, so that a rollback still finds
-    /// which commits were folded.
+    /// which commits were compacted.
     pub(super) async fn finish(mut self) -> Result<Vec<TableFile>> {
         if self.kind == Kind::Base && self.files.is_empty() && self.open.is_none() {
             let (mut part, none) =

@@ -1,7 +1,7 @@
-//! Reads the files that are folded.
+//! Reads the files that are compacted.
 //!
-//! A fold decodes rows by the table's definition. Another job may have written the files with a
-//! definition that has more columns, so each file is checked before any is read.
+//! A compaction by key decodes rows by the table's definition. Another job may have written the
+//! files with a definition that has more columns, so each file is checked before any is read.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::format::{Format, JSON_LINE_BYTES_MAX, first_record, is_header, names,
 use crate::graph::SourceSpec;
 use crate::{Error, OperatorId, Result};
 
-/// The files of a fold.
+/// The files of a compaction.
 pub(super) struct Inputs<'a> {
     table: &'a KeyedTable,
     root: &'a TableRoot,
@@ -54,7 +54,11 @@ impl<'a> Inputs<'a> {
             };
             let Some(columns) = columns else {
                 let table = root.url();
-                tracing::warn!(table, file = name, "not folded: the file has other columns");
+                tracing::warn!(
+                    table,
+                    file = name,
+                    "not compacted by key: the file has other columns"
+                );
                 return Ok(None);
             };
             files.push((name.as_str(), columns));

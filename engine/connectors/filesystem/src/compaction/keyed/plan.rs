@@ -1,15 +1,15 @@
-//! Chooses the files to fold, and the deletion files to remove.
+//! Chooses the files to compact, and the deletion files to remove.
 
 use std::ops::Range;
 
 use super::base::Kind;
 use crate::connector::filesystem::commit::log::Entry;
 use crate::connector::filesystem::commit::provenance::stretches;
-use crate::connector::filesystem::horizons::Fate;
+use crate::connector::filesystem::retained_checkpoints::RollbackGroup;
 use crate::time::TimestampMs;
 
-/// In the background, deltas are folded once they are this share of their base, in rows or in
-/// bytes. A fold thus writes at most three times the size of its deltas.
+/// In the background, deltas are compacted once they are this share of their base, in rows or in
+/// bytes. A compaction thus writes at most three times the size of its deltas.
 const BASE_PER_DELTAS: u64 = 2;
 /// They must also be this many files, or have [`DELTA_ROWS_MIN`] rows.
 const DELTA_FILES_MIN: usize = 8;
@@ -22,16 +22,17 @@ const DELETION_FILES_MAX: usize = 16;
 
 /// Returns whether a file is a deletion file.
 pub(super) fn has_only_deletions(file: &Entry<'_>) -> bool {
-    file.is_folded() && Kind::of(file.name) == Kind::Deletions
+    file.is_compacted_by_key() && Kind::of(file.name) == Kind::Deletions
 }
 
-/// Returns how many of the first files are the base files of one fold.
+/// Returns how many of the first files are the base files of one compaction.
 pub(super) fn base_files(files: &[Entry<'_>]) -> usize {
-    let is_same = |it: &&Entry<'_>| it.is_folded() && it.origin == files[0].origin;
+    let is_same = |it: &&Entry<'_>| it.is_compacted_by_key() && it.origin == files[0].origin;
     files.iter().take_while(is_same).count()
 }
 
-/// Returns whether the deltas among some files are enough for a background fold, whatever the base.
+/// Returns whether the deltas among some files are enough for a background compaction, regardless
+/// of the base.
 pub(super) fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
     let deltas = &files[base_files(files)..];
     deltas.len() >= DELTA_FILES_MIN
@@ -39,10 +40,11 @@ pub(super) fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
         || deltas.iter().any(|it| it.rewritten.is_some())
 }
 
-/// Returns the ranges of a partition's files to fold. A file without a fate cannot be folded.
-pub(super) fn folds(
+/// Returns the ranges of a partition's files to compact. Each range is within one rollback group.
+/// A file that is in no group is left out, because a restore might undo only a part of it.
+pub(super) fn due_ranges(
     files: &[Entry<'_>],
-    fates: &[Option<Fate>],
+    groups: &[Option<RollbackGroup>],
     is_now: bool,
 ) -> Vec<Range<usize>> {
     let is_due = |range: &Range<usize>| {
@@ -53,7 +55,7 @@ pub(super) fn folds(
             || bytes(deltas) * BASE_PER_DELTAS >= bytes(base);
         !deltas.is_empty() && (is_now || (are_large && has_enough_deltas(files)))
     };
-    let ranges = stretches(fates.iter()).into_iter().filter(|(fate, _)| fate.is_some());
+    let ranges = stretches(groups.iter()).into_iter().filter(|(group, _)| group.is_some());
     ranges.map(|(_, range)| range).filter(is_due).collect()
 }
 

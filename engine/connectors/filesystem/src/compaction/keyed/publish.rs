@@ -1,37 +1,37 @@
-//! Runs the folds that a table needs, and commits them.
+//! Runs the compactions by key that a table needs, and commits them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::base::Target;
-use super::fold::Fold;
-use super::plan::{base_files, expired, folds, has_enough_deltas, has_only_deletions};
+use super::plan::{base_files, due_ranges, expired, has_enough_deltas, has_only_deletions};
+use super::rewrite::KeyedCompaction;
 use super::table::KeyedTable;
 use crate::connector::filesystem::commit::log::Entry;
 use crate::connector::filesystem::commit::packs::FOLDER;
 use crate::connector::filesystem::commit::record::Author;
 use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
-use crate::connector::filesystem::horizons::{Fate, Horizons};
+use crate::connector::filesystem::retained_checkpoints::{RollbackGroup, WriterCheckpoints};
 use crate::connector::filesystem::sink::writer::join;
 use crate::{Error, Result};
 
-/// How much memory a fold uses to sort deltas.
+/// How much memory a compaction uses to sort deltas.
 const SORT_BYTES: usize = 64 << 20;
 /// How long after its last record an overwrite counts as running.
 const OVERWRITE_MS: i64 = 60 * 60 * 1000;
 
-/// How a table is folded.
+/// How a table is compacted by key.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FoldRequest {
+pub(crate) struct KeyedRequest {
     /// `compaction.file-size`.
     pub(crate) file_bytes: u64,
     /// `compaction.grace-period`.
     pub(crate) grace: Duration,
-    /// Whether all deltas are folded, however small they are.
+    /// Whether all deltas are compacted, however small they are.
     pub(crate) is_now: bool,
 }
 
-/// The files of a fold, and what its commit needs to know about them.
+/// The files of a compaction, and what its commit needs to know about them.
 struct Planned {
     folder: String,
     names: Vec<String>,
@@ -41,12 +41,12 @@ struct Planned {
 }
 
 impl KeyedTable {
-    /// Folds the partitions that are due, and removes expired deletion files. Returns the numbers
-    /// of replaced and of new files.
-    pub(crate) async fn fold(
+    /// Compacts the partitions that are due, and removes expired deletion files. Returns the
+    /// numbers of replaced and of new files.
+    pub(crate) async fn compact(
         &self,
         snapshot: &mut Snapshot,
-        request: FoldRequest,
+        request: KeyedRequest,
     ) -> Result<(usize, usize)> {
         let (mut replaced, mut added) = (0, 0);
         let root = snapshot.root().clone();
@@ -58,25 +58,30 @@ impl KeyedTable {
             }
             let file_bytes = request.file_bytes;
             let target = Target { table: self, root: &root, folder: &folder, file_bytes };
-            let fold =
-                Fold { target, inputs: &names, base_files, is_first, memory_bytes: SORT_BYTES };
+            let compaction = KeyedCompaction {
+                target,
+                inputs: &names,
+                base_files,
+                is_first,
+                memory_bytes: SORT_BYTES,
+            };
             let Some(inputs) = entries_named(snapshot, &names) else { continue };
-            let files = match fold.run().await {
+            let files = match compaction.run().await {
                 Ok(Some(files)) => files,
                 Ok(None) => continue,
                 Err(error) if request.is_now => return Err(error),
-                // The deltas can still be concatenated, and other partitions folded.
+                // The deltas can still be concatenated, and other partitions compacted.
                 Err(error) => {
-                    tracing::warn!(table = root.url(), folder, %error, "could not fold upserts");
+                    tracing::warn!(table = root.url(), folder, %error, "could not compact upserts");
                     continue;
                 }
             };
             if self.is_being_overwritten(snapshot).await? {
-                // It started during the fold. The sweep deletes the new files.
+                // It started during the compaction. The sweep deletes the new files.
                 return Ok((replaced, added));
             }
             let count = files.len();
-            let edit = Edit::fold(&inputs, files, authors, None);
+            let edit = Edit::compact_by_key(&inputs, files, authors, None);
             if snapshot.publish(edit, self.context.clock.now_ms()).await? {
                 (replaced, added) = (replaced + names.len(), added + count);
             }
@@ -98,16 +103,16 @@ impl KeyedTable {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
-        let (horizons, mut planned) = (Horizons::read(snapshot.root()).await?, Vec::new());
+        let (writers, mut planned) = (WriterCheckpoints::read(snapshot.root()).await?, Vec::new());
         for (folder, files) in partitions {
-            let (mut authors, mut fates) = (Vec::new(), Vec::new());
+            let (mut authors, mut groups) = (Vec::new(), Vec::new());
             for file in &files {
                 let own = snapshot.authors(file).await?;
                 let has_key = file.first_commit() >= since;
-                fates.push(fate(file, &own, &horizons, snapshot).filter(|_| has_key));
+                groups.push(rollback_group(file, &own, &writers, snapshot).filter(|_| has_key));
                 authors.push(own);
             }
-            for range in folds(&files, &fates, is_now) {
+            for range in due_ranges(&files, &groups, is_now) {
                 let files = &files[range.clone()];
                 let mut names: Vec<_> = files.iter().map(|it| it.name.to_owned()).collect();
                 let (base_files, is_first) = (base_files(files), range.start == 0);
@@ -120,7 +125,7 @@ impl KeyedTable {
     }
 
     /// Returns the commit from which on the table has been written with the declared key and types.
-    /// A fold by others would destroy rows.
+    /// Compacting by another key or with other types would destroy rows.
     fn keyed_since(&self, snapshot: &Snapshot, is_now: bool) -> Result<Option<u64>> {
         let Some(writer) = &snapshot.log().end().state().writer else { return Ok(Some(0)) };
         if writer.key == self.key_names {
@@ -138,7 +143,7 @@ impl KeyedTable {
         )))
     }
 
-    async fn remove_deletions(&self, snapshot: &mut Snapshot, request: FoldRequest) -> Result<()> {
+    async fn remove_deletions(&self, snapshot: &mut Snapshot, request: KeyedRequest) -> Result<()> {
         let now_ms = self.context.clock.now_ms();
         let grace_ms = i64::try_from(request.grace.as_millis()).unwrap_or(i64::MAX);
         let mut files = Vec::new();
@@ -147,7 +152,7 @@ impl KeyedTable {
         }
         let Some(last) = files.iter().map(|file| file.last_commit).max() else { return Ok(()) };
         if !self.is_being_overwritten(snapshot).await? {
-            let edit = Edit::fold(&files, Vec::new(), Vec::new(), Some(last));
+            let edit = Edit::compact_by_key(&files, Vec::new(), Vec::new(), Some(last));
             snapshot.publish(edit, now_ms).await?;
         }
         Ok(())
@@ -178,22 +183,23 @@ fn entries_named<'a>(snapshot: &'a Snapshot, names: &[String]) -> Option<Vec<Ent
     names.iter().map(|name| all.get(name.as_str()).copied()).collect()
 }
 
-/// Returns the fate that all commits of a file share. Files of other programs have none.
-fn fate(
+/// Returns the rollback group of a file, if all of its commits are in the same one. Files of other
+/// programs have none.
+fn rollback_group(
     file: &Entry<'_>,
     authors: &[Author],
-    horizons: &Horizons,
+    writers: &WriterCheckpoints,
     snapshot: &Snapshot,
-) -> Option<Fate> {
-    // Release 0.1.0 stored neither horizons nor times, and retained two checkpoints.
+) -> Option<RollbackGroup> {
+    // Release 0.1.0 stored neither its retained checkpoints nor times. It retained two checkpoints.
     let may_be_undone = |author: &Author| {
         let last = || snapshot.last_epoch(&author.job, &author.sink);
-        !horizons.knows(author) && author.epoch > 1 && last() <= Some(author.epoch + 1)
+        !writers.knows(author) && author.epoch > 1 && last() <= Some(author.epoch + 1)
     };
     if file.is_adopted || (file.times.is_none() && authors.iter().any(may_be_undone)) {
         return None;
     }
-    let mut fates = authors.iter().map(|author| horizons.fate(Some(author)));
-    let first = fates.next()?;
-    fates.all(|fate| fate == first).then_some(first)
+    let mut groups = authors.iter().map(|author| writers.rollback_group(Some(author)));
+    let first = groups.next()?;
+    groups.all(|group| group == first).then_some(first)
 }

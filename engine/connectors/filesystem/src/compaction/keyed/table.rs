@@ -1,4 +1,4 @@
-//! The definition of an upsert table, as a fold needs it.
+//! The definition of an upsert table, as compaction needs it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::graph::{SinkSpec, SinkTarget};
 use crate::hash::hash_bytes;
 use crate::wording::type_sql;
 
-/// An upsert table whose changes can be folded.
+/// An upsert table whose changes can be compacted by key.
 #[derive(Debug)]
 pub(crate) struct KeyedTable {
     pub(super) options: Options,
@@ -38,8 +38,9 @@ pub(crate) struct KeyedTable {
 }
 
 impl KeyedTable {
-    /// Returns `None` unless a sink writes an upsert table as CSV, JSON or Parquet. A key with
-    /// floating-point numbers is not folded either: whether -0.0 is 0.0 depends on the reader.
+    /// Returns `None` unless a sink writes an upsert table as CSV, JSON or Parquet. It also returns
+    /// `None` for a key with floating-point numbers, because whether -0.0 is 0.0 depends on the
+    /// reader.
     pub(crate) fn of(spec: &SinkSpec, context: &ConnectorContext) -> Option<Self> {
         let SinkTarget::Connector { options, partition_by, primary_key, .. } = &spec.target else {
             return None;
@@ -50,13 +51,13 @@ impl KeyedTable {
                 !holds_floats(it) && RowConverter::supports_fields(&[SortField::new(it.clone())])
             })
         };
-        let can_fold = has_order_columns(options)
+        let can_compact = has_order_columns(options)
             && parsed.format.messages().is_none()
             && fields.first()?.data_type() == &DataType::Utf8View
             && !primary_key.is_empty()
             && primary_key.iter().all(is_ordered)
             && partition_by.iter().all(|column| primary_key.contains(column));
-        if !can_fold {
+        if !can_compact {
             return None;
         }
         let stored: Vec<_> = (0..fields.len()).filter(|it| !partition_by.contains(it)).collect();
@@ -105,7 +106,8 @@ pub(crate) fn key_names(spec: &SinkSpec) -> Vec<String> {
     names
 }
 
-/// Returns a hash of the name and type of each column, if a fold would parse text by these types.
+/// Returns a hash of the name and type of each column, if compaction would parse text by these
+/// types.
 pub(crate) fn column_hashes(spec: &SinkSpec, options: &Options) -> BTreeSet<u32> {
     if options.format == Format::Parquet || key_names(spec).is_empty() {
         return BTreeSet::new();

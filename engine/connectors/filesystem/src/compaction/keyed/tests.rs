@@ -1,4 +1,4 @@
-//! Tests that fold tables and compare them with a map.
+//! Tests that compact tables by key and compare them with a map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use proptest::prelude::*;
 use super::input::Inputs;
 use super::merge::{Keys, checked};
 use super::sort::last_changes;
-use super::{FoldRequest, KeyedTable};
+use super::{KeyedRequest, KeyedTable};
 use crate::connector::filesystem::FilesystemSource;
 use crate::connector::filesystem::commit::snapshot::Snapshot;
 use crate::connector::filesystem::compaction::{Policy, Request, run};
-use crate::connector::filesystem::horizons::Horizons;
+use crate::connector::filesystem::retained_checkpoints::WriterCheckpoints;
 use crate::connector::filesystem::source::testing::read_split;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::filesystem::testing::{Table, id};
-use crate::connector::maintenance::Horizon;
+use crate::connector::maintenance::RetainedCheckpoints;
 use crate::connector::{Divisible, Sink, Source, Split, SplitState};
 use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
 use crate::{Epoch, Error, JobId, OperatorId};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 const COLUMNS: &str = "op STRING, k INT, v STRING";
-const NOW: FoldRequest = FoldRequest { file_bytes: 1 << 20, grace: Duration::ZERO, is_now: true };
+const NOW: KeyedRequest = KeyedRequest { file_bytes: 1 << 20, grace: Duration::ZERO, is_now: true };
 
 /// A key, and its new value or `None` for a deletion.
 type Change = (i32, Option<u8>);
@@ -59,8 +59,8 @@ async fn snapshot(table: &Table) -> Snapshot {
     Snapshot::read(&root, keyed(table).unwrap().options.format).await.unwrap()
 }
 
-async fn fold(table: &Table, request: FoldRequest) -> (usize, usize) {
-    keyed(table).unwrap().fold(&mut snapshot(table).await, request).await.unwrap()
+async fn compact(table: &Table, request: KeyedRequest) -> (usize, usize) {
+    keyed(table).unwrap().compact(&mut snapshot(table).await, request).await.unwrap()
 }
 
 async fn commit(table: &Table, epoch: u64, lines: &[impl AsRef<str>]) {
@@ -122,20 +122,20 @@ proptest! {
     }
 
     #[test]
-    fn a_folded_table_has_the_rows_of_a_map_in_key_order(
+    fn a_compacted_table_has_the_rows_of_a_map_in_key_order(
         commits in proptest::collection::vec((changes(), any::<bool>()), 1..6),
         format in prop_oneof![Just("csv"), Just("json"), Just("parquet")],
         file_bytes in prop_oneof![Just(1_u64), Just(1 << 20)],
     ) {
-        let (table, request) = (upserts(format), FoldRequest { file_bytes, ..NOW });
+        let (table, request) = (upserts(format), KeyedRequest { file_bytes, ..NOW });
         let found = block_on(async {
-            for ((changes, is_folded), epoch) in commits.iter().zip(1..) {
+            for ((changes, is_compacted), epoch) in commits.iter().zip(1..) {
                 commit(&table, epoch, &changes.iter().copied().map(line).collect::<Vec<_>>()).await;
-                if *is_folded {
-                    fold(&table, request).await;
+                if *is_compacted {
+                    compact(&table, request).await;
                 }
             }
-            fold(&table, request).await;
+            compact(&table, request).await;
             lines(&table).await
         });
         let map: BTreeMap<_, _> = commits.into_iter().flat_map(|(changes, _)| changes).collect();
@@ -149,21 +149,27 @@ async fn deletions_stay_for_the_grace_period() {
     let table = upserts("parquet");
     commit(&table, 1, &["+I|1|a", "+I|2|b"]).await;
     commit(&table, 2, &["-D|1|a"]).await;
-    assert_eq!(fold(&table, FoldRequest { grace: Duration::from_mins(1), ..NOW }).await, (2, 2));
+    assert_eq!(
+        compact(&table, KeyedRequest { grace: Duration::from_mins(1), ..NOW }).await,
+        (2, 2)
+    );
     assert_eq!(lines(&table).await, ["-D|1|NULL", "+I|2|b"]);
-    assert_eq!(fold(&table, NOW).await, (0, 0));
+    assert_eq!(compact(&table, NOW).await, (0, 0));
     assert_eq!(lines(&table).await, ["+I|2|b"]);
 }
 
 #[tokio::test]
-async fn a_savepoint_divides_the_folds() {
+async fn a_savepoint_divides_the_compactions() {
     let table = upserts("json");
-    let horizon = Horizon { job: JobId::new("j"), checkpoints: [2, 4].map(Epoch).into() };
-    Horizons::record(snapshot(&table).await.root(), OperatorId(1), &horizon).await.unwrap();
+    let retained =
+        RetainedCheckpoints { job: JobId::new("j"), checkpoints: [2, 4].map(Epoch).into() };
+    WriterCheckpoints::record(snapshot(&table).await.root(), OperatorId(1), &retained)
+        .await
+        .unwrap();
     for (line, epoch) in ["+I|1|a", "+I|1|b", "+I|1|c", "-D|1|c"].into_iter().zip(1..) {
         commit(&table, epoch, &[line]).await;
     }
-    assert_eq!(fold(&table, NOW).await, (4, 2));
+    assert_eq!(compact(&table, NOW).await, (4, 2));
     assert_eq!(lines(&table).await, ["+I|1|b", "-D|1|c"]);
     table.sink().roll_back(&id("j", 2, 2, false)).await.unwrap();
     assert_eq!(lines(&table).await, ["+I|1|b"]);
@@ -171,56 +177,57 @@ async fn a_savepoint_divides_the_folds() {
 
 #[tokio::test]
 async fn small_deltas_do_not_rewrite_a_large_base() {
-    let (table, background) = (upserts("json"), FoldRequest { is_now: false, ..NOW });
+    let (table, background) = (upserts("json"), KeyedRequest { is_now: false, ..NOW });
     let rows = |keys: std::ops::Range<i32>| keys.map(|it| line((it, Some(0)))).collect::<Vec<_>>();
     commit(&table, 1, &rows(0..100)).await;
-    assert_eq!(fold(&table, background).await, (0, 0));
-    assert_eq!(fold(&table, NOW).await, (1, 1));
+    assert_eq!(compact(&table, background).await, (0, 0));
+    assert_eq!(compact(&table, NOW).await, (1, 1));
     for epoch in 2..12 {
         commit(&table, epoch, &rows(0..1)).await;
     }
-    assert_eq!(fold(&table, background).await, (0, 0));
+    assert_eq!(compact(&table, background).await, (0, 0));
     commit(&table, 12, &rows(0..40)).await;
-    assert_eq!(fold(&table, background).await, (12, 1));
+    assert_eq!(compact(&table, background).await, (12, 1));
 }
 
 #[tokio::test]
-async fn a_definition_with_fewer_columns_does_not_fold() {
+async fn a_definition_with_fewer_columns_does_not_compact() {
     for format in ["csv", "json", "parquet"] {
         let table = upserts(format);
         commit(&table, 1, &["+I|1|a"]).await;
         let narrow = Table { schema: schema("op STRING, k INT"), ..table };
-        assert_eq!(fold(&narrow, NOW).await, (0, 0), "{format}");
+        assert_eq!(compact(&narrow, NOW).await, (0, 0), "{format}");
     }
 }
 
 #[tokio::test]
-async fn files_are_folded_only_by_the_key_that_they_were_written_with() {
+async fn files_are_compacted_only_by_the_key_that_they_were_written_with() {
     let wide = Table { primary_key: vec![1, 2], ..upserts("json") };
     commit(&wide, 1, &["+I|1|a", "+I|1|b"]).await;
     let narrow = Table { primary_key: vec![1], ..wide };
-    let error = keyed(&narrow).unwrap().fold(&mut snapshot(&narrow).await, NOW).await.unwrap_err();
+    let error =
+        keyed(&narrow).unwrap().compact(&mut snapshot(&narrow).await, NOW).await.unwrap_err();
     assert!(error.to_string().contains("it was written with PRIMARY KEY (k, v)"), "{error}");
     commit(&narrow, 2, &["+I|2|a", "+U|2|b"]).await;
-    assert_eq!(fold(&narrow, NOW).await, (1, 1));
+    assert_eq!(compact(&narrow, NOW).await, (1, 1));
     assert_eq!(lines(&narrow).await, ["+I|1|a", "+I|1|b", "+U|2|b"]);
 }
 
 #[tokio::test]
-async fn files_that_were_written_without_a_key_are_not_folded() {
+async fn files_that_were_written_without_a_key_are_not_compacted() {
     let plain = Table { primary_key: Vec::new(), ..upserts("parquet") };
     commit(&plain, 1, &["+I|1|a", "+I|1|b"]).await;
-    assert_eq!(fold(&Table { primary_key: vec![1], ..plain }, NOW).await, (0, 0));
+    assert_eq!(compact(&Table { primary_key: vec![1], ..plain }, NOW).await, (0, 0));
 }
 
 #[tokio::test]
-async fn text_is_folded_with_more_columns_but_not_with_other_types() {
+async fn text_is_compacted_with_more_columns_but_not_with_other_types() {
     let strings = Table { schema: schema("op STRING, k STRING, v STRING"), ..upserts("csv") };
     commit(&strings, 1, &["+I|01|a", "+I|1|b"]).await;
     let integers = Table { schema: schema(COLUMNS), ..strings };
-    assert_eq!(fold(&integers, NOW).await, (0, 0));
+    assert_eq!(compact(&integers, NOW).await, (0, 0));
     let wider = Table { schema: schema("op STRING, k STRING, v STRING, w INT"), ..integers };
-    assert_eq!(fold(&wider, NOW).await, (1, 1));
+    assert_eq!(compact(&wider, NOW).await, (1, 1));
 }
 
 #[tokio::test]
@@ -228,7 +235,7 @@ async fn the_whole_key_may_be_in_the_folder() {
     let table = Table { partition_by: vec![1], ..upserts("parquet") };
     commit(&table, 1, &["+I|1|a", "+I|2|b", "+U|1|c"]).await;
     commit(&table, 2, &["-D|2|b"]).await;
-    assert_eq!(fold(&table, NOW).await, (3, 3));
+    assert_eq!(compact(&table, NOW).await, (3, 3));
     assert_eq!(lines(&table).await, ["+U|c"]);
 }
 
@@ -243,7 +250,7 @@ async fn a_base_that_is_not_sorted_is_refused() {
 }
 
 #[test]
-fn floating_point_keys_are_not_folded() {
+fn floating_point_keys_are_not_compacted() {
     assert!(keyed(&Table { schema: schema("op STRING, k DOUBLE"), ..upserts("json") }).is_none());
 }
 
@@ -263,17 +270,17 @@ async fn delete_retired(table: &Table) {
 }
 
 #[tokio::test]
-async fn a_follower_reads_the_base_once_in_place_of_its_folded_files() {
+async fn a_follower_reads_the_base_once_in_place_of_its_compacted_files() {
     let table = upserts("json");
     commit(&table, 1, &["+I|1|a", "+I|2|b"]).await;
     commit(&table, 2, &["-D|1|a", "+U|2|c"]).await;
     let (source, splits) = follower(&table, COLUMNS).await;
-    fold(&table, FoldRequest { grace: Duration::from_mins(1), ..NOW }).await;
+    compact(&table, KeyedRequest { grace: Duration::from_mins(1), ..NOW }).await;
     delete_retired(&table).await;
     source.check_restore(&splits).await.unwrap();
     assert_eq!(read_split(&source, &splits[1]).await.unwrap(), ["-D|1|NULL", "+U|2|c"]);
     assert!(read_split(&source, &splits[0]).await.unwrap().is_empty());
-    fold(&table, NOW).await;
+    compact(&table, NOW).await;
     let error = source.check_restore(&splits).await.unwrap_err().to_string();
     assert!(error.contains("deletions that the job has not read"), "{error}");
 }

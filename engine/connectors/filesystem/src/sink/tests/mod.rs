@@ -109,7 +109,7 @@ async fn a_commit_that_was_interrupted_is_completed() {
 }
 
 #[tokio::test]
-async fn what_was_published_after_a_checkpoint_is_taken_back() {
+async fn what_was_published_after_a_checkpoint_is_rolled_back() {
     let table = Table::csv();
     table.append("other", &["0"]).await;
     let sink = table.sink();
@@ -219,7 +219,7 @@ async fn an_overwrite_shows_all_epochs_at_its_end() {
 }
 
 #[tokio::test]
-async fn an_overwrite_started_anew_publishes_nothing_of_the_run_before() {
+async fn a_restarted_overwrite_publishes_nothing_of_the_run_before() {
     let table = Table::csv();
     let sink = table.overwriting();
     for (epoch, row) in [(1, "1"), (2, "2")] {

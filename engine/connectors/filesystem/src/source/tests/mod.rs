@@ -318,7 +318,7 @@ async fn parquet_columns_are_narrowed_and_adapted() {
 }
 
 #[tokio::test]
-async fn a_position_says_exactly_where_to_go_on() {
+async fn a_position_says_exactly_where_to_resume() {
     const ROWS: usize = 20_000;
     let csv = lines(ROWS, |n| format!("{n},\"line\n{n}\"\r\n"));
     let csv = format!("n,name\r\n{csv}");

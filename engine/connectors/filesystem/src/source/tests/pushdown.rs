@@ -151,7 +151,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn large_files_go_on_where_they_were() {
+async fn large_files_resume_where_they_were() {
     let rows: Vec<Row> = (0..100_000).map(|n| (Some(n), None, Some(n))).collect();
     let files = Files::new(&[("t/x.parquet", &file(&batch(&rows), 40_000, 1000))]);
     let predicate = col("n").gt(lit(12_345)).and(col("n").not_eq(lit(60_000)));
@@ -204,6 +204,6 @@ fn what_compares_columns_of_parquet_files_with_constants_is_enforced() {
     assert!(!enforces(PARQUET, &(col("n") + lit(1)).eq(lit(1))), "a sum may fail");
     assert!(!enforces(PARQUET, &lit(true)));
     assert!(!enforces(CSV, &predicate));
-    let endless = [PARQUET, &[("source.monitor-interval", "1 s")]].concat();
-    assert!(!enforces(&endless, &predicate), "what is left out shows how far time is");
+    let unbounded = [PARQUET, &[("source.monitor-interval", "1 s")]].concat();
+    assert!(!enforces(&unbounded, &predicate), "what is left out shows how far time is");
 }

@@ -140,7 +140,7 @@ async fn a_log_that_is_rotated_is_read_to_its_end() {
 }
 
 #[tokio::test]
-async fn a_log_that_is_truncated_begins_anew() {
+async fn a_log_that_is_truncated_is_read_from_its_start() {
     let mut followed = Followed::new("file:///t/a.log");
     followed.append("one\ntwo\n");
     followed.read().await.unwrap();
@@ -161,14 +161,14 @@ async fn a_log_that_is_replaced_otherwise_is_an_error() {
         assert!(error.starts_with("file '/t/a.log' was replaced"), "{error}");
         std::fs::remove_file(followed.log("a.log")).unwrap();
         followed.read().await.unwrap();
-        followed.append("anew\n");
+        followed.append("next\n");
         followed.read().await.unwrap();
-        assert_eq!(followed.rows, ["one", "anew"]);
+        assert_eq!(followed.rows, ["one", "next"]);
     }
 }
 
 #[tokio::test]
-async fn a_log_that_is_written_anew_with_its_beginning_goes_on() {
+async fn a_log_that_is_rewritten_with_the_same_beginning_is_continued() {
     let mut followed = Followed::new("file:///t/a.log");
     followed.append("one\n");
     followed.read().await.unwrap();

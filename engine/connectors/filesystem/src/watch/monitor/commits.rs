@@ -127,7 +127,9 @@ impl<'a> Unread<'a> {
             return self.add_file(entry, &path, end, found).await;
         }
         // Reading an upsert again changes nothing, so a base file is always read whole.
-        if entry.is_folded() || (is_whole && self.known.lacks_all_from(entry.first_commit(), end)) {
+        if entry.is_compacted_by_key()
+            || (is_whole && self.known.lacks_all_from(entry.first_commit(), end))
+        {
             found.push(self.split(&path, entry.origin, Position::default()));
             return Ok(true);
         }

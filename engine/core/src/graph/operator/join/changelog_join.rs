@@ -32,7 +32,7 @@ pub struct ChangelogJoinSpec {
     /// State TTLs of the left and right rows that override the job's; zero means no expiry.
     pub ttl: [Option<Duration>; 2],
     /// A one-sided time bound, for an inner join of append-only inputs.
-    pub horizon: Option<Horizon>,
+    pub horizon: Option<OneSidedBound>,
 }
 
 fields!(ChangelogJoinSpec { join_type, on, equal_nulls, filter, inputs, ttl, horizon });
@@ -40,7 +40,7 @@ fields!(ChangelogJoinSpec { join_type, on, equal_nulls, filter, inputs, ttl, hor
 /// A one-sided bound on the difference of event times, which lets the watermark evict the rows of
 /// one input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Horizon {
+pub struct OneSidedBound {
     /// The input whose rows are evicted: 0 for left, 1 for right.
     pub side: usize,
     /// Indices of the left and right event-time columns.
@@ -49,7 +49,7 @@ pub struct Horizon {
     pub reach_ms: i64,
 }
 
-fields!(Horizon { side, times, reach_ms });
+fields!(OneSidedBound { side, times, reach_ms });
 
 impl ChangelogJoinSpec {
     fn condition(&self) -> Condition<'_> {
@@ -61,14 +61,14 @@ impl Spec for ChangelogJoinSpec {
     fn facts(&self) -> Facts {
         let state = match self.horizon {
             None => "every row",
-            Some(Horizon { side: 0, .. }) => "every right row, left ones until the watermark",
+            Some(OneSidedBound { side: 0, .. }) => "every right row, left ones until the watermark",
             Some(_) => "every left row, right ones until the watermark",
         };
         Facts::join("ChangelogJoin", state, self.join_type, &self.on)
     }
 
     fn check(&self, node: &OperatorNode) -> Result<()> {
-        if let Some(Horizon { side, times, .. }) = self.horizon {
+        if let Some(OneSidedBound { side, times, .. }) = self.horizon {
             ensure(side < 2, || format!("side {side} of a join"))?;
             check_columns(&times[..1], &node.inputs[0], "a left time")?;
             check_columns(&times[1..], &node.inputs[1], "a right time")?;

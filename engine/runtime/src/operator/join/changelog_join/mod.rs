@@ -15,7 +15,7 @@ use super::probe::repeats::Repeats;
 use super::probe::shape::{JoinShape, Role};
 use super::probe::weights::{changed, retractions_first, weighted};
 use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
-use super::store::horizon::HorizonEviction;
+use super::store::eviction::WatermarkEviction;
 use super::store::side::{InputRows, SideStore, StoredRows};
 use super::store::side_checkpoint::SideLayout;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
@@ -37,7 +37,7 @@ use crate::{Error, Result};
 ///
 /// State: the keyed deltas `left` and `right`, version 1. Columns: those of the input, the
 /// multiplicity if the side has retractions, and the match count if it is tracked. Also the
-/// [`Backlog`] and, with a horizon,
+/// [`Backlog`] and, with a one-sided time bound,
 /// [`KeyGroupWatermarks`](crate::state::table::watermarks::KeyGroupWatermarks).
 pub(crate) struct ChangelogJoin {
     shape: JoinShape,
@@ -54,7 +54,7 @@ pub(crate) struct ChangelogJoin {
     is_ending: bool,
     /// The latest processing time.
     now: TimestampMs,
-    eviction: Option<HorizonEviction>,
+    eviction: Option<WatermarkEviction>,
 }
 
 /// A batch that is being joined.
@@ -106,7 +106,7 @@ impl ChangelogJoin {
             repeats: Repeats::default(),
             sides,
             shape,
-            eviction: spec.horizon.map(|horizon| HorizonEviction::new(horizon, &keys, context)),
+            eviction: spec.horizon.map(|bound| WatermarkEviction::new(bound, &keys, context)),
             keys,
             equal_nulls: spec.equal_nulls,
             has_ended: [false; 2],

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::graph::{ChangelogMode, Horizon, OperatorSpec};
+use crate::graph::{ChangelogMode, OneSidedBound, OperatorSpec};
 use crate::operator::join::testing::{compare, greater, may_equal};
 use crate::operator::testing::Harness;
 use crate::work;
@@ -307,7 +307,7 @@ fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> 
     let mut rest = [0, 1].map(|side| changes(case, side, inputs[side], seed));
     let restore_at = random.below(rest[0].len() + rest[1].len());
     let mut rows: BTreeMap<String, i64> = BTreeMap::new();
-    let mut fold = |tests: &mut [Harness]| {
+    let mut consolidate = |tests: &mut [Harness]| {
         for line in tests.iter_mut().flat_map(Harness::lines) {
             let (sign, row) = line.split_at(1);
             let count = rows.entry(row.to_owned()).or_default();
@@ -322,7 +322,7 @@ fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> 
         let side = if rest[side].is_empty() { 1 - side } else { side };
         let Some(batch) = rest[side].pop() else { break };
         deal_out(&mut tests, side, &batch, keyless);
-        fold(&mut tests);
+        consolidate(&mut tests);
         if step < restore_at {
             tests[0].snapshot();
         } else if step == restore_at {
@@ -334,7 +334,7 @@ fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> 
         test.end(0);
         test.end(1);
     }
-    fold(&mut tests);
+    consolidate(&mut tests);
     let copies = |(row, count): (String, i64)| {
         std::iter::repeat_n(format!("+{row}"), usize::try_from(count).unwrap())
     };
@@ -400,7 +400,7 @@ proptest! {
 
 #[test]
 fn rows_go_with_the_watermark_and_one_that_would_miss_them_is_late() {
-    let horizon = Some(Horizon { side: 1, times: [1, 1], reach_ms: 5 });
+    let horizon = Some(OneSidedBound { side: 1, times: [1, 1], reach_ms: 5 });
     let spec = ChangelogJoinSpec { horizon, ..spec(JoinType::Inner, [APPEND; 2]) };
     let mut test = Harness::new(
         OperatorSpec::ChangelogJoin(spec),
@@ -433,11 +433,11 @@ fn rows_that_are_put_off_are_joined_once_after_a_restore() {
     let lines = |sign: char, count: usize| {
         (0..count).map(|n| format!("{sign} {} {n}", n % 8)).collect::<Vec<_>>().join("\n")
     };
-    for (changes, taken_back) in [(APPEND, 0), (RETRACT, 100)] {
+    for (changes, retracted) in [(APPEND, 0), (RETRACT, 100)] {
         let mut test = small(JoinType::Left, [changes, APPEND]);
         test.rows_at(1, &lines('+', 8 * 1024));
         test.rows_at(0, &lines('+', 1200));
-        test.rows_at(0, &lines('-', taken_back));
+        test.rows_at(0, &lines('-', retracted));
         test.end(0);
         let state = test.snapshot();
         assert_eq!(standing(&mut test), 1024 * 1024);
@@ -448,7 +448,7 @@ fn rows_that_are_put_off_are_joined_once_after_a_restore() {
             test.end(1);
             standing(&mut test)
         });
-        let rest = (176 - taken_back as i64) * 1024;
+        let rest = (176 - retracted as i64) * 1024;
         assert_eq!(restored.sum::<i64>(), rest);
         test.end(1);
         assert_eq!(standing(&mut test), rest);

@@ -105,7 +105,7 @@ fn what_was_late_is_late_after_a_restore_and_nothing_else_at_any_parallelism() {
 }
 
 #[test]
-fn subtasks_that_were_not_equally_far_stay_so_when_one_goes_on_for_them() {
+fn subtasks_keep_their_different_watermarks_when_they_are_restored_into_one() {
     let test = join(spec(JoinType::Left));
     let (slow, fast) = (own_key(0, 2), own_key(1, 2));
     let mut state = vec![];

@@ -4,7 +4,7 @@ mod append_only;
 pub(super) mod backlog;
 pub(super) mod checkpoint;
 mod counted;
-pub(super) mod horizon;
+pub(super) mod eviction;
 pub(super) mod side;
 pub(super) mod side_checkpoint;
 pub(super) mod table;

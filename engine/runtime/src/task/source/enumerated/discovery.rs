@@ -1,7 +1,7 @@
 //! Finds the new splits that belong to one subtask.
 //!
 //! Every subtask lists all splits and knows those that the attempt started with. Any other split
-//! has one [`owner`], so subtasks need not talk to each other. A restore deals all splits out anew.
+//! has one [`owner`], so subtasks need not talk to each other. A restore reassigns all splits.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -504,7 +504,7 @@ fn all_kinds() -> (Vec<AggregateCall>, &'static str, &'static str) {
 }
 
 /// Applies a changelog and returns the remaining rows, formatted as insertions.
-fn fold(lines: Vec<String>) -> Vec<String> {
+fn consolidate(lines: Vec<String>) -> Vec<String> {
     let mut rows: BTreeMap<String, i64> = BTreeMap::new();
     for line in lines {
         let (sign, row) = line.split_at(1);
@@ -581,7 +581,7 @@ proptest! {
         let sql = format!("SELECT k, {columns} FROM input GROUP BY k");
         let mut expected = oracle(&table(INPUT, &stays.join("\n")), &sql);
         expected.sort();
-        prop_assert_eq!(fold(found), expected);
+        prop_assert_eq!(consolidate(found), expected);
         if stays.is_empty() {
             prop_assert!(test.snapshot().is_empty());
         }
@@ -612,7 +612,7 @@ proptest! {
         let sql = format!("SELECT k, {columns} FROM input GROUP BY k");
         let mut expected = oracle(&table(INPUT, &twice), &sql);
         expected.sort();
-        prop_assert_eq!(fold(found), expected);
+        prop_assert_eq!(consolidate(found), expected);
     }
 }
 

@@ -29,12 +29,12 @@ fn check(function: Arc<AggregateUDF>, kind: &str, passing: &str, stay: &[&str], 
         test.rows(&format!("+ {value}"));
     }
     let state = test.snapshot();
-    let taken_back = test.lines()[0].replacen('+', "-", 1);
+    let retraction = test.lines()[0].replacen('+', "-", 1);
     let mut restored = test.restored(&state, 0, 1);
     for case in [&mut test, &mut restored] {
         case.rows(&format!("- {passing}"));
         case.flush();
-        case.expect(&format!("{taken_back}\n+ {result}"));
+        case.expect(&format!("{retraction}\n+ {result}"));
     }
 }
 

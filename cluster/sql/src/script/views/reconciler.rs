@@ -24,7 +24,7 @@ use crate::script::Scripts;
 use crate::script::resume::resume;
 use crate::session::catalog::Snapshot;
 
-/// How often a keeper compares its job with the catalog. That needs no I/O.
+/// How often a reconciler compares its job with the catalog. That needs no I/O.
 pub(super) const TICK: Duration = Duration::from_millis(50);
 /// The shortest and the longest pause before a failed job is started again.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
@@ -33,7 +33,7 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the files of a replaced build stay for running queries.
 const GRACE_PERIOD: Duration = Duration::from_mins(10);
 
-/// What a keeper has last done.
+/// The state in which a reconciler last left its job.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Report {
     /// The job is starting or running.
@@ -59,7 +59,7 @@ enum Role {
     Dropped,
 }
 
-pub(super) struct Keeper {
+pub(super) struct Reconciler {
     scripts: Arc<Scripts>,
     /// The name of the build, its job and its directory.
     name: String,
@@ -76,7 +76,7 @@ pub(super) struct Keeper {
     replaced_at: Option<Instant>,
 }
 
-impl Keeper {
+impl Reconciler {
     pub(super) fn new(scripts: Arc<Scripts>, name: String, report: watch::Sender<Report>) -> Self {
         let retry = (Instant::MIN, RETRY.0);
         Self {
@@ -123,7 +123,7 @@ impl Keeper {
         let known = self.role.take().filter(|(seen, _)| Arc::ptr_eq(seen, &snapshot));
         let role = known.map_or_else(|| self.role_in(&snapshot), |(_, role)| role);
         self.role = Some((Arc::clone(&snapshot), role.clone()));
-        self.scripts.keep_views(&snapshot);
+        self.scripts.reconcile_views(&snapshot);
         let now = self.scripts.node.clock.instant();
         match role {
             Role::Newest(view, record) if !record.is_suspended => {

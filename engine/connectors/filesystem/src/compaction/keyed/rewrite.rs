@@ -1,4 +1,4 @@
-//! Folds files of one partition into base files.
+//! Rewrites files of one partition as base files.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::batch::RowKind;
 use crate::connector::filesystem::commit::record::TableFile;
 use crate::{Error, Result};
 
-/// The fold of consecutive files of one partition.
-pub(super) struct Fold<'a> {
+/// The compaction of consecutive files of one partition.
+pub(super) struct KeyedCompaction<'a> {
     pub(super) target: Target<'a>,
     /// The names of the files, in the order of their changes.
     pub(super) inputs: &'a [String],
@@ -30,7 +30,7 @@ pub(super) struct Fold<'a> {
     pub(super) memory_bytes: usize,
 }
 
-impl Fold<'_> {
+impl KeyedCompaction<'_> {
     /// Writes the deletion files and the base files, under their hidden names. Returns `None` if an
     /// input is gone, or has columns that the table's definition would lose.
     pub(super) async fn run(&self) -> Result<Option<Vec<TableFile>>> {

@@ -6,7 +6,7 @@ use super::side::{SideStore, StoredRows};
 use crate::Result;
 use crate::batch::Batch;
 use crate::batch::columns::milliseconds;
-use crate::graph::Horizon;
+use crate::graph::OneSidedBound;
 use crate::operator::late_rows::LateRowFilter;
 use crate::operator::{OperatorContext, Output};
 use crate::time::{TimestampMs, Watermark};
@@ -16,26 +16,30 @@ const ROWS_MIN: usize = 1 << 16;
 
 /// Evicts rows that can no longer match, whenever the side has doubled in size. A row of the other
 /// side is late only if it could have matched an evicted row.
-pub(crate) struct HorizonEviction {
-    horizon: Horizon,
+pub(crate) struct WatermarkEviction {
+    bound: OneSidedBound,
     pub(crate) late_filter: LateRowFilter,
     /// The number of rows left after the last eviction.
     kept: usize,
 }
 
-impl HorizonEviction {
-    pub(crate) fn new(horizon: Horizon, keys: &[Vec<usize>; 2], context: &OperatorContext) -> Self {
-        let other = 1 - horizon.side;
+impl WatermarkEviction {
+    pub(crate) fn new(
+        bound: OneSidedBound,
+        keys: &[Vec<usize>; 2],
+        context: &OperatorContext,
+    ) -> Self {
+        let other = 1 - bound.side;
         Self {
-            horizon,
-            late_filter: LateRowFilter::new(&keys[other], horizon.times[other], context),
+            bound,
+            late_filter: LateRowFilter::new(&keys[other], bound.times[other], context),
             kept: 0,
         }
     }
 
     /// Drops the rows that could have matched an evicted row.
     pub(crate) fn admit(&mut self, side: usize, batch: Batch, out: &mut Output) -> Result<Batch> {
-        if side == self.horizon.side || self.late_filter.watermarks.maximum() == TimestampMs::MIN {
+        if side == self.bound.side || self.late_filter.watermarks.maximum() == TimestampMs::MIN {
             return Ok(batch);
         }
         self.late_filter.admit(batch.rows(), out).map(Batch::insert)
@@ -46,7 +50,7 @@ impl HorizonEviction {
         watermark: Watermark,
         sides: &mut [SideStore; 2],
     ) -> Result<()> {
-        let Horizon { side, times, reach_ms } = self.horizon;
+        let OneSidedBound { side, times, reach_ms } = self.bound;
         let StoredRows::AppendOnly(appended) = &mut sides[side].rows else { return Ok(()) };
         if appended.table.len() < ROWS_MIN.max(2 * self.kept) {
             return Ok(());

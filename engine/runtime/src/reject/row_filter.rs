@@ -16,7 +16,7 @@ use crate::{Error, Result};
 
 /// Applies a table's [`ErrorPolicy`] to malformed input, and to the rows that fail a [`RowCheck`].
 #[derive(Debug)]
-pub(crate) struct Screen {
+pub(crate) struct RowFilter {
     table: String,
     policy: ErrorPolicy,
     checks: Vec<RowCheck>,
@@ -29,8 +29,8 @@ pub(crate) struct Screen {
     failed_rows: u64,
 }
 
-impl Screen {
-    /// Creates the screen of a source. It keeps no dead letters.
+impl RowFilter {
+    /// Creates the row filter of a source. It keeps no dead letters.
     ///
     /// # Errors
     /// `Invalid` if the table's options are.
@@ -188,8 +188,8 @@ mod tests {
     use super::*;
     use crate::OperatorId;
 
-    /// Returns rows of these numbers, and a screen that divides by them.
-    fn dividing(numbers: Vec<i64>, on_error: &str) -> (Screen, RecordBatch) {
+    /// Returns rows of these numbers, and a filter that divides by them.
+    fn dividing(numbers: Vec<i64>, on_error: &str) -> (RowFilter, RecordBatch) {
         let numbers: ArrayRef = Arc::new(Int64Array::from(numbers));
         let rows = RecordBatch::try_from_iter([("n", numbers)]).unwrap();
         let mut spec = SourceSpec {
@@ -209,25 +209,25 @@ mod tests {
         let check = RowCheck { subject: "column 'q'".to_owned(), expr: Arc::new(expr) };
         spec.add_checks(vec![check.clone(), check]).unwrap();
         assert!(spec.steps().is_empty());
-        (Screen::new(&spec).unwrap(), rows)
+        (RowFilter::new(&spec).unwrap(), rows)
     }
 
     #[test]
     fn a_failing_row_is_rejected_once_and_the_others_keep_their_weights() {
-        let (mut screen, rows) = dividing(vec![0, 1, 2, 0, 0, 3, 0], "skip");
-        screen.keep_letters();
+        let (mut filter, rows) = dividing(vec![0, 1, 2, 0, 0, 3, 0], "skip");
+        filter.keep_letters();
         let weights = Some(Int8Array::from(vec![1, -1, 1, 1, 1, -1, 1]));
-        let batch = screen.admit(rows, RowDetails { weights, ..RowDetails::default() }, 0).unwrap();
+        let batch = filter.admit(rows, RowDetails { weights, ..RowDetails::default() }, 0).unwrap();
         assert_eq!(batch.column(0).as_primitive::<Int64Type>().values(), &[1, 2, 3]);
         assert_eq!(batch.weights().unwrap().values(), &[-1, 1, -1]);
-        assert_eq!((screen.rejected_rows(0), screen.take_letters().len()), (4, 4));
-        assert!(screen.take_letters().is_empty());
+        assert_eq!((filter.rejected_rows(0), filter.take_letters().len()), (4, 4));
+        assert!(filter.take_letters().is_empty());
     }
 
     #[test]
     fn failing_names_the_column_and_the_table() {
-        let (mut screen, rows) = dividing(vec![1, 0], "fail");
-        let error = screen.admit(rows, RowDetails::default(), 0).unwrap_err().to_string();
+        let (mut filter, rows) = dividing(vec![1, 0], "fail");
+        let error = filter.admit(rows, RowDetails::default(), 0).unwrap_err().to_string();
         assert!(error.contains("column 'q' of table 't': "), "{error}");
     }
 }

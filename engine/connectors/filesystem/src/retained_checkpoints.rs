@@ -1,4 +1,4 @@
-//! The horizons of the jobs that write a table: the checkpoints to which each can be restored.
+//! The checkpoints to which each job that writes a table can be restored.
 //!
 //! They are stored with the table, so that they also bind other sessions and outlive their jobs:
 //!
@@ -6,8 +6,8 @@
 //! _commits/_horizons/<sink>-<job>    {"version": 1, "job": …, "sink": …, "checkpoints": [2, 8, 9]}
 //! ```
 //!
-//! A job stores its horizon before the first commit that a restore could undo. The record may be
-//! out of date, so every checkpoint after the last one in it counts as part of the horizon.
+//! A job stores its record before the first commit that a restore could undo. The record may be
+//! out of date, so every checkpoint after the last one in it counts as retained.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ use super::commit::record::Author;
 use super::commit::version::check_version;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
-use crate::connector::maintenance::Horizon;
+use crate::connector::maintenance::RetainedCheckpoints;
 use crate::{Error, OperatorId, Result};
 
 /// The version of the records.
@@ -38,51 +38,51 @@ struct Record {
     checkpoints: BTreeSet<u64>,
 }
 
-/// Says which restores undo a commit. Commits with equal fates are undone together or not at all.
+/// Says which restores undo a commit. Commits of one group are undone together or not at all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Fate {
+pub(super) enum RollbackGroup {
     /// No restore undoes the commit.
     Settled,
     /// The commit is undone if its job is restored to checkpoint `after` or an earlier one.
     Undoable {
-        /// Identifies the job and its sink among the [`Horizons`].
+        /// Identifies the job and its sink among the [`WriterCheckpoints`].
         writer: usize,
         after: u64,
     },
 }
 
-/// The horizons of a table's writers.
+/// The retained checkpoints of all writers of a table.
 #[derive(Debug, Default)]
-pub(super) struct Horizons {
+pub(super) struct WriterCheckpoints {
     /// By job and sink: a number for the writer, and its checkpoints.
     writers: BTreeMap<String, BTreeMap<String, (usize, BTreeSet<u64>)>>,
 }
 
-impl Horizons {
-    /// Reads the horizons. They cover the commits that were read before this call.
+impl WriterCheckpoints {
+    /// Reads the records. They cover the commits that were read before this call.
     pub(super) async fn read(root: &TableRoot) -> Result<Self> {
-        let mut horizons = Self::default();
+        let mut all = Self::default();
         for (number, (_, record)) in
             read_records(root, &folder(root)?).await?.into_iter().enumerate()
         {
             let Record { job, sink, checkpoints } = record;
-            horizons.writers.entry(job).or_default().insert(sink, (number, checkpoints));
+            all.writers.entry(job).or_default().insert(sink, (number, checkpoints));
         }
-        Ok(horizons)
+        Ok(all)
     }
 
-    /// Stores the horizon of a job's sink, or deletes it if it is empty.
+    /// Stores the retained checkpoints of a job's sink, or deletes its record if there are none.
     pub(super) async fn record(
         root: &TableRoot,
         sink: OperatorId,
-        horizon: &Horizon,
+        retained: &RetainedCheckpoints,
     ) -> Result<()> {
-        let path = folder(root)?.join(format!("{sink}-{}", horizon.job));
-        if horizon.checkpoints.is_empty() {
+        let path = folder(root)?.join(format!("{sink}-{}", retained.job));
+        if retained.checkpoints.is_empty() {
             return root.delete(vec![path]).await;
         }
-        let checkpoints = horizon.checkpoints.iter().map(|epoch| epoch.0).collect();
-        let (job, sink) = (horizon.job.as_str().to_owned(), sink.to_string());
+        let checkpoints = retained.checkpoints.iter().map(|epoch| epoch.0).collect();
+        let (job, sink) = (retained.job.as_str().to_owned(), sink.to_string());
         write_record(root, &path, &Record { job, sink, checkpoints }).await
     }
 
@@ -91,13 +91,13 @@ impl Horizons {
         Some(&self.writers.get(job)?.get(sink)?.1)
     }
 
-    /// Returns whether the author's job has stored a horizon. Release 0.1.0 stored none.
+    /// Returns whether the author's job has stored a record. Release 0.1.0 stored none.
     pub(super) fn knows(&self, author: &Author) -> bool {
         self.checkpoints(&author.job, &author.sink).is_some()
     }
 
-    /// Returns the fate of a commit.
-    pub(super) fn fate(&self, author: Option<&Author>) -> Fate {
+    /// Returns the group of an author's commit.
+    pub(super) fn rollback_group(&self, author: Option<&Author>) -> RollbackGroup {
         let undoable = author.and_then(|author| {
             let (writer, checkpoints) = self.writers.get(&author.job)?.get(&author.sink)?;
             let after = if author.epoch > *checkpoints.last()? {
@@ -105,9 +105,9 @@ impl Horizons {
             } else {
                 *checkpoints.range(..author.epoch).next_back()?
             };
-            Some(Fate::Undoable { writer: *writer, after })
+            Some(RollbackGroup::Undoable { writer: *writer, after })
         });
-        undoable.unwrap_or(Fate::Settled)
+        undoable.unwrap_or(RollbackGroup::Settled)
     }
 }
 
@@ -157,24 +157,27 @@ mod tests {
     use crate::{Epoch, JobId};
 
     #[tokio::test]
-    async fn commits_between_two_checkpoints_share_a_fate() {
+    async fn commits_between_two_checkpoints_share_a_rollback_group() {
         let table = Table::csv();
         let root = TableRoot::resolve("file:///t", &table.context().storage).unwrap();
         let (sink, job) = (OperatorId(1), JobId::new("j"));
-        let mut horizon = Horizon { job, checkpoints: [2, 5, 6].map(Epoch).into() };
-        Horizons::record(&root, sink, &horizon).await.unwrap();
+        let mut retained = RetainedCheckpoints { job, checkpoints: [2, 5, 6].map(Epoch).into() };
+        WriterCheckpoints::record(&root, sink, &retained).await.unwrap();
         let author =
             |epoch| Author { job: "j".into(), sink: sink.to_string(), generation: 1, epoch };
-        let horizons = Horizons::read(&root).await.unwrap();
-        let after = |epoch| match horizons.fate(Some(&author(epoch))) {
-            Fate::Settled => 0,
-            Fate::Undoable { after, .. } => after,
+        let writers = WriterCheckpoints::read(&root).await.unwrap();
+        let after = |epoch| match writers.rollback_group(Some(&author(epoch))) {
+            RollbackGroup::Settled => 0,
+            RollbackGroup::Undoable { after, .. } => after,
         };
         assert_eq!((1..=8).map(after).collect::<Vec<_>>(), [0, 0, 2, 2, 2, 5, 6, 7]);
 
-        horizon.checkpoints.clear();
-        Horizons::record(&root, sink, &horizon).await.unwrap();
-        assert_eq!(Horizons::read(&root).await.unwrap().fate(Some(&author(8))), Fate::Settled);
+        retained.checkpoints.clear();
+        WriterCheckpoints::record(&root, sink, &retained).await.unwrap();
+        assert_eq!(
+            WriterCheckpoints::read(&root).await.unwrap().rollback_group(Some(&author(8))),
+            RollbackGroup::Settled
+        );
         assert!(table.names().is_empty());
     }
 }

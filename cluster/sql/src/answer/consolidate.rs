@@ -1,4 +1,4 @@
-//! Folds a changelog into its final rows by applying the retractions.
+//! Consolidates a changelog into its final rows by applying the retractions.
 
 use std::collections::HashMap;
 
@@ -18,7 +18,7 @@ use rainstorm_proto::client::RowsStarted;
 const COMPACTION_ROWS: usize = 1 << 16;
 
 /// Collects the rows of a bounded result. An append-only result is stored without an index.
-pub struct Fold {
+pub struct Consolidator {
     schema: SchemaRef,
     batches: Vec<RecordBatch>,
     changes: Option<Changes>,
@@ -39,8 +39,8 @@ struct Changes {
     unmatched: u64,
 }
 
-impl Fold {
-    /// Creates an empty fold.
+impl Consolidator {
+    /// Creates a consolidator without rows.
     ///
     /// # Errors
     /// If a column's type cannot be compared.
@@ -210,22 +210,25 @@ mod tests {
 
     use super::*;
 
-    /// Folds batches of `(value, weight)` changes and returns the final values.
+    /// Consolidates batches of `(value, weight)` changes and returns the final values.
     fn check(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Vec<i64> {
-        let rows = fold(batches, started).result(started).expect("rows");
+        let rows = consolidate(batches, started).result(started).expect("rows");
         rows.column(0).as_primitive::<Int64Type>().values().to_vec()
     }
 
-    fn fold(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Fold {
+    fn consolidate(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Consolidator {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
-        let mut fold = Fold::new(schema.clone(), started.retracts).expect("a plain schema");
+        let mut consolidator =
+            Consolidator::new(schema.clone(), started.retracts).expect("a plain schema");
         for batch in batches {
             let values = Int64Array::from_iter_values(batch.iter().map(|(value, _)| *value));
             let weights = Int8Array::from_iter_values(batch.iter().map(|(_, weight)| *weight));
             let rows = RecordBatch::try_new(schema.clone(), vec![Arc::new(values)]).expect("rows");
-            fold.push(rows, started.retracts.then_some(&weights)).expect("rows of the schema");
+            consolidator
+                .push(rows, started.retracts.then_some(&weights))
+                .expect("rows of the schema");
         }
-        fold
+        consolidator
     }
 
     fn started() -> RowsStarted {
@@ -253,10 +256,10 @@ mod tests {
         let mut changes = vec![(-1, 1), (-1, 1), (-2, 1), (0, 1)];
         changes.extend((0..updates).flat_map(|count| [(count, -1), (count + 1, 1)]));
         changes.push((-2, -1));
-        let fold = fold(&changes.chunks(1000).collect::<Vec<_>>(), &started());
-        let held: usize = fold.batches.iter().map(RecordBatch::num_rows).sum();
+        let consolidator = consolidate(&changes.chunks(1000).collect::<Vec<_>>(), &started());
+        let held: usize = consolidator.batches.iter().map(RecordBatch::num_rows).sum();
         assert!(held < COMPACTION_ROWS + 2000, "{held} rows are held");
-        let rows = fold.result(&started()).expect("rows");
+        let rows = consolidator.result(&started()).expect("rows");
         assert_eq!(rows.column(0).as_primitive::<Int64Type>().values(), &[-1, -1, updates]);
     }
 

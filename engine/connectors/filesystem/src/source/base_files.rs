@@ -1,4 +1,4 @@
-//! Resumes a follower of upserts whose unread file has been folded and deleted.
+//! Resumes a follower of upserts whose unread file has been compacted by key and deleted.
 //!
 //! The follower reads the base files that hold the file's changes now. Reading an upsert again
 //! changes nothing, so the split keeps its position until all of them have been read.
@@ -51,7 +51,7 @@ impl FilesystemSource {
             return Ok(Vec::new());
         }
         files.retain(|it| {
-            it.is_folded() && it.folder() == folder_of(name) && it.last_commit >= place
+            it.is_compacted_by_key() && it.folder() == folder_of(name) && it.last_commit >= place
         });
         if files.iter().all(|file| file.first_commit() > place) {
             return Ok(Vec::new());
@@ -68,7 +68,10 @@ impl FilesystemSource {
     }
 
     /// Opens the [base files](Self::base_files) of a split. Returns `None` if there are none.
-    pub(super) async fn open_folded(&self, split: &Split) -> Result<Option<Box<dyn SplitReader>>> {
+    pub(super) async fn open_base_files(
+        &self,
+        split: &Split,
+    ) -> Result<Option<Box<dyn SplitReader>>> {
         let bases = self.base_files(split).await?;
         if bases.is_empty() {
             return Ok(None);

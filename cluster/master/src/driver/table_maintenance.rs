@@ -8,7 +8,7 @@ use std::time::Duration;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::Committable;
-use rainstorm_engine::connector::maintenance::{Horizon, Upkeep};
+use rainstorm_engine::connector::maintenance::{BackgroundMaintenance, RetainedCheckpoints};
 use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::{Epoch, Error, JobId, OperatorId, Result};
 use rainstorm_jobs::Head;
@@ -24,67 +24,74 @@ use crate::registry::job::Job;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest pause between two rounds while the job commits. It also follows a failed round.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long a stopped job waits for its tables to store its horizon.
+/// How long a stopped job waits for its tables to store its retained checkpoints.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the horizon of a job. A job without a name cannot be restored to an older checkpoint.
-pub(super) fn horizon_of(head: &Head, job: &JobId, is_named: bool) -> Horizon {
+/// Returns the checkpoints to which a job can be restored. A job without a name has none.
+pub(super) fn retained_checkpoints(
+    head: &Head,
+    job: &JobId,
+    is_named: bool,
+) -> RetainedCheckpoints {
     let is_over = matches!(head.checkpoints.as_slice(), [only] if only.last);
     let restores = is_named && !(is_over && head.savepoints.is_empty());
     let all = head.checkpoints.iter().chain(&head.savepoints).filter(|_| restores);
-    Horizon { job: head.writes_as(job), checkpoints: all.map(|it| Epoch(it.epoch)).collect() }
+    RetainedCheckpoints {
+        job: head.writes_as(job),
+        checkpoints: all.map(|it| Epoch(it.epoch)).collect(),
+    }
 }
 
-/// The upkeep of all tables of a job. Dropping it cancels the rounds in progress.
-pub(super) struct TableUpkeep {
-    keepers: Keepers,
-    horizon: watch::Sender<Option<Horizon>>,
+/// The background maintenance of all tables of a job. Dropping it cancels the rounds in progress.
+pub(super) struct TableMaintenance {
+    compactors: Compactors,
+    retained: watch::Sender<Option<RetainedCheckpoints>>,
     tasks: JoinSet<()>,
     /// Cancelled when the job has finished, which starts the last round.
     finished: CancellationToken,
     clock: ClockRef,
 }
 
-impl TableUpkeep {
+impl TableMaintenance {
     pub(super) fn new(
         sinks: &Committer,
         graph: &JobGraph,
         job: &Arc<Job>,
         clock: &ClockRef,
     ) -> Self {
-        let horizon = watch::Sender::new(None);
-        let keepers = tables(graph).filter_map(|spec| {
-            Some(Arc::new(Keeper {
+        let retained = watch::Sender::new(None);
+        let compactors = tables(graph).filter_map(|spec| {
+            Some(Arc::new(Compactor {
                 sink: spec.id,
                 table: spec.table.clone(),
                 overwrites: matches!(spec.target, SinkTarget::Connector { overwrite: true, .. }),
-                upkeep: sinks.get(spec).ok()?.upkeep()?,
+                maintenance: sinks.get(spec).ok()?.upkeep()?,
                 job: Arc::clone(job),
                 clock: Arc::clone(clock),
-                horizon: horizon.subscribe(),
+                retained: retained.subscribe(),
                 recorded: Mutex::default(),
-                has_horizon: AtomicBool::new(false),
+                has_record: AtomicBool::new(false),
                 has_warned: AtomicBool::new(false),
                 committed: Notify::new(),
             }))
         });
-        let keepers = Keepers(keepers.collect());
+        let compactors = Compactors(compactors.collect());
         let (tasks, finished) = (JoinSet::new(), CancellationToken::new());
-        Self { keepers, horizon, tasks, finished, clock: Arc::clone(clock) }
+        Self { compactors, retained, tasks, finished, clock: Arc::clone(clock) }
     }
 
-    pub(super) fn keepers(&self) -> Keepers {
-        self.keepers.clone()
+    pub(super) fn compactors(&self) -> Compactors {
+        self.compactors.clone()
     }
 
-    pub(super) fn set_horizon(&self, horizon: Horizon) {
-        self.horizon.send_replace(Some(horizon));
+    pub(super) fn set_retained(&self, retained: RetainedCheckpoints) {
+        self.retained.send_replace(Some(retained));
     }
 
     /// Starts the rounds, once the tables have been rolled back to where the job starts.
     pub(super) fn start(&mut self) {
-        for keeper in self.keepers.0.iter() {
-            self.tasks.spawn(Arc::clone(keeper).keep(self.finished.clone()));
+        for compactor in self.compactors.0.iter() {
+            self.tasks.spawn(Arc::clone(compactor).run(self.finished.clone()));
         }
     }
 
@@ -94,12 +101,12 @@ impl TableUpkeep {
         while self.tasks.join_next().await.is_some() {}
     }
 
-    /// Cancels the rounds, and stores the last horizon if the tables answer in time.
+    /// Cancels the rounds, and stores the retained checkpoints if the tables answer in time.
     pub(super) async fn stop(&mut self) {
         self.tasks.shutdown().await;
-        let pinned = self.keepers.0.iter().filter(|it| it.has_horizon.load(Ordering::Acquire));
-        // After a failure, the earlier horizon stays. It protects at least the same commits.
-        let records = futures::future::join_all(pinned.map(|keeper| keeper.record()));
+        let pinned = self.compactors.0.iter().filter(|it| it.has_record.load(Ordering::Acquire));
+        // After a failure, the earlier record stays. It protects at least the same commits.
+        let records = futures::future::join_all(pinned.map(|compactor| compactor.record()));
         tokio::select! {
             biased;
             _ = records => {}
@@ -108,24 +115,24 @@ impl TableUpkeep {
     }
 }
 
-/// The keepers of a job's tables. Cheap to clone.
+/// The compactors of a job's tables. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Keepers(Arc<[Arc<Keeper>]>);
+pub(super) struct Compactors(Arc<[Arc<Compactor>]>);
 
-impl Keepers {
-    /// Stores the horizon with the tables that need it before a commit: at a savepoint, and before
-    /// their first rows. Otherwise a commit never waits for upkeep.
+impl Compactors {
+    /// Stores the retained checkpoints with the tables that need them before a commit: at a
+    /// savepoint, and before their first rows. Otherwise a commit never waits for maintenance.
     pub(super) async fn before_commit(
         &self,
         committables: &BTreeMap<OperatorId, Vec<Committable>>,
         is_savepoint: bool,
     ) -> Result<()> {
-        for keeper in self.0.iter() {
-            let is_first = committables.contains_key(&keeper.sink)
-                && !keeper.has_horizon.load(Ordering::Acquire);
-            let restores = keeper.horizon.borrow().iter().any(|it| !it.checkpoints.is_empty());
+        for compactor in self.0.iter() {
+            let is_first = committables.contains_key(&compactor.sink)
+                && !compactor.has_record.load(Ordering::Acquire);
+            let restores = compactor.retained.borrow().iter().any(|it| !it.checkpoints.is_empty());
             if restores && (is_first || is_savepoint) {
-                keeper.record().await?;
+                compactor.record().await?;
             }
         }
         Ok(())
@@ -133,36 +140,36 @@ impl Keepers {
 
     /// Schedules a round for each table that a commit has changed.
     pub(super) fn after_commit(&self, committables: &BTreeMap<OperatorId, Vec<Committable>>) {
-        for keeper in self.0.iter() {
-            if committables.get(&keeper.sink).is_some_and(|staged| !staged.is_empty()) {
-                keeper.committed.notify_one();
+        for compactor in self.0.iter() {
+            if committables.get(&compactor.sink).is_some_and(|staged| !staged.is_empty()) {
+                compactor.committed.notify_one();
             }
         }
     }
 }
 
-/// Runs the upkeep of one sink.
-struct Keeper {
+/// Runs compaction and retention on one sink's table.
+struct Compactor {
     sink: OperatorId,
     table: String,
     /// Whether the sink replaces its table when the job ends. It is then never rolled back, and
     /// earlier work on the table would be wasted.
     overwrites: bool,
-    upkeep: Arc<dyn Upkeep>,
+    maintenance: Arc<dyn BackgroundMaintenance>,
     job: Arc<Job>,
     clock: ClockRef,
-    horizon: watch::Receiver<Option<Horizon>>,
-    /// The horizon that was last stored. The lock keeps the writes in order.
-    recorded: Mutex<Option<Horizon>>,
-    /// Whether a horizon with checkpoints has been stored.
-    has_horizon: AtomicBool,
+    retained: watch::Receiver<Option<RetainedCheckpoints>>,
+    /// The checkpoints that were last stored. The lock keeps the writes in order.
+    recorded: Mutex<Option<RetainedCheckpoints>>,
+    /// Whether the table has a record with at least one checkpoint.
+    has_record: AtomicBool,
     /// Whether the client has been told of a failure. Later ones are only logged.
     has_warned: AtomicBool,
     committed: Notify,
 }
 
-impl Keeper {
-    async fn keep(self: Arc<Self>, finished: CancellationToken) {
+impl Compactor {
+    async fn run(self: Arc<Self>, finished: CancellationToken) {
         if self.overwrites {
             finished.cancelled().await;
         }
@@ -173,7 +180,7 @@ impl Keeper {
             finished.run_until_cancelled(self.until_due(pause)).await;
             let (is_last, started) = (finished.is_cancelled(), self.clock.instant());
             pause = match self.round().await {
-                // Upkeep gets about half of a thread's time, and then has more to do at once.
+                // Pausing as long as the round took limits maintenance to half of a thread's time.
                 Ok(()) => self.clock.instant().since(started).clamp(PAUSE_MIN, PAUSE_MAX),
                 Err(error) => {
                     self.warn(&error);
@@ -190,38 +197,40 @@ impl Keeper {
         self.clock.sleep(pause).await;
         tokio::select! {
             () = self.committed.notified() => {}
-            () = self.clock.sleep(self.upkeep.idle_interval().saturating_sub(pause)) => {}
+            () = self.clock.sleep(self.maintenance.idle_interval().saturating_sub(pause)) => {}
         }
     }
 
     /// Runs a round on a blocking thread, because the runtime's own threads serve requests.
     async fn round(&self) -> Result<()> {
         self.record().await?;
-        let (upkeep, runtime) = (Arc::clone(&self.upkeep), Handle::current());
+        let (maintenance, runtime) = (Arc::clone(&self.maintenance), Handle::current());
         let cancelled = CancellationToken::new();
         let _cancel_on_drop = cancelled.clone().drop_guard();
-        let work = move || runtime.block_on(cancelled.run_until_cancelled(upkeep.run()));
+        let work = move || runtime.block_on(cancelled.run_until_cancelled(maintenance.run()));
         match spawn_blocking(&Handle::current(), work).await {
             Ok(result) => result.unwrap_or(Ok(())),
-            Err(error) => Err(Error::Internal(format!("the upkeep of a table: {error}"))),
+            Err(error) => Err(Error::Internal(format!("the maintenance of a table: {error}"))),
         }
     }
 
-    /// Stores the current horizon, unless the table has it already.
+    /// Stores the retained checkpoints, unless the table has them already.
     async fn record(&self) -> Result<()> {
         let mut recorded = self.recorded.lock().await;
-        let horizon = self.horizon.borrow().clone();
-        let is_new = |horizon: &Horizon| !self.overwrites && recorded.as_ref() != Some(horizon);
-        let Some(horizon) = horizon.filter(is_new) else { return Ok(()) };
-        self.upkeep.record(&horizon).await?;
-        self.has_horizon.store(!horizon.checkpoints.is_empty(), Ordering::Release);
-        *recorded = Some(horizon);
+        let retained = self.retained.borrow().clone();
+        let is_new = |retained: &RetainedCheckpoints| {
+            !self.overwrites && recorded.as_ref() != Some(retained)
+        };
+        let Some(retained) = retained.filter(is_new) else { return Ok(()) };
+        self.maintenance.record(&retained).await?;
+        self.has_record.store(!retained.checkpoints.is_empty(), Ordering::Release);
+        *recorded = Some(retained);
         Ok(())
     }
 
     fn warn(&self, error: &Error) {
         let table = &self.table;
-        tracing::warn!(job_id = %self.job.id, table, %error, "the upkeep of a table failed");
+        tracing::warn!(job_id = %self.job.id, table, %error, "the maintenance of a table failed");
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             self.job.warn_of_commit(format!(
                 "compaction or retention of table '{table}' failed, which does not affect the \
@@ -237,7 +246,7 @@ mod tests {
 
     use super::*;
 
-    fn horizon(checkpoints: &[(u64, bool)], savepoints: &[u64], is_named: bool) -> Vec<u64> {
+    fn retained(checkpoints: &[(u64, bool)], savepoints: &[u64], is_named: bool) -> Vec<u64> {
         let at = |epoch, last| CheckpointRef { generation: 1, attempt: 1, epoch, last };
         let head = Head {
             format: 1,
@@ -251,16 +260,16 @@ mod tests {
             line: String::new(),
             attempt: None,
         };
-        let horizon = horizon_of(&head, &JobId::new("copy"), is_named);
-        horizon.checkpoints.iter().map(|epoch| epoch.0).collect()
+        let retained = retained_checkpoints(&head, &JobId::new("copy"), is_named);
+        retained.checkpoints.iter().map(|epoch| epoch.0).collect()
     }
 
     #[test]
-    fn the_horizon_has_the_checkpoints_that_can_be_restored() {
-        assert_eq!(horizon(&[(8, false), (9, false)], &[2], true), [2, 8, 9]);
-        assert_eq!(horizon(&[(8, false), (9, true)], &[], true), [8, 9]);
-        assert_eq!(horizon(&[(9, true)], &[2], true), [2, 9]);
-        assert!(horizon(&[(1, true)], &[], true).is_empty());
-        assert!(horizon(&[(8, false), (9, false)], &[], false).is_empty());
+    fn checkpoints_are_retained_if_they_can_be_restored() {
+        assert_eq!(retained(&[(8, false), (9, false)], &[2], true), [2, 8, 9]);
+        assert_eq!(retained(&[(8, false), (9, true)], &[], true), [8, 9]);
+        assert_eq!(retained(&[(9, true)], &[2], true), [2, 9]);
+        assert!(retained(&[(1, true)], &[], true).is_empty());
+        assert!(retained(&[(8, false), (9, false)], &[], false).is_empty());
     }
 }
