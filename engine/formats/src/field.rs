@@ -179,6 +179,7 @@ fn instant(text: &str) -> Option<DateTime<Utc>> {
 }
 
 /// Parses a decimal and rounds it half away from zero, as casts do, which Arrow's parser does not.
+/// See <https://github.com/apache/arrow-rs/issues/7355>.
 fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     if overflows_arrow(text) {
         return None;
@@ -194,6 +195,7 @@ fn decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
 
 /// Returns whether a number in scientific notation is so extreme that Arrow's parser of decimals
 /// would overflow or divide by zero.
+/// See <https://github.com/apache/arrow-rs/issues/10788>.
 pub(super) fn overflows_arrow(text: &str) -> bool {
     let last_digits = text.bytes().rev().take_while(u8::is_ascii_digit).count();
     (last_digits > 4 || text.len() > 60) && text.contains(['e', 'E'])

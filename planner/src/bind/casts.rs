@@ -4,6 +4,7 @@
 //! then rejects duplicate names, as with `SUM(k)` and `SUM(CAST(k AS DOUBLE))`. Such a cast is
 //! wrapped in a function that keeps it in the name. The same applies to subqueries, and to UNNEST,
 //! where DataFusion would confuse the two columns.
+//! See <https://github.com/apache/datafusion/issues/18975>.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

@@ -7,6 +7,8 @@
 //! DataFusion's operators wrap around, and their option to fail instead is lost when a plan is sent
 //! to a worker. One bottom-up traversal carries the types along, because asking each level of a
 //! long sum for its type would take quadratic time.
+//! See <https://github.com/apache/datafusion/issues/17539>
+//! and <https://github.com/apache/datafusion/issues/24614>.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};

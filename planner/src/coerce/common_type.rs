@@ -4,6 +4,7 @@
 //!
 //! - DECIMAL with DOUBLE is DOUBLE, as in Flink. DataFusion chooses a decimal with 15 fractional
 //!   digits, which loses small values and rejects large ones.
+//!   See <https://github.com/apache/datafusion/issues/14272>.
 //! - DATE with TIMESTAMP takes the precision of the TIMESTAMP. DataFusion chooses nanoseconds,
 //!   whose range ends in 2262.
 //! - TIMESTAMP with TIMESTAMP_LTZ is TIMESTAMP_LTZ, as in Flink and PostgreSQL.

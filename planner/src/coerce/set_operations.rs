@@ -3,6 +3,8 @@
 //! DataFusion plans INTERSECT and EXCEPT as joins on all columns, with NULLs equal. Such a join has
 //! the types of its left side, and it keeps or drops all duplicates of a row together. A UNION has
 //! the types of its first input until coercion, which would mislead the nodes above it.
+//! See <https://github.com/apache/datafusion/issues/12955>
+//! and <https://github.com/apache/datafusion/issues/12956>.
 
 use std::sync::Arc;
 

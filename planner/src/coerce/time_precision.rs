@@ -3,6 +3,7 @@
 //! Arrow truncates towards zero, which rounds up before 1970. DataFusion compares a millisecond
 //! column with a microsecond literal by truncating the literal, so `ts < '….000500'` would wrongly
 //! exclude the millisecond just below it.
+//! See <https://github.com/apache/datafusion/issues/22142>.
 
 use std::sync::Arc;
 

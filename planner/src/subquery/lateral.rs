@@ -1,6 +1,7 @@
 //! Rewrites `t CROSS JOIN UNNEST(t.tags) AS u (tag)` to an UNNEST over the left side.
 //!
 //! DataFusion binds it as a join with a correlated subquery, but has no operator that runs it.
+//! See <https://github.com/apache/datafusion/issues/13659>.
 //!
 //! ```text
 //! Join                                Unnest: tags

@@ -1,5 +1,6 @@
 //! Turns EXISTS and IN outside filters into mark joins. DataFusion decorrelates them only in
 //! filters.
+//! See <https://github.com/apache/datafusion/pull/24972>.
 //!
 //! ```text
 //! Projection: EXISTS (q)          Projection: mark

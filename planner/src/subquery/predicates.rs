@@ -11,6 +11,8 @@
 //! DataFusion has a null-aware anti join for NOT IN, but only the batch engine runs it. It also
 //! looks for NULLs in the whole input, which is wrong for a correlated subquery: there a NULL
 //! counts only among the correlated rows, such as those of one window.
+//! See <https://github.com/apache/datafusion/issues/25336>
+//! and <https://github.com/apache/datafusion/issues/25347>.
 //!
 //! A correlated global aggregation returns one row even if no input row matches, which a join would
 //! miss. It is treated as a scalar subquery.

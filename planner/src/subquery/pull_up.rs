@@ -3,6 +3,8 @@
 //! DataFusion pulls each correlated predicate up to the root of the subquery, where it becomes the
 //! condition of a join. It does so through almost any node, also where that changes the result. The
 //! list here is therefore explicit: any other subquery gets a [dependent join](super::dependent).
+//! See <https://github.com/apache/datafusion/issues/25519>
+//! and <https://github.com/apache/datafusion/pull/25284>.
 
 use std::collections::BTreeSet;
 

@@ -43,6 +43,7 @@ pub(crate) fn join_scalar_subqueries(
 /// Makes the value of each uncorrelated scalar subquery in a node nullable, if the subquery may have
 /// no row. DataFusion gives the value the nullability of the subquery's column, and would simplify
 /// `(SELECT 1 … WHERE FALSE) IS NULL` to false.
+/// See <https://github.com/apache/datafusion/issues/24513>.
 pub(crate) fn allow_missing_rows(
     plan: LogicalPlan,
     engine: Engine,

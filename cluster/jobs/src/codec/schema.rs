@@ -1,5 +1,6 @@
 //! Encodes schemas as DataFusion's protobuf messages. Arrow IPC is not used, because its reader
 //! panics on a malformed schema.
+//! See <https://github.com/apache/arrow-rs/issues/10575>.
 
 use std::sync::Arc;
 

@@ -3,6 +3,7 @@
 //! Arrow's own measure counts a buffer once for each array that shares it, which overstates the
 //! size many times: the columns of a batch from another process are slices of one message, and the
 //! slices of a large batch share its buffers.
+//! See <https://github.com/apache/arrow-rs/issues/6363>.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 //!
 //! Arrow compares months, then days, then nanoseconds. The planner wraps intervals in these
 //! functions wherever they are compared, grouped or selected by order.
+//! See <https://github.com/apache/datafusion/issues/8468>.
 
 use std::sync::Arc;
 

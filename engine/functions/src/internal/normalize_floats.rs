@@ -3,6 +3,7 @@
 //! As in PostgreSQL, -0.0 equals 0.0, and all NaNs are equal and greater than any number. Arrow and
 //! DataFusion distinguish them in sorting, DISTINCT, grouping, IN lists and row comparisons, so the
 //! planner normalizes the operands there.
+//! See <https://github.com/apache/datafusion/issues/22826>.
 
 use std::sync::Arc;
 

@@ -2,6 +2,8 @@
 //!
 //! DataFusion's functions compare such values as scalars, which skips nested NULLs and fails for
 //! doubly nested types. Bytes in Arrow's row format sort as ORDER BY does.
+//! See <https://github.com/apache/datafusion/issues/24937>
+//! and <https://github.com/apache/datafusion/pull/24948>.
 
 use std::sync::Arc;
 

@@ -3,6 +3,7 @@
 //! - DataFusion's grouped MIN and MAX start from the greatest or least finite number, which remains
 //!   if all values are infinite, and they prefer any value that follows a NaN. Rainstorm uses IEEE
 //!   754's total order.
+//!   See <https://github.com/apache/datafusion/issues/24432>.
 //! - Its MIN and MAX misorder rows and arrays. Rainstorm compares their sort keys.
 //! - Its statistical aggregates subtract the rows that leave a frame, and BOOL_AND and BOOL_OR
 //!   cannot slide at all. Rainstorm uses `aggregate::sliding`, MIN and MAX.

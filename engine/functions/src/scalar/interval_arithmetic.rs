@@ -4,6 +4,7 @@
 //! a day when it adds an interval to a DATE. As in PostgreSQL and Flink, an interval can be
 //! multiplied by an integer here. A DATE plus whole days and months is a DATE, and a DATE plus any
 //! other interval is a TIMESTAMP.
+//! See <https://github.com/apache/datafusion/issues/13850>.
 
 use std::sync::Arc;
 

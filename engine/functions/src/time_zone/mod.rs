@@ -2,6 +2,7 @@
 //!
 //! The planner inserts these functions, and passes the time zone as their last argument. Arrow's
 //! own conversions fail on repeated and skipped local times, which here resolve as in Java.
+//! See <https://github.com/apache/arrow-rs/issues/11037>.
 
 mod arithmetic;
 mod cast;

@@ -3,6 +3,7 @@
 //! A task can be dropped only when it yields, and DataFusion's operators yield only when a source
 //! does. So a cancelled query fails at its next check: after each batch of each operator, and each
 //! time a join evaluates its filter, since a join can probe for minutes without emitting a batch.
+//! See <https://github.com/apache/datafusion/issues/19358>.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -233,6 +233,7 @@ async fn start(
         .with_memory_pool(Arc::clone(&pool) as _)
         .with_disk_manager_builder(disk);
     // DataFusion derives the nullability of a `CASE` twice, with different results.
+    // See <https://github.com/apache/datafusion/pull/23844>.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
     // The pushdown rules find columns by name, which is ambiguous across a join, and the logical
     // plan has had its pushdowns already. The statistics rule counts a constant NULL as one

@@ -3,6 +3,7 @@
 //! DataFusion's operators can compute for minutes without yielding. On a shared runtime they would
 //! starve every other task, including the one that cancels them. So each query has its own runtime,
 //! and the operating system shares the cores among queries.
+//! See <https://github.com/apache/datafusion/issues/15314>.
 
 use std::num::NonZero;
 

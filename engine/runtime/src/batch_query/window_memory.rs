@@ -1,5 +1,6 @@
 //! Memory accounting for `OVER`. DataFusion's window operators do not reserve memory, so one node
 //! below each counts the rows that enter it, and one above counts those that leave.
+//! See <https://github.com/apache/datafusion/pull/23207>.
 
 use std::fmt;
 use std::pin::Pin;

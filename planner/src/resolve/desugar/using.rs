@@ -4,6 +4,7 @@
 //! join, and every join after it, gets an explicit ON. Unqualified references to the key become the
 //! right side's column, or a COALESCE of both sides. An ASOF join without MATCH_CONDITION compares
 //! its last key with `>=`.
+//! See <https://github.com/apache/datafusion/issues/22881>.
 
 use sqlparser::ast::{BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Spanned, Value};
 use sqlparser::tokenizer::Span;

@@ -7,6 +7,7 @@
 //! DataFusion evaluates the right side of an AND for all rows, unless the left side decides nearly
 //! all of them. It also rewrites a boolean CASE to ANDs and ORs. A CASE branch is evaluated only
 //! for its own rows, so a right side that can fail becomes one.
+//! See <https://github.com/apache/datafusion/issues/8927>.
 //!
 //! If the result may be NULL, the left side has to appear twice. The guard is then omitted for a
 //! left side that is volatile or long. This must be the last rewrite of an expression, because

@@ -3,6 +3,7 @@
 //! DataFusion merges two IN lists over the same value as if neither the value nor any item could be
 //! NULL. If an expression has several lists, they are hidden from the rule and simplified
 //! separately.
+//! See <https://github.com/apache/datafusion/pull/24258>.
 
 use std::sync::Arc;
 

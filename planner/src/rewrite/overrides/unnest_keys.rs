@@ -3,6 +3,7 @@
 //! DataFusion assumes that a key of the input is also a key of the unnested rows. It then drops
 //! DISTINCT, joins, and columns of GROUP BY and ORDER BY. So the keys below an UNNEST are hidden
 //! while its rules run.
+//! See <https://github.com/apache/datafusion/pull/24787>.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
