@@ -188,8 +188,8 @@ const SPECS: &[OptionSpec] = &[
     OptionSpec::new(
         "auto-compaction",
         Boolean,
-        "Merge small files while a job writes the table. It is on by default, unless release 0.1.0 \
-         or an earlier one created the table's commit log.",
+        "Merge small files while a job writes the table. It is on by default, except for the old \
+         tables that the page on upgrades describes.",
     ),
     OptionSpec::new(
         "compaction.file-size",
