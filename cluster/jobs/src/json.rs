@@ -4,8 +4,8 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_engine::{Error, Result};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 /// Reads an object together with its version in the store. Returns `None` if it does not exist.
 ///
@@ -18,11 +18,6 @@ pub async fn read<T: DeserializeOwned>(
     path: &Path,
     format: Format,
 ) -> Result<Option<(T, UpdateVersion)>> {
-    #[derive(Deserialize)]
-    struct Versioned {
-        #[serde(default = "first_format")]
-        format: u16,
-    }
     let failed = |error| Error::storage(format!("read {path}"), error);
     let result = match store.get(path).await {
         Ok(result) => result,
@@ -32,15 +27,8 @@ pub async fn read<T: DeserializeOwned>(
     let version =
         UpdateVersion { e_tag: result.meta.e_tag.clone(), version: result.meta.version.clone() };
     let bytes = result.bytes().await.map_err(failed)?;
-    let malformed = |error| Error::Restore {
-        what: path.to_string(),
-        reason: format!("it is malformed: {error}"),
-    };
-    if let Ok(Versioned { format: found }) = serde_json::from_slice(&bytes) {
-        let refuse = |newer| Error::Restore { what: path.to_string(), reason: format!("{newer}") };
-        format.check(found.into()).map_err(refuse)?;
-    }
-    Ok(Some((serde_json::from_slice(&bytes).map_err(malformed)?, version)))
+    let object = format.with_field("format").decode(&bytes);
+    Ok(Some((object.map_err(|error| Error::restore(path, error))?, version)))
 }
 
 /// Returns the format version of an object that has no field `format`.

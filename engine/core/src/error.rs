@@ -266,6 +266,18 @@ impl Error {
         Self::compute(format!("compute {}", written_sql(expr, schema)), source)
     }
 
+    /// Creates a `Restore` error.
+    #[doc(hidden)]
+    pub fn restore(what: impl std::fmt::Display, reason: impl std::fmt::Display) -> Self {
+        Self::Restore { what: what.to_string(), reason: reason.to_string() }
+    }
+
+    /// Refuses stored data that is damaged or has a newer format, outside of a checkpoint.
+    #[doc(hidden)]
+    pub fn unreadable(what: impl std::fmt::Display, reason: impl std::fmt::Display) -> Self {
+        Self::Invalid(format!("cannot read {what}: {reason}"))
+    }
+
     /// Wraps an object store error with the failed operation.
     pub fn storage(context: impl Into<String>, source: object_store::Error) -> Self {
         Self::Storage { context: context.into(), source: Arc::new(source) }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use std::{io, thread};
 
 use rainstorm_base::disk::write_atomically;
+use rainstorm_base::format::Format;
 
 use super::background::Background;
 use super::format::LineFormat;
@@ -28,9 +29,8 @@ const UNLINKED_GRACE: Duration = Duration::from_mins(5);
 const FINGERPRINT_BYTES: u64 = 256;
 /// The file that stores the read positions.
 const OFFSETS_FILE: &str = "followed";
-/// The newest version of that file that this release reads. Later versions begin with a line
-/// `version N`.
-const OFFSETS_VERSION: u64 = 1;
+/// The format of that file. Later versions begin with a line `version N`.
+const FORMAT: Format = Format::new("followed", 1);
 
 /// A set of log files of another service.
 #[derive(Debug, Clone)]
@@ -82,16 +82,10 @@ impl Follower {
 fn check_version(directory: &Path) -> io::Result<()> {
     let path = directory.join(OFFSETS_FILE);
     let text = fs::read_to_string(&path).unwrap_or_default();
-    let version =
-        text.lines().next().and_then(|line| line.strip_prefix("version ")?.parse::<u64>().ok());
-    match version.filter(|version| *version > OFFSETS_VERSION) {
-        Some(version) => Err(io::Error::other(format!(
-            "the positions of log files in '{}' have version {version}, and this release reads up \
-             to version {OFFSETS_VERSION}: use a newer release, or remove the file",
-            path.display()
-        ))),
-        None => Ok(()),
-    }
+    let version = text.lines().next().and_then(|line| line.strip_prefix("version ")?.parse().ok());
+    FORMAT.check(version.unwrap_or(1)).map_err(|newer| {
+        io::Error::other(format!("cannot read '{}': {newer}, or remove the file", path.display()))
+    })
 }
 
 /// The device and inode numbers of a file.
@@ -537,6 +531,6 @@ mod tests {
         check_version(kept.path()).unwrap();
         fs::write(kept.path().join(OFFSETS_FILE), "version 2\n").unwrap();
         let error = check_version(kept.path()).unwrap_err().to_string();
-        assert!(error.contains("followed' have version 2"), "{error}");
+        assert!(error.contains("followed': it has version 2"), "{error}");
     }
 }

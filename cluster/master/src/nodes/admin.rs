@@ -24,9 +24,7 @@ use super::workers::Workers;
 use crate::context::Context;
 use crate::registry::jobs::Jobs;
 
-/// The format version.
-const VERSION: u32 = 1;
-const FORMAT: Format = Format::new("admin states", VERSION);
+const FORMAT: Format = Format::new("admin states", 1).with_field("format");
 /// How long a drain waits for the tasks to move.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval at which a drain checks its progress.
@@ -45,20 +43,10 @@ struct AdminStates {
     maintained: BTreeMap<String, TimestampMs>,
 }
 
-/// The only field that every version has.
-#[derive(Deserialize)]
-struct Versioned {
-    #[serde(default)]
-    format: u32,
-}
-
 /// Refuses stored states that a newer release wrote.
 async fn check_version(store: &dyn ObjectStore) -> Result<(), NewerFormat> {
-    const ANY_VERSION: Format = Format::new("admin states", u32::MAX);
-    match json::read::<Versioned>(store, &path(), ANY_VERSION).await {
-        Ok(Some((Versioned { format }, _))) => FORMAT.check(format),
-        _ => Ok(()),
-    }
+    let stored = async { store.get(&path()).await?.bytes().await }.await;
+    stored.map_or(Ok(()), |bytes| FORMAT.parse(bytes).map(drop))
 }
 
 fn path() -> Path {
@@ -72,13 +60,10 @@ impl AdminStates {
     /// # Errors
     /// `Storage` if not even the file's metadata can be read.
     async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
-        let error = match check_version(&**store).await {
-            Err(newer) => newer.to_string(),
-            Ok(()) => match json::read::<Self>(&**store, &path(), FORMAT).await {
-                Ok(states) => return Ok(states.map(|(states, _)| states)),
-                Err(error) if store.head(&path()).await.is_err() => return Err(error),
-                Err(error) => error.to_string(),
-            },
+        let error = match json::read::<Self>(&**store, &path(), FORMAT).await {
+            Ok(states) => return Ok(states.map(|(states, _)| states)),
+            Err(error) if store.head(&path()).await.is_err() => return Err(error),
+            Err(error) => error.to_string(),
         };
         tracing::error!(
             path = %path(), error,
@@ -96,7 +81,7 @@ impl AdminStates {
         let maintained = workers.maintained();
         let maintained = maintained.iter().filter(|(_, until)| **until > now);
         Self {
-            format: VERSION,
+            format: FORMAT.version(),
             drained: drained.map(|(node, boot)| (name(node), *boot)).collect(),
             maintained: maintained.map(|(node, end)| (name(node), until(end.since(now)))).collect(),
         }

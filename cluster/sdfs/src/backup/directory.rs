@@ -16,16 +16,15 @@ use bytes::Bytes;
 use futures::stream::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
-use rainstorm_base::format::Format;
+use rainstorm_base::format::{Format, Unreadable};
 use serde::{Deserialize, Serialize};
 
 use crate::chunks::id::ChunkId;
 use crate::error::{FsError, Result};
 use crate::threads::Threads;
 
-/// The version of a manifest, which also covers the layout of the directory.
-pub(super) const VERSION: u32 = 1;
-const FORMAT: Format = Format::new("backup", VERSION);
+/// The format of a manifest, which also covers the layout of the directory.
+pub(super) const FORMAT: Format = Format::new("backup", 1);
 
 /// The description of a complete backup.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -131,18 +130,14 @@ impl Directory {
     }
 
     pub(super) async fn read_manifest(&self, number: u64) -> Result<Manifest> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: u32,
-        }
         let file = manifest_file(number);
         let missing = || FsError::Invalid(format!("{} has no backup {number}", self.name));
         let bytes = self.read(&file).await?.ok_or_else(missing)?;
         let name = self.shown(&file);
-        let malformed = |error: serde_json::Error| FsError::corrupt(&name, error.to_string());
-        let Versioned { version } = serde_json::from_slice(&bytes).map_err(malformed)?;
-        FORMAT.check(version).map_err(|newer| FsError::unsupported(&name, newer))?;
-        serde_json::from_slice(&bytes).map_err(malformed)
+        FORMAT.decode(&bytes).map_err(|error| match error {
+            Unreadable::Malformed(error) => FsError::corrupt(&name, error.to_string()),
+            newer => FsError::unsupported(&name, newer),
+        })
     }
 
     /// Writes a manifest under the next free number, and returns that number.

@@ -14,7 +14,7 @@ use rainstorm_proto::files as proto;
 use rainstorm_raft::Group;
 use uuid::Uuid;
 
-use super::directory::{Directory, Manifest, VERSION, chunk_file, manifest_file};
+use super::directory::{Directory, FORMAT, Manifest, chunk_file, manifest_file};
 use super::lock::{Kind, Lock};
 use super::source::Source;
 use super::transfer::{CONCURRENT, Needed, Report};
@@ -109,7 +109,7 @@ impl Repository {
             let bytes = image.state.records.files().map(|(_, record)| record.size).sum();
             let records = write_records(image, &stored, &write).await?;
             let cluster = cluster.to_string();
-            Ok(Manifest { version: VERSION, cluster, taken_ms, files, bytes, records })
+            Ok(Manifest { version: FORMAT.version(), cluster, taken_ms, files, bytes, records })
         };
         Lock::during(directory, Kind::Backup, report, async |lock| {
             let manifest = source.retrying(attempt, report).await?;

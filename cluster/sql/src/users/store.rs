@@ -23,8 +23,7 @@ use crate::sql_state;
 
 const PATH: &str = "catalog/_users";
 /// Version 2 has tokens, and version 3 restricted ones. The lowest version that suffices is written.
-const VERSION: u32 = 3;
-const FORMAT: Format = Format::new("users", VERSION);
+const FORMAT: Format = Format::new("users", 3);
 
 /// The users by their names.
 pub(crate) type Accounts = BTreeMap<String, Account>;
@@ -247,9 +246,7 @@ impl Users {
 fn decode(bytes: &[u8]) -> Result<File> {
     let refused =
         |reason| Error::Invalid(format!("cannot read the users (sdfs:///{PATH}): {reason}"));
-    let file: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
-    let version = u32::try_from(file["version"].as_u64().unwrap_or(1)).unwrap_or(u32::MAX);
-    FORMAT.check(version).map_err(|newer| refused(newer.to_string()))?;
+    let file = FORMAT.parse(bytes).map_err(|newer| refused(newer.to_string()))?;
     serde_json::from_value(file).map_err(|_| {
         refused(
             "it is damaged; remove it with `rainstorm fs rm --force`, and create them again".into(),

@@ -3,16 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::Split;
-use super::position_version::versioned;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 
-/// The newest version of a position that this release reads. Version 1 does not state its version.
-const POSITION_VERSION: u64 = 1;
+/// Version 1 does not state its version.
+const FORMAT: Format = Format::new("generator position", 1);
 
 /// One split's part of the row numbers `0, 1, 2, …`. Blocks of numbers are assigned to the splits
 /// round-robin, so that splits that are read in parallel advance together.
@@ -40,7 +40,8 @@ impl Stripe {
             what: format!("source position {position}"),
             reason: reason.to_owned(),
         };
-        let value = versioned(position, "the position of a generator", POSITION_VERSION)?;
+        let refused = |newer| Error::restore("the position of a generator", newer);
+        let value = Some(FORMAT.parse(position).map_err(refused)?).filter(Value::is_object);
         let value = value.ok_or_else(|| invalid("it is not a JSON object"))?;
         let number = |key: &str| {
             value.get(key).and_then(Value::as_u64).ok_or_else(|| invalid("a number is missing"))

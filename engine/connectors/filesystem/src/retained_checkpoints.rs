@@ -14,20 +14,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
+use rainstorm_base::format::Format;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::commit::packs::FOLDER;
 use super::commit::record::Author;
-use super::commit::version::check_version;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
 use crate::connector::maintenance::RetainedCheckpoints;
 use crate::{Error, OperatorId, Result};
 
-/// The version of the records.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("table record", 1);
 /// How many records are read at once.
 const READS_AT_ONCE: usize = 8;
 
@@ -122,7 +121,7 @@ pub(super) async fn write_record(
     record: &(impl Serialize + Sync),
 ) -> Result<()> {
     let mut json = json!(record);
-    json["version"] = VERSION.into();
+    json["version"] = FORMAT.version().into();
     let put = root.store.put(path, json.to_string().into()).await;
     put.map(drop).map_err(|error| Error::storage(format!("write '{}'", root.display(path)), error))
 }
@@ -144,10 +143,8 @@ async fn read_record<T: DeserializeOwned>(
 ) -> Result<Option<(Path, T)>> {
     let Some(bytes) = root.get(&path).await? else { return Ok(None) };
     let name = format!("the record '{}'", root.display(&path));
-    let malformed = |error| Error::Invalid(format!("{name} is malformed: {error}"));
-    let json: Value = serde_json::from_slice(&bytes).map_err(malformed)?;
-    check_version(&json, VERSION, &name)?;
-    Ok(Some((path, serde_json::from_value(json).map_err(malformed)?)))
+    let record = FORMAT.decode(&bytes).map_err(|error| Error::unreadable(name, error))?;
+    Ok(Some((path, record)))
 }
 
 #[cfg(test)]

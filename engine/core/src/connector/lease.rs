@@ -6,14 +6,14 @@ use std::sync::Arc;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::{ConnectorContext, named};
 use crate::{Error, JobId, Result};
 
 const DIRECTORY: &str = "sdfs:///catalog/_leases";
-/// The version of a lease's file.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("lease", 1);
 
 /// An object in another system that a job needs in order to resume, such as a replication slot.
 ///
@@ -61,7 +61,7 @@ impl LeaseStore {
             let path = self.path(name);
             if earlier.remove(&path).is_some() || *is_new {
                 let file = json!({
-                    "version": VERSION,
+                    "version": FORMAT.version(),
                     "connector": connector,
                     "name": name,
                     "options": options,
@@ -152,7 +152,7 @@ impl LeaseStore {
         written.map(drop).map_err(|error| Error::storage("record a lease", error))
     }
 
-    /// Reads the files. Those of another version are left alone.
+    /// Reads the files. Those that are damaged or newer are left alone.
     async fn read(&self) -> Result<BTreeMap<Path, Value>> {
         let failed = |error| Error::storage("read the leases", error);
         let listed: Vec<_> =
@@ -163,8 +163,8 @@ impl LeaseStore {
                 Err(object_store::Error::NotFound { .. }) => continue,
                 read => read.map_err(failed)?,
             };
-            let file: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-            files.extend((file["version"] == VERSION).then_some((path, file)));
+            let file = FORMAT.parse(bytes).ok().filter(Value::is_object);
+            files.extend(file.map(|file| (path, file)));
         }
         Ok(files)
     }

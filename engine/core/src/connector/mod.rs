@@ -47,8 +47,6 @@ pub mod maintenance;
 #[doc(hidden)]
 pub mod options;
 pub mod outbox;
-#[doc(hidden)]
-pub mod position_version;
 mod positions;
 mod registry;
 mod shared;

@@ -8,14 +8,13 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::ConnectorContext;
 use crate::{Error, Result};
 
 const DIRECTORY: &str = "sdfs:///catalog/_positions";
-const VERSION: u32 = 1;
-const FORMAT: Format = Format::new("positions", VERSION);
+const FORMAT: Format = Format::new("positions", 1);
 
 /// The positions of one job at its last committed checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +61,7 @@ impl PositionStore {
             .await
         } else {
             let mut file = json!(positions);
-            file["version"] = VERSION.into();
+            file["version"] = FORMAT.version().into();
             self.store.put(&path, file.to_string().into()).await.map(drop)
         };
         match written {
@@ -98,11 +97,11 @@ impl PositionStore {
                 Err(object_store::Error::NotFound { .. }) => continue,
                 read => read.map_err(failed)?,
             };
-            let invalid = |reason: String| Error::Invalid(format!("cannot read /{path}: {reason}"));
-            let file: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-            let version = u32::try_from(file["version"].as_u64().unwrap_or(1)).unwrap_or(u32::MAX);
-            FORMAT.check(version).map_err(|newer| invalid(newer.to_string()))?;
-            all.push(serde_json::from_value(file).map_err(|error| invalid(error.to_string()))?);
+            all.push(
+                FORMAT
+                    .decode(&bytes)
+                    .map_err(|error| Error::unreadable(format!("/{path}"), error))?,
+            );
         }
         Ok(all)
     }

@@ -151,6 +151,8 @@ mod tests {
         assert_eq!(error("{{secret:a}}").await, missing);
         let (store, path) = storage.resolve("sdfs:///catalog/_secrets/a").unwrap();
         store.put(&path, r#"{"version": 2}"#.into()).await.unwrap();
-        assert!(error("{{secret:a}}").await.starts_with("secret 'a' has format version 2"));
+        assert!(
+            error("{{secret:a}}").await.starts_with("cannot read secret 'a': it has version 2")
+        );
     }
 }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode};
-use serde_json::{Value, json};
+use rainstorm_base::format::Format;
+use serde_json::json;
 
 use crate::storage::Storage;
 use crate::{Error, Result};
 
 const DIRECTORY: &str = "sdfs:///catalog/_secrets";
-/// The version of a secret's file.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("secret", 1);
 
 /// Reads and writes stored secrets. Their names are not case-sensitive.
 #[derive(Debug)]
@@ -42,14 +42,10 @@ impl SecretStore {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             read => read.map_err(|error| Error::storage(format!("read secret '{name}'"), error))?,
         };
-        let file: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        match (file["version"].as_u64(), file["value"].as_str()) {
-            (Some(version), _) if version > VERSION => Err(Error::Invalid(format!(
-                "secret '{name}' has format version {version}, but this release reads only up to \
-                 {VERSION}; upgrade Rainstorm"
-            ))),
-            (_, Some(value)) => Ok(Some(value.to_owned())),
-            (_, None) => Err(Error::Invalid(format!(
+        let refused = |newer| Error::unreadable(format!("secret '{name}'"), newer);
+        match FORMAT.parse(bytes).map_err(refused)?["value"].as_str() {
+            Some(value) => Ok(Some(value.to_owned())),
+            None => Err(Error::Invalid(format!(
                 "secret '{name}' is damaged; set it again with CREATE OR REPLACE SECRET"
             ))),
         }
@@ -60,7 +56,7 @@ impl SecretStore {
     /// # Errors
     /// `Storage`.
     pub async fn put(&self, name: &str, value: &str, replace: bool) -> Result<bool> {
-        let file = json!({ "version": VERSION, "value": value }).to_string();
+        let file = json!({ "version": FORMAT.version(), "value": value }).to_string();
         let mode = if replace { PutMode::Overwrite } else { PutMode::Create };
         match self.store.put_opts(&self.path(name), file.into(), mode.into()).await {
             Ok(_) => Ok(true),

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rainstorm_base::format::Format;
 use rainstorm_engine::connector::filesystem::feed::History;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
@@ -21,7 +22,7 @@ use crate::script::Scripts;
 
 /// The variable of a build's submission that holds its origins, as JSON.
 const VARIABLE: &str = "origins of the view";
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("origins", 1);
 /// How long the systems that have the logs may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -35,16 +36,16 @@ impl Origins {
     fn of(request: &ExecuteRequest) -> Self {
         #[derive(Deserialize)]
         struct Stored {
-            version: u64,
             offsets: Origins,
         }
-        let stored = request.variables.get(VARIABLE).and_then(|it| serde_json::from_str(it).ok());
-        stored.filter(|it: &Stored| it.version == VERSION).map(|it| it.offsets).unwrap_or_default()
+        let stored =
+            request.variables.get(VARIABLE).and_then(|it| FORMAT.decode(it.as_bytes()).ok());
+        stored.map(|it: Stored| it.offsets).unwrap_or_default()
     }
 
     pub(super) fn record_in(&self, request: &mut ExecuteRequest) {
         if !self.0.is_empty() {
-            let stored = serde_json::json!({ "version": VERSION, "offsets": self });
+            let stored = serde_json::json!({ "version": FORMAT.version(), "offsets": self });
             request.variables.insert(VARIABLE.to_owned(), stored.to_string());
         }
     }

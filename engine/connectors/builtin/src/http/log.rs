@@ -30,8 +30,7 @@ use crate::storage::Storage;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-const VERSION: u32 = 1;
-const FORMAT: Format = Format::new("http log", VERSION);
+const FORMAT: Format = Format::new("http log", 1);
 /// The smallest alignment of buffers that Arrow allows.
 const ALIGNMENT: usize = 8;
 
@@ -85,7 +84,7 @@ impl LogFile {
     }
 
     fn encode(&self) -> Result<Vec<u8>, ArrowError> {
-        let header = serde_json::to_vec(&Self { version: VERSION, ..self.clone() });
+        let header = serde_json::to_vec(&Self { version: FORMAT.version(), ..self.clone() });
         let mut bytes = header.map_err(|error| ArrowError::JsonError(error.to_string()))?;
         bytes.push(b'\n');
         let Some(rows) = &self.rows else { return Ok(bytes) };
@@ -96,15 +95,9 @@ impl LogFile {
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, String> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: u32,
-        }
         let end = memchr::memchr(b'\n', bytes).ok_or("it has no header")?;
         let (header, rows) = (&bytes[..end], &bytes[end + 1..]);
-        let Versioned { version } = serde_json::from_slice(header).map_err(|it| it.to_string())?;
-        FORMAT.check(version).map_err(|newer| newer.to_string())?;
-        let file: Self = serde_json::from_slice(header).map_err(|it| it.to_string())?;
+        let file: Self = FORMAT.decode(header).map_err(|error| error.to_string())?;
         if rows.is_empty() {
             return Ok(file);
         }

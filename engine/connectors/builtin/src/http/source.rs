@@ -12,12 +12,12 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use object_store::UpdateVersion;
+use rainstorm_base::format::Format;
 use serde::{Deserialize, Serialize};
 
 use super::log::{Log, LogFile, Segment};
 use super::options::{BOUNDED_MODE, LogSettings, STARTUP_MODE};
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::position_version::versioned;
 use crate::connector::{
     ConnectorContext, Fetch, Origin, Origins, RowDetails, SourceReader, Split, SplitEnumerator,
 };
@@ -30,14 +30,13 @@ use crate::{Error, Result};
 /// The keys of the metadata columns.
 pub(super) const OFFSET: &str = "offset";
 pub(super) const TIMESTAMP: &str = "timestamp";
-/// The version of a position.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("http position", 1);
 /// The pause before a reader that has read all rows looks for new ones.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Position {
-    version: u64,
+    version: u32,
     /// The offset of the next row. `None` stands for the oldest row, whichever that is by then.
     next: Option<u64>,
     /// The offset at which a bounded read ends.
@@ -47,9 +46,7 @@ struct Position {
 impl Position {
     fn parse(split: &Split) -> Result<Self> {
         let what = format!("the position in the log of table '{}'", split.id);
-        let object = versioned(&split.position, &what, VERSION)?;
-        let position = object.and_then(|it| serde_json::from_value(it).ok());
-        position.ok_or_else(|| Error::Restore { what, reason: "it is malformed".to_owned() })
+        FORMAT.decode(split.position.as_bytes()).map_err(|error| Error::restore(what, error))
     }
 
     fn print(self) -> String {
@@ -136,7 +133,7 @@ impl SplitEnumerator for LogSource {
     async fn initial_splits(&self) -> Result<Vec<Split>> {
         let end = self.log()?.head().await?.0.end();
         let (next, end) = (self.starts_at_latest.then_some(end), self.is_bounded.then_some(end));
-        let position = Position { version: VERSION, next, end }.print();
+        let position = Position { version: FORMAT.version(), next, end }.print();
         Ok(vec![Split { id: self.table.clone(), position }])
     }
 
@@ -168,7 +165,7 @@ impl SplitEnumerator for LogSource {
         let finder = Finder { source, log, clock, head: None, segments: VecDeque::new() };
         Ok(Box::new(Reader {
             source: self.clone(),
-            position: Position { version: VERSION, next: None, end: None },
+            position: Position { version: FORMAT.version(), next: None, end: None },
             finder: Some(finder),
             search: None,
             file: LogFile::default(),

@@ -5,8 +5,7 @@ use object_store::{ObjectStore as _, PutMode};
 use serde_json::{Value, json};
 
 use super::packs::{self, CommitRange, FOLDER};
-use super::record::{Commit, VERSION};
-use super::version::check_version;
+use super::record::{Commit, FORMAT};
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::{Error, Result};
 
@@ -41,21 +40,19 @@ pub(super) async fn read(
 ) -> Result<Option<Vec<(u64, Commit)>>> {
     let path = path_of(root, file);
     let Some(bytes) = root.get(&path).await? else { return Ok(None) };
-    let value = serde_json::from_slice::<Value>(&bytes).ok();
-    if let Some(value) = &value {
-        check_version(value, VERSION, &format!("the commit '{}'", root.display(&path)))?;
-    }
-    let commits = value.as_ref().and_then(|value| {
+    let name = || format!("the commit '{}'", root.display(&path));
+    let value = FORMAT.parse(bytes).map_err(|newer| Error::unreadable(name(), newer))?;
+    let commits = || {
         if file.first == file.last {
-            return Some(vec![(file.first, Commit::of_json(value)?)]);
+            return Some(vec![(file.first, Commit::of_json(&value)?)]);
         }
         let commits = value.get("commits")?.as_array()?.iter();
         commits
             .map(|commit| Some((commit.get("number")?.as_u64()?, Commit::of_json(commit)?)))
             .collect()
-    });
+    };
     let damaged = || Error::Invalid(format!("'{}' is not a valid commit", root.display(&path)));
-    commits.ok_or_else(damaged).map(Some)
+    commits().ok_or_else(damaged).map(Some)
 }
 
 /// Returns whether a pack already covers the number of a commit that was just published, and if so
@@ -84,7 +81,7 @@ async fn try_pack(root: &TableRoot, number: u64) -> Result<()> {
     for pack in CommitRange::packs_due(number) {
         let commits = packs::compacted(read_parts(root, pack).await?);
         let version = commits.iter().map(|(_, commit)| commit.version()).max().unwrap_or(1);
-        if version < VERSION && !pack.is_known_to_first_release() {
+        if version < FORMAT.version() && !pack.is_known_to_first_release() {
             break;
         }
         let commits = commits.into_iter().map(|(number, commit)| {

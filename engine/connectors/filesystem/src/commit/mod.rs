@@ -23,4 +23,3 @@ pub(crate) mod snapshot;
 pub(crate) mod splice;
 #[cfg(test)]
 mod tests;
-pub(crate) mod version;

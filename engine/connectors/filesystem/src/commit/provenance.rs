@@ -10,18 +10,17 @@
 use std::ops::Range;
 
 use object_store::ObjectStoreExt as _;
+use rainstorm_base::format::{Format, Unreadable};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::packs::FOLDER;
 use super::record::{Author, Origin, Rewritten};
-use super::version::check_version;
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("provenance", 1);
 
 /// The content of a file that was replaced, or a part of it, within a compacted file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,15 +74,9 @@ pub(crate) struct Provenance {
     pub(crate) formers: Vec<Span>,
 }
 
-/// The version alone, which is checked before the rest is decoded.
-#[derive(Deserialize)]
-struct Versioned {
-    version: u64,
-}
-
 #[derive(Serialize)]
 struct Stored<'a> {
-    version: u64,
+    version: u32,
     #[serde(flatten)]
     provenance: &'a Provenance,
 }
@@ -116,10 +109,11 @@ impl Provenance {
         let name = format!("the provenance '{}'", root.display(&path));
         let damaged = || Error::Invalid(format!("{name} is malformed"));
         let text = zstd::decode_all(&*bytes).map_err(|_| damaged())?;
-        let Versioned { version } = serde_json::from_slice(&text).map_err(|_| damaged())?;
-        check_version(&json!({ "version": version }), VERSION, &name)?;
-        let read = serde_json::from_slice(&text).ok().filter(Self::is_valid);
-        read.map(Some).ok_or_else(damaged)
+        match FORMAT.decode::<Self>(&text) {
+            Ok(read) if read.is_valid() => Ok(Some(read)),
+            Err(Unreadable::Newer(newer)) => Err(Error::unreadable(&name, newer)),
+            _ => Err(damaged()),
+        }
     }
 
     /// Returns whether the runs are consecutive and have authors.
@@ -136,7 +130,10 @@ impl Provenance {
         let action = || format!("write '{}'", root.display(&path));
         let encode = || {
             let mut text = std::io::BufWriter::new(zstd::Encoder::new(Vec::new(), 0)?);
-            serde_json::to_writer(&mut text, &Stored { version: VERSION, provenance: self })?;
+            serde_json::to_writer(
+                &mut text,
+                &Stored { version: FORMAT.version(), provenance: self },
+            )?;
             text.into_inner()?.finish()
         };
         let bytes = encode().map_err(|error| Error::io(action(), error))?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_base::format::Format;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -9,9 +10,9 @@ use crate::OperatorId;
 use crate::connector::CommitId;
 use crate::time::TimestampMs;
 
-/// The newest version of commits and packs. Version 2 adds [`Change::Replace`]. Version 3 adds
+/// The format of commits and packs. Version 2 adds [`Change::Replace`]. Version 3 adds
 /// compaction, removal and adoption.
-pub(crate) const VERSION: u64 = 3;
+pub(crate) const FORMAT: Format = Format::new("commit", 3);
 
 /// A file of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -364,7 +365,7 @@ impl Commit {
     }
 
     /// Returns the oldest format version that can represent this commit.
-    pub(crate) fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u32 {
         match self.change {
             _ if self.log.is_maintained => 3,
             Change::Replace => 2,

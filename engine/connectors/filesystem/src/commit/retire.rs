@@ -15,21 +15,21 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
 use object_store::{ObjectMeta, ObjectStoreExt as _};
+use rainstorm_base::format::Format;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::locations::{is_too_long, of_unplaced, retired, unplaced};
 use super::log::{CommitLog, Since};
 use super::ownership::table_of_commit;
 use super::packs::{self, FOLDER};
 use super::provenance::{self, base_name};
-use super::version::check_version;
 use crate::connector::filesystem::sink::writer::join;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("edit", 1);
 /// How many files are renamed at once.
 const RENAMES_AT_ONCE: usize = 8;
 /// How long after it was written an unpublished rewrite counts as abandoned.
@@ -40,7 +40,7 @@ const REWRITTEN: [&str; 3] = ["compacted-", "base-", "deleted-"];
 /// The files that an edit renames.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct EditRecord {
-    version: u64,
+    version: u32,
     /// The rewritten files that it adds.
     adds: Vec<String>,
     /// The files that it removes, each with whether it is a rewritten file.
@@ -53,7 +53,7 @@ fn records_folder() -> String {
 
 impl EditRecord {
     pub(super) fn new(adds: Vec<String>, removes: BTreeMap<String, bool>) -> Self {
-        Self { version: VERSION, adds, removes }
+        Self { version: FORMAT.version(), adds, removes }
     }
 
     /// Stores the record as pending and returns its name, unless there is nothing to rename.
@@ -81,10 +81,7 @@ impl EditRecord {
         let path = join(&root.path, name)?;
         let Some(bytes) = root.get(&path).await? else { return Ok(None) };
         let name = format!("the record '{}'", root.display(&path));
-        let malformed = |_| Error::Invalid(format!("{name} is malformed"));
-        let value: Value = serde_json::from_slice(&bytes).map_err(malformed)?;
-        check_version(&value, VERSION, &name)?;
-        serde_json::from_value(value).map(Some).map_err(malformed)
+        FORMAT.decode(&bytes).map(Some).map_err(|error| Error::unreadable(name, error))
     }
 
     /// Ends an edit that has been published or never will be. `log` must be newer than the record.

@@ -10,8 +10,7 @@ use super::InferredTable;
 use super::sample::Values;
 use crate::{Error, Result};
 
-const VERSION: u32 = 1;
-const FORMAT: Format = Format::new("inferred tables", VERSION);
+const FORMAT: Format = Format::new("inferred tables", 1).with_field("format");
 
 /// Inferred tables by the options that they were inferred from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,12 +22,9 @@ struct Entry {
     table: InferredTable,
 }
 
-/// The tables are parsed only after their format has been checked.
 #[derive(Deserialize)]
 struct Stored {
-    format: u32,
-    #[serde(default)]
-    tables: serde_json::Value,
+    tables: Vec<Entry>,
 }
 
 impl InferredTables {
@@ -51,7 +47,7 @@ impl InferredTables {
         if self.0.is_empty() {
             return String::new();
         }
-        serde_json::json!({ "format": VERSION, "tables": self.0 }).to_string()
+        serde_json::json!({ "format": FORMAT.version(), "tables": self.0 }).to_string()
     }
 
     /// Parses the output of [`to_json`](Self::to_json).
@@ -62,10 +58,9 @@ impl InferredTables {
         if json.is_empty() {
             return Ok(Self::default());
         }
-        let refused = |reason| Error::Restore { what: "the inferred tables".to_owned(), reason };
-        let malformed = |error| refused(format!("they are malformed: {error}"));
-        let stored: Stored = serde_json::from_str(json).map_err(malformed)?;
-        FORMAT.check(stored.format).map_err(|newer| refused(newer.to_string()))?;
-        serde_json::from_value(stored.tables).map(Self).map_err(malformed)
+        let stored = FORMAT.decode::<Stored>(json.as_bytes());
+        stored
+            .map(|it| Self(it.tables))
+            .map_err(|error| Error::restore("the inferred tables", error))
     }
 }

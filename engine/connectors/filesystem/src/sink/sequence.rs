@@ -11,11 +11,11 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use crate::connector::Committable;
 use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::commit::version::check_version;
 use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -24,8 +24,8 @@ use crate::{Error, Result};
 const NAME: &str = "_sequence";
 /// The field of the floor's file and of committables that holds the highest number.
 pub(super) const FIELD: &str = "sequence";
-/// The version of the floor's file.
-const VERSION: u64 = 1;
+/// The format of the floor's file.
+const FORMAT: Format = Format::new("upsert sequence", 1);
 
 /// Returns the sequence column of a table. It gets more underscores if the table has its name.
 pub(crate) fn column_of(table: &Schema) -> FieldRef {
@@ -92,7 +92,7 @@ pub(super) async fn raise_floor(root: &TableRoot, committables: &[Committable]) 
     if floor(root).await? >= Some(last) {
         return Ok(());
     }
-    let (path, content) = (floor_path(root), json!({ "version": VERSION, FIELD: last }));
+    let (path, content) = (floor_path(root), json!({ "version": FORMAT.version(), FIELD: last }));
     let put = root.store.put(&path, content.to_string().into()).await;
     put.map(drop).map_err(|error| Error::storage(format!("write '{}'", root.display(&path)), error))
 }
@@ -100,8 +100,8 @@ pub(super) async fn raise_floor(root: &TableRoot, committables: &[Committable]) 
 async fn floor(root: &TableRoot) -> Result<Option<i64>> {
     let path = floor_path(root);
     let Some(content) = root.get(&path).await? else { return Ok(None) };
-    let record: Value = serde_json::from_slice(&content).unwrap_or_default();
-    check_version(&record, VERSION, &format!("'{}'", root.display(&path)))?;
+    let refused = |newer| Error::unreadable(format!("'{}'", root.display(&path)), newer);
+    let record = FORMAT.parse(content).map_err(refused)?;
     // If the file is damaged, the clock alone orders the changes until the next commit.
     Ok(Some(record.get(FIELD).and_then(Value::as_i64).unwrap_or(0)))
 }

@@ -9,6 +9,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::encoder::PartEncoder;
@@ -18,7 +19,6 @@ use super::sequence::{self, Sequence};
 use super::spool::Spool;
 use crate::batch::Batch;
 use crate::connector::filesystem::commit::record::TableFile;
-use crate::connector::filesystem::commit::version::check_version;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition::commit::{PartitionCommit, check_folder};
 use crate::connector::filesystem::partition::partitioner::Partitioner;
@@ -33,8 +33,7 @@ pub(crate) const STAGING: &str = "_staging";
 /// The extension of staged files. It omits the format, so that the globs of other tools, such as
 /// `**/*.parquet` and `**/*.json*`, do not match them.
 pub(crate) const STAGED_EXTENSION: &str = "staged";
-/// The version of committables.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("committable", 1);
 /// The maximum memory that a writer uses for its open files. Above it, half is spilled to local
 /// disk. A lower limit means more spills and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
@@ -84,7 +83,7 @@ impl Prepared {
             Self::File(staged) => staged.to_json(),
             Self::Time(time) => json!({ "watermark": time.map(|Watermark(ms)| ms) }),
         };
-        json["version"] = VERSION.into();
+        json["version"] = FORMAT.version().into();
         if let Some(last) = last {
             json[sequence::FIELD] = last.into();
         }
@@ -92,15 +91,13 @@ impl Prepared {
     }
 
     pub(crate) fn parse(committable: &Committable) -> Result<Self> {
-        let value: Option<Value> = serde_json::from_str(&committable.0).ok();
-        if let Some(value) = &value {
-            check_version(value, VERSION, "the checkpoint's record of a staged file")?;
-        }
-        let time = || match value.as_ref()?.get("watermark")? {
+        let refused = |newer| Error::unreadable("the checkpoint's record of a staged file", newer);
+        let value = FORMAT.parse(&committable.0).map_err(refused)?;
+        let time = || match value.get("watermark")? {
             Value::Null => Some(None),
             ms => ms.as_i64().map(|ms| Some(Watermark(ms))),
         };
-        let staged = || Staged::of_json(value.as_ref()?);
+        let staged = || Staged::of_json(&value);
         let ready = time().map(Self::Time).or_else(|| staged().map(Self::File));
         ready.ok_or_else(|| Error::Restore {
             what: format!("committable {}", committable.0),

@@ -1,15 +1,15 @@
 //! The checkpointed read position in a file, and the file's identity.
 
 use object_store::ObjectMeta;
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::tail::Tail;
-use crate::connector::position_version::versioned;
 use crate::{Error, Result};
 
-/// The newest version of a position that this release reads. Version 1 does not state its version.
+/// Version 1 does not state its version.
 /// Version 2 adds [`Position::moved`], and is written only with it.
-const VERSION: u64 = 2;
+const FORMAT: Format = Format::new("file position", 2);
 
 /// The read position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -79,7 +79,8 @@ impl Position {
             what: format!("source position {text}"),
             reason: "it is not a valid file position".to_owned(),
         };
-        let value = versioned(text, "the position in a file", VERSION)?.ok_or_else(invalid)?;
+        let value =
+            FORMAT.parse(text).map_err(|newer| Error::restore("the position in a file", newer))?;
         let number = |key: &str| value.get(key).and_then(Value::as_u64).ok_or_else(invalid);
         let file = match value.get("file") {
             None | Some(Value::Null) => None,
@@ -120,7 +121,7 @@ impl Position {
             position["committed"] = true.into();
         }
         if let Some(moved) = &self.moved {
-            position["version"] = VERSION.into();
+            position["version"] = FORMAT.version().into();
             position["moved"] = moved.as_str().into();
         }
         position.to_string()

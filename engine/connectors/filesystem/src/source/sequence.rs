@@ -10,18 +10,17 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::FilesystemSource;
-use crate::connector::position_version::versioned;
 use crate::connector::{
     Divisible, PieceSize, Pieces, Read, RowDetails, Source, Split, SplitReader, SplitState, Watch,
 };
 use crate::time::Instant;
 use crate::{Error, Result};
 
-/// The newest version of the position that this release reads.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("file sequence", 1);
 /// The id of the split. No file path begins with a slash.
 const ALL_FILES: &str = "/all files";
 
@@ -88,7 +87,7 @@ fn entry(file: &Split) -> String {
 }
 
 fn print(entries: &[impl Borrow<str>]) -> String {
-    format!(r#"{{"version":{VERSION},"files":[{}]}}"#, entries.join(","))
+    format!(r#"{{"version":{},"files":[{}]}}"#, FORMAT.version(), entries.join(","))
 }
 
 fn queued(file: Split) -> (String, Split) {
@@ -101,12 +100,9 @@ fn parse(position: &str) -> Result<Vec<Split>> {
         let part = |index: usize| file.get(index)?.as_str().map(str::to_owned);
         Some(Split { id: part(0)?, position: part(1)? })
     };
-    let files = versioned(position, WHAT, VERSION)?
-        .and_then(|position| position.get("files")?.as_array()?.iter().map(split).collect());
-    files.ok_or_else(|| Error::Restore {
-        what: WHAT.to_owned(),
-        reason: "it is not a list of files".to_owned(),
-    })
+    let stored = FORMAT.parse(position).map_err(|newer| Error::restore(WHAT, newer))?;
+    let files = stored["files"].as_array().and_then(|files| files.iter().map(split).collect());
+    files.ok_or_else(|| Error::restore(WHAT, "it is not a list of files"))
 }
 
 /// Returns the splits of single files and the placeholders, taking them out of any sequence.

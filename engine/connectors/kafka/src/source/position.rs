@@ -3,14 +3,15 @@
 //! Its id is `TOPIC-PARTITION`. Its position is `{"version":1,"offset":42}`, with `end` if the scan
 //! is bounded, with `topic_id` once that is known, and with `deleted` after the topic's deletion.
 
+use rainstorm_base::format::Format;
 use rainstorm_engine::connector::Split;
 use rainstorm_engine::{Error, Result};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::client::PartitionId;
 use crate::table::is_topic_name;
 
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("Kafka position", 1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Position {
@@ -27,17 +28,9 @@ pub(super) struct Position {
 
 impl Position {
     pub(super) fn parse(split: &Split) -> Result<Self> {
-        let refuse = |reason: String| Error::Restore {
-            what: format!("the position in Kafka partition {}", split.id),
-            reason,
-        };
-        let stored: Value = serde_json::from_str(&split.position).unwrap_or_default();
-        if let Some(version) = stored["version"].as_u64().filter(|version| *version > VERSION) {
-            return Err(refuse(format!(
-                "it has version {version}, and this release reads up to version {VERSION}: resume \
-                 the job with the release that stopped it, or a later one"
-            )));
-        }
+        let what = || format!("the position in Kafka partition {}", split.id);
+        let stored =
+            FORMAT.parse(&split.position).map_err(|newer| Error::restore(what(), newer))?;
         let parse = || {
             let (topic, number) = split.id.rsplit_once('-').filter(|it| is_topic_name(it.0))?;
             Some(Self {
@@ -48,11 +41,11 @@ impl Position {
                 is_deleted: stored["deleted"] == true,
             })
         };
-        parse().ok_or_else(|| refuse(format!("'{}' is malformed", split.position)))
+        parse().ok_or_else(|| Error::restore(what(), format!("'{}' is malformed", split.position)))
     }
 
     pub(super) fn encode(&self) -> String {
-        let mut stored = json!({ "version": VERSION, "offset": self.offset });
+        let mut stored = json!({ "version": FORMAT.version(), "offset": self.offset });
         if let Some(end) = self.end {
             stored["end"] = end.into();
         }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_base::format::Format;
 use rainstorm_engine::{Error, Result};
 use serde_json::{Value, json};
 
 use crate::connection::replication::Lsn;
 
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("CDC position", 1);
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Position {
@@ -39,7 +40,7 @@ impl Position {
         let tables: BTreeMap<_, _> =
             self.tables.iter().map(|(name, it)| (name, shape(it))).collect();
         let position = json!({
-            "version": VERSION,
+            "version": FORMAT.version(),
             "slot": self.slot,
             "own": self.is_own,
             "system": self.system,
@@ -50,17 +51,9 @@ impl Position {
     }
 
     pub(super) fn decode(text: &str) -> Result<Self> {
-        let value: Value = serde_json::from_str(text).unwrap_or_default();
-        let reason = match value["version"].as_u64() {
-            Some(VERSION) if let Some(position) = Self::of(&value) => return Ok(position),
-            Some(version) if version > VERSION => {
-                format!(
-                    "it has version {version}, but this release reads only up to {VERSION}; upgrade Rainstorm"
-                )
-            }
-            _ => "it is malformed".to_owned(),
-        };
-        Err(Error::Restore { what: "the position in PostgreSQL's log".to_owned(), reason })
+        const WHAT: &str = "the position in PostgreSQL's log";
+        let value = FORMAT.parse(text).map_err(|newer| Error::restore(WHAT, newer))?;
+        Self::of(&value).ok_or_else(|| Error::restore(WHAT, "it is malformed"))
     }
 
     fn of(value: &Value) -> Option<Self> {
@@ -102,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_damaged_or_newer_position_is_not_taken_for_a_start() {
-        for (from, to, reason) in [("1/A0", "x", "malformed"), (":1,", ":2,", "upgrade")] {
+        for (from, to, reason) in [("1/A0", "x", "malformed"), (":1,", ":2,", "it has version 2")] {
             let error = Position::decode(&STORED.replace(from, to)).unwrap_err();
             assert!(error.to_string().contains(reason), "{error}");
         }

@@ -6,13 +6,14 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_base::format::Format;
 use rainstorm_engine::connector::{
     ConnectorContext, Fetch, RowDetails, SourceReader, Split, SplitEnumerator,
 };
 use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::option::{OptionResult, Options};
 use rainstorm_engine::{Error, Result};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,8 +23,7 @@ use super::selection::{OpenSelection, Selection};
 use crate::error::{Context, of_client, permanent};
 use crate::types::Family;
 
-/// The version of a split's position.
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("JDBC position", 1);
 /// The size and the greatest number of the ranges of a primary key.
 const RANGE_ROWS: f64 = 200_000.0;
 const RANGES_MAX: i128 = 256;
@@ -127,7 +127,7 @@ impl SplitEnumerator for Scan {
             id: part.as_ref().map_or("all rows".to_owned(), |(column, first, last)| {
                 format!("{column} from {first} to {last}")
             }),
-            position: json!({ "version": VERSION, "range": part }).to_string(),
+            position: json!({ "version": FORMAT.version(), "range": part }).to_string(),
         };
         Ok(self.parts().await.during(action(&self.selection))?.into_iter().map(split).collect())
     }
@@ -201,15 +201,11 @@ struct ScanReader {
 #[async_trait]
 impl SourceReader for ScanReader {
     fn add(&mut self, split: &Split) -> Result<()> {
-        let position: Value = serde_json::from_str(&split.position).unwrap_or_default();
-        let range = position.get("range").filter(|_| position["version"] == VERSION);
-        let part =
-            range.and_then(|it| serde_json::from_value(it.clone()).ok()).ok_or_else(|| {
-                Error::Restore {
-                    what: format!("split '{}'", split.id),
-                    reason: "its position is malformed, or from a newer release".to_owned(),
-                }
-            })?;
+        let what = format!("split '{}'", split.id);
+        let position =
+            FORMAT.parse(&split.position).map_err(|newer| Error::restore(&what, newer))?;
+        let part = position.get("range").and_then(|it| serde_json::from_value(it.clone()).ok());
+        let part = part.ok_or_else(|| Error::restore(what, "its position is malformed"))?;
         self.splits.push((split.position.clone(), part));
         Ok(())
     }

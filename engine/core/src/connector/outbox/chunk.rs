@@ -10,8 +10,7 @@
 use rainstorm_base::format::Format;
 
 /// The format of chunks, committables and ledger entries.
-pub(super) const FORMAT: Format = Format::new("outbox", VERSION);
-pub(super) const VERSION: u32 = 1;
+pub(super) const FORMAT: Format = Format::new("outbox", 1);
 const HEADER: &[u8] = b"rainstorm outbox 1\n";
 
 pub(super) fn encode(records: &[u8]) -> Vec<u8> {

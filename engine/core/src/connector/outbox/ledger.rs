@@ -11,7 +11,7 @@
 
 use serde_json::{Value, json};
 
-use super::chunk::{FORMAT, VERSION};
+use super::chunk::FORMAT;
 use super::target::{Entries, Lane};
 use crate::{Epoch, Error, Generation, JobId, OperatorId, Result};
 
@@ -45,7 +45,7 @@ impl Progress {
     pub(super) fn encode(self) -> String {
         let Checkpoint { generation, epoch } = self.checkpoint;
         json!({
-            "version": VERSION,
+            "version": FORMAT.version(),
             "generation": generation.0,
             "checkpoint": epoch.0,
             "position": self.position,
@@ -84,7 +84,7 @@ pub(super) struct Owner {
 
 impl Owner {
     pub(super) fn encode(&self) -> String {
-        json!({ "version": VERSION, "run": self.run.as_str(), "heartbeat": self.heartbeat_ms })
+        json!({ "version": FORMAT.version(), "run": self.run.as_str(), "heartbeat": self.heartbeat_ms })
             .to_string()
     }
 
@@ -101,7 +101,7 @@ pub(super) fn generation_key(run: &JobId) -> String {
 }
 
 pub(super) fn encode_generation(generation: Generation) -> String {
-    json!({ "version": VERSION, "generation": generation.0 }).to_string()
+    json!({ "version": FORMAT.version(), "generation": generation.0 }).to_string()
 }
 
 pub(super) fn read_generation(entries: &Entries, run: &JobId) -> Result<Option<Generation>> {
@@ -126,9 +126,6 @@ pub(super) fn parse<T>(
     text: &str,
     fields: impl FnOnce(&Value) -> Option<T>,
 ) -> Result<T> {
-    let failed = |reason: String| Error::Restore { what: what.to_string(), reason };
-    let value: Value = serde_json::from_str(text).unwrap_or_default();
-    let version = u32::try_from(value["version"].as_u64().unwrap_or(1)).unwrap_or(u32::MAX);
-    FORMAT.check(version).map_err(|error| failed(error.to_string()))?;
-    fields(&value).ok_or_else(|| failed("it is malformed".to_owned()))
+    let value = FORMAT.parse(text).map_err(|newer| Error::restore(&what, newer))?;
+    fields(&value).ok_or_else(|| Error::restore(what, "it is malformed"))
 }

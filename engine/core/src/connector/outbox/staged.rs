@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::chunk::VERSION;
+use super::chunk::FORMAT;
 use super::ledger::parse;
 use crate::Result;
 use crate::connector::Committable;
@@ -31,7 +31,7 @@ impl Staged {
     pub(super) fn encode(&self) -> Committable {
         let Self { stamp, writer, chunks, ledger } = self;
         let value = json!({
-            "version": VERSION, "stamp": stamp, "writer": writer, "chunks": chunks, "ledger": ledger,
+            "version": FORMAT.version(), "stamp": stamp, "writer": writer, "chunks": chunks, "ledger": ledger,
         });
         Committable(value.to_string())
     }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::{Committer, mark_in};
@@ -21,14 +22,13 @@ use crate::connector::filesystem::commit::ownership::{deletable, replaceable_fil
 use crate::connector::filesystem::commit::packs::FOLDER;
 use crate::connector::filesystem::commit::provenance;
 use crate::connector::filesystem::commit::record::{Author, Change, Commit};
-use crate::connector::filesystem::commit::version::check_version;
 use crate::connector::filesystem::sink::writer::{Staged, join};
 use crate::connector::{CommitId, Committable};
 use crate::time::TimestampMs;
 use crate::{Epoch, Error, Generation, JobId, Result};
 
-/// The version of both kinds of records.
-const VERSION: u64 = 1;
+/// The format of both kinds of records.
+const FORMAT: Format = Format::new("overwrite", 1);
 
 impl Committer<'_> {
     /// Returns the names of the table's files, after checking that they may be overwritten.
@@ -59,7 +59,8 @@ impl Committer<'_> {
             // A new master has listed the sources again, and tasks may read either listing.
             base = Base { is_exact: first.is_exact && first == base, ..first };
         }
-        let record = json!({ "version": VERSION, "files": base.files, "exact": base.is_exact });
+        let record =
+            json!({ "version": FORMAT.version(), "files": base.files, "exact": base.is_exact });
         self.put_record(&self.base_path(job, generation)?, &record).await
     }
 
@@ -206,7 +207,7 @@ impl Committer<'_> {
     async fn hold(&self, id: &CommitId, staged: &[Staged]) -> Result<()> {
         let name = format!("{:020}-{:020}", id.generation.0, id.epoch.0);
         let staged = staged.iter().map(Staged::to_json).collect::<Vec<_>>();
-        let record = json!({ "version": VERSION, "staged": staged });
+        let record = json!({ "version": FORMAT.version(), "staged": staged });
         self.put_record(&join(&self.folder(&id.job)?, &name)?, &record).await
     }
 
@@ -239,8 +240,8 @@ impl Committer<'_> {
         parse: impl FnOnce(&Value) -> Option<T>,
     ) -> Result<Option<T>> {
         let Some(bytes) = self.root.get(path).await? else { return Ok(None) };
-        let record: Value = serde_json::from_slice(&bytes).map_err(|_| self.malformed(path))?;
-        check_version(&record, VERSION, &format!("'{}'", self.root.display(path)))?;
+        let refused = |newer| Error::unreadable(format!("'{}'", self.root.display(path)), newer);
+        let record = FORMAT.parse(bytes).map_err(refused)?;
         parse(&record).map(Some).ok_or_else(|| self.malformed(path))
     }
 

@@ -323,10 +323,10 @@ async fn documents_without_a_version_are_read_and_later_versions_are_refused() {
 
     let newer = Committable(r#"{"version":2}"#.to_owned());
     let error = table.sink().commit(&id("j", 1, 3, false), &[newer]).await.unwrap_err();
-    assert!(error.to_string().contains("staged file has format version 2"), "{error}");
+    assert!(error.to_string().contains("staged file: it has version 2"), "{error}");
     put(&table, "_commits/00000000000000000011", r#"{"version":4}"#);
     let error = table.overwriting().snapshot().await.unwrap_err().to_string();
-    assert!(error.contains("00000000000000000011' has format version 4"), "{error}");
+    assert!(error.contains("00000000000000000011': it has version 4"), "{error}");
 }
 
 #[tokio::test]

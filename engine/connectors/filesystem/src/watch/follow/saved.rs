@@ -1,16 +1,16 @@
 //! The encoding of the positions of followed logs in a checkpoint.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use rainstorm_base::format::Format;
 
 use super::Log;
-use crate::Result;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::tail::Tail;
 use crate::connector::filesystem::watch::monitor::malformed_shard;
-use crate::connector::position_version::versioned;
+use crate::{Error, Result};
 
-/// The newest version that this release reads. Version 1 does not state its version.
-const VERSION: u64 = 1;
+/// Version 1 does not state its version.
+const FORMAT: Format = Format::new("followed logs", 1);
 
 /// A log in a checkpoint: path, identity, byte, lines, rank, and the bytes and hash of its tail.
 type Saved = (String, String, u64, u64, i64, Option<(usize, u64)>);
@@ -27,7 +27,7 @@ pub(super) fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Log)>) -> Str
 
 /// Decodes the output of [`save`], or the list of paths and positions that earlier releases wrote.
 pub(super) fn restore(text: &str) -> Result<Vec<Log>> {
-    versioned(text, "the positions of followed logs", VERSION)?;
+    FORMAT.parse(text).map_err(|newer| Error::restore("the positions of followed logs", newer))?;
     parse(text).ok_or_else(|| malformed_shard(text))
 }
 

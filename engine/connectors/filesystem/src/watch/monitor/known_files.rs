@@ -17,14 +17,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use rainstorm_base::format::Format;
 use serde_json::{Value, json};
 
 use super::{Shard, malformed_shard};
-use crate::Result;
 use crate::connector::Split;
-use crate::connector::position_version::versioned;
+use crate::{Error, Result};
 
-const VERSION: u64 = 3;
+const FORMAT: Format = Format::new("monitored files", 3);
 /// A committed file of this size is assigned to a shard by itself.
 const LARGE_BYTES: u64 = 1 << 20;
 /// How many consecutive commits of smaller files go to one shard, so that a compacted file is read
@@ -121,7 +121,8 @@ impl KnownFiles {
     pub(crate) fn restore(shards: Vec<(Shard, String)>) -> Result<Self> {
         let mut known = Self::default();
         for (shard, position) in shards {
-            let object = versioned(&position, "the list of monitored files", VERSION)?;
+            let refused = |newer| Error::restore("the list of monitored files", newer);
+            let object = Some(FORMAT.parse(&position).map_err(refused)?).filter(Value::is_object);
             let text = object.as_ref().map_or(Some(&*position), |it| it.get("files")?.as_str());
             let files = text.and_then(parse_files).ok_or_else(|| malformed_shard(&position))?;
             known.shards.push((shard, object.as_ref().and_then(Cursor::of_position)));
@@ -153,7 +154,8 @@ impl KnownFiles {
         }
         let mut position = json!({ "version": 2, "files": files });
         if let Some(Cursor { log, next }) = cursor {
-            position = json!({ "version": VERSION, "files": files, "commit": next, "log": log });
+            position =
+                json!({ "version": FORMAT.version(), "files": files, "commit": next, "log": log });
         }
         for (key, is_set) in
             [("by_name", self.shards_by_name), ("by_commit", self.shards_by_commit)]

@@ -3,15 +3,16 @@
 //! A record is a line of JSON, `{"version":1,"columns":[…],"key":[…],"bytes":N}`, and then N bytes in
 //! the text format of COPY. With a key, each row ends with `t` to keep it or `f` to delete it.
 
+use rainstorm_base::format::Format;
 use rainstorm_engine::Result;
 use rainstorm_engine::batch::Batch;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::copy::write_value;
 use crate::error::permanent;
 use crate::types::TextEncoder;
 
-const VERSION: u64 = 1;
+const FORMAT: Format = Format::new("JDBC record", 1);
 
 /// The columns of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,7 +44,7 @@ pub(super) fn encode(layout: &Layout, batch: &Batch) -> Result<Vec<u8>> {
         }
         lines.push(b'\n');
     }
-    let header = json!({ "version": VERSION, "columns": layout.columns, "key": layout.key, "bytes": lines.len() });
+    let header = json!({ "version": FORMAT.version(), "columns": layout.columns, "key": layout.key, "bytes": lines.len() });
     Ok([header.to_string().as_bytes(), b"\n", &lines].concat())
 }
 
@@ -54,19 +55,19 @@ pub(super) fn has_deletion(lines: &[u8]) -> bool {
 
 /// Takes the first record off `records`, and returns its layout and its lines.
 pub(super) fn decode<'a>(records: &mut &'a [u8]) -> Result<(Layout, &'a [u8])> {
+    let header = memchr::memchr(b'\n', records).and_then(|end| records.split_off(..=end));
+    let refused = |newer| permanent(format!("cannot read its staged rows: {newer}"));
+    let header = FORMAT.parse(header.unwrap_or_default()).map_err(refused)?;
     let mut read = || {
-        let header: Value =
-            serde_json::from_slice(records.split_off(..=memchr::memchr(b'\n', records)?)?).ok()?;
         let layout = Layout {
             columns: serde_json::from_value(header["columns"].clone()).ok()?,
             key: serde_json::from_value(header["key"].clone()).ok()?,
         };
-        let is_valid =
-            header["version"] == VERSION && layout.key.iter().all(|it| *it < layout.columns.len());
+        let is_valid = layout.key.iter().all(|it| *it < layout.columns.len());
         let lines = records.split_off(..usize::try_from(header["bytes"].as_u64()?).ok()?)?;
         is_valid.then_some((layout, lines))
     };
-    read().ok_or_else(|| permanent("its staged rows are malformed, or from a newer release"))
+    read().ok_or_else(|| permanent("its staged rows are malformed"))
 }
 
 #[cfg(test)]

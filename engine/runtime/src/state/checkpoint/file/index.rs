@@ -1,5 +1,7 @@
 //! Header and index of a state file.
 
+use rainstorm_base::format::Format;
+
 use super::{FORMAT_VERSION, HEADER_BYTES, MAGIC};
 use crate::hash::HASH_VERSION;
 use crate::state::StateKind;
@@ -60,11 +62,10 @@ pub(super) fn decode_header(bytes: &[u8]) -> Result<Header, String> {
     if fields.u32()? != crc32c::crc32c(&header[..HEADER_BYTES - 4]) {
         return Err("its header is damaged".into());
     }
-    if version > FORMAT_VERSION || features != 0 {
-        return Err(format!(
-            "it has format version {version} and features {features:#x}, \
-             but this build reads version {FORMAT_VERSION}"
-        ));
+    let format = Format::new("state file", FORMAT_VERSION.into());
+    format.check(version.into()).map_err(|newer| newer.to_string())?;
+    if features != 0 {
+        return Err(format!("it requires the features {features:#x}; use a newer release"));
     }
     if hash != HASH_VERSION {
         return Err(format!("it has hash version {hash}, but this build uses {HASH_VERSION}"));
