@@ -17,27 +17,28 @@ use super::{
     SinkWriter, TableOptions,
 };
 use crate::batch::Batch;
-use crate::connector::options::{OptionError, OptionResult, check_keys, keys_of, option};
+use crate::connector::options::{OptionResult, check_keys, keys_of};
 use crate::function::shown_in_zone;
 use crate::graph::{SinkSpec, SinkTarget};
-use crate::option::{OptionSpec, OptionType};
+use crate::option::{OptionSpec, OptionType, Options};
 use crate::time::{Watermark, Zone};
 use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
 
-const SPECS: &[OptionSpec] = &[
-    OptionSpec::new("print-identifier", OptionType::String, "A prefix for each line."),
-    OptionSpec::new(
-        "standard-error",
-        OptionType::Boolean,
-        "Write to standard error instead of standard output.",
-    )
-    .or("false"),
-    OptionSpec::new(
-        TIME_ZONE,
-        OptionType::String,
-        "The zone in which TIMESTAMP_LTZ values are printed. By default it is the session's.",
-    ),
-];
+const IDENTIFIER: OptionSpec =
+    OptionSpec::new("print-identifier", OptionType::String, "A prefix for each line.");
+const STANDARD_ERROR: OptionSpec = OptionSpec::new(
+    "standard-error",
+    OptionType::Boolean,
+    "Write to standard error instead of standard output.",
+)
+.or("false");
+const ZONE: OptionSpec = OptionSpec::new(
+    TIME_ZONE,
+    OptionType::String,
+    "The zone in which TIMESTAMP_LTZ values are printed. By default it is the session's.",
+);
+
+const SPECS: &[OptionSpec] = &[IDENTIFIER, STANDARD_ERROR, ZONE];
 
 /// The keys of the connector's options.
 pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
@@ -118,15 +119,11 @@ impl PrintSink {
         options: &BTreeMap<String, String>,
         upsert_key: Option<Vec<usize>>,
     ) -> OptionResult<Self> {
-        let (lines, is_terminal): (Lines, bool) = match options
-            .get("standard-error")
-            .map(String::as_str)
-        {
-            None | Some("false") => (Arc::new(Mutex::new(stdout())), stdout().is_terminal()),
-            Some("true") => (Arc::new(Mutex::new(stderr())), true),
-            Some(other) => {
-                return Err(OptionError::invalid_value("standard-error", other, "true or false"));
-            }
+        let is_for_errors = Options::new(options).value(&STANDARD_ERROR, "true or false")?;
+        let (lines, is_terminal): (Lines, bool) = if is_for_errors == Some(true) {
+            (Arc::new(Mutex::new(stderr())), true)
+        } else {
+            (Arc::new(Mutex::new(stdout())), stdout().is_terminal())
         };
         let start = if is_terminal && stderr().is_terminal() { CLEAR_LINE } else { "" };
         Ok(Self { start, ..Self::with_lines(options, upsert_key, lines)? })
@@ -142,9 +139,10 @@ impl PrintSink {
         lines: Lines,
     ) -> Result<Self> {
         check_keys("print", options, OPTIONS)?;
-        let identifier = options.get("print-identifier").filter(|text| !text.is_empty());
+        let options = Options::new(options);
+        let identifier = options.string(&IDENTIFIER).filter(|text| !text.is_empty());
         let prefix = identifier.map_or_else(String::new, |text| format!("{text}> "));
-        let zone = option(options, TIME_ZONE, "a time zone")?.unwrap_or_default();
+        let zone = options.value(&ZONE, "a time zone")?.unwrap_or_default();
         Ok(Self { prefix, upsert_key, lines, zone, start: "" })
     }
 }

@@ -18,26 +18,26 @@ use super::{
     TableOptions,
 };
 use crate::batch::size::held_bytes;
-use crate::connector::options::{OptionError, OptionResult, keys_of, option};
+use crate::connector::options::{OptionResult, keys_of};
 use crate::graph::SourceSpec;
-use crate::option::{OptionSpec, OptionType};
+use crate::option::{OptionSpec, OptionType, Options};
 use crate::storage::{Storage, SystemRows, SystemScan};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-const SPECS: &[OptionSpec] = &[
-    OptionSpec::new(
-        "table",
-        OptionType::String,
-        "Required. The system table to read, such as `logs`.",
-    ),
-    OptionSpec::new(
-        "follow",
-        OptionType::Boolean,
-        "Also read the rows that are added, which makes the table unbounded.",
-    )
-    .or("false"),
-];
+const TABLE: OptionSpec = OptionSpec::new(
+    "table",
+    OptionType::String,
+    "Required. The system table to read, such as `logs`.",
+);
+const FOLLOW: OptionSpec = OptionSpec::new(
+    "follow",
+    OptionType::Boolean,
+    "Also read the rows that are added, which makes the table unbounded.",
+)
+.or("false");
+
+const SPECS: &[OptionSpec] = &[TABLE, FOLLOW];
 
 /// The keys of the connector's options.
 pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
@@ -139,12 +139,9 @@ impl SystemSource {
     }
 
     pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
-        let table = spec
-            .options
-            .get("table")
-            .cloned()
-            .ok_or_else(|| OptionError::missing_key("system", "table"))?;
-        let follows = option(&spec.options, "follow", "true or false")?.unwrap_or(false);
+        let options = Options::new(&spec.options);
+        let table = options.required(&TABLE, "connector 'system'")?.to_owned();
+        let follows = options.value(&FOLLOW, "true or false")?.unwrap_or(false);
         Ok(Self { table, follows, spec: spec.clone(), storage: context.storage.clone() })
     }
 }

@@ -4,7 +4,6 @@
 //! The rows are JSON Lines. Blank lines separate batches, which are emitted on a schedule. After
 //! the last batch the table can stay open for some time or indefinitely.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,40 +20,46 @@ use super::{
 use crate::batch::size::held_bytes;
 use crate::connector::filesystem::upserts::{Upserts, lines_of};
 use crate::connector::options::{
-    CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION, OptionError, OptionResult, has_order_columns,
-    keys_of, option,
+    CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION, OptionResult, has_order_columns, keys_of,
 };
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
-use crate::option::{OptionSpec, OptionType};
+use crate::option::{OptionSpec, OptionType, Options};
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 
-const SPECS: &[OptionSpec] = &[
-    OptionSpec::new(
-        "rows",
-        OptionType::String,
-        "Required. The rows as JSON lines. A blank line starts a new batch.",
-    ),
-    OptionSpec::new(
-        "bounded",
-        OptionType::Boolean,
-        "If false, the table is planned as unbounded and stays open.",
-    )
-    .or("true"),
-    OptionSpec::new(
-        "first-batch-after-ms",
-        OptionType::Integer,
-        "The delay before the first batch.",
-    )
-    .or("0"),
-    OptionSpec::new("batch-interval-ms", OptionType::Integer, "The delay between batches.").or("0"),
-    OptionSpec::new(
-        "stays-open-ms",
-        OptionType::Integer,
-        "How long the table stays open after its last batch. By default a bounded table ends at \
+const ROWS: OptionSpec = OptionSpec::new(
+    "rows",
+    OptionType::String,
+    "Required. The rows as JSON lines. A blank line starts a new batch.",
+);
+const BOUNDED: OptionSpec = OptionSpec::new(
+    "bounded",
+    OptionType::Boolean,
+    "If false, the table is planned as unbounded and stays open.",
+)
+.or("true");
+const FIRST_BATCH_AFTER_MS: OptionSpec = OptionSpec::new(
+    "first-batch-after-ms",
+    OptionType::Integer,
+    "The delay before the first batch.",
+)
+.or("0");
+const BATCH_INTERVAL_MS: OptionSpec =
+    OptionSpec::new("batch-interval-ms", OptionType::Integer, "The delay between batches.").or("0");
+const STAYS_OPEN_MS: OptionSpec = OptionSpec::new(
+    "stays-open-ms",
+    OptionType::Integer,
+    "How long the table stays open after its last batch. By default a bounded table ends at \
          once, and an unbounded one never.",
-    ),
+);
+
+const SPECS: &[OptionSpec] = &[
+    ROWS,
+    BOUNDED,
+    FIRST_BATCH_AFTER_MS,
+    BATCH_INTERVAL_MS,
+    STAYS_OPEN_MS,
     CHANGELOG_COLUMN_OPTION,
     CHANGELOG_MODE_OPTION,
 ];
@@ -130,29 +135,23 @@ impl ValuesSource {
             ))
             .into());
         }
-        let options = &spec.options;
-        let rows = options.get("rows").ok_or_else(|| OptionError::missing_key("values", "rows"))?;
-        let bounded = option(options, "bounded", "true or false")?.unwrap_or(true);
+        let options = Options::new(&spec.options);
+        let rows = options.required(&ROWS, "connector 'values'")?;
+        let bounded = options.value(&BOUNDED, "true or false")?.unwrap_or(true);
         let ends_at_once = bounded.then_some(Duration::ZERO);
         let schedule = Schedule {
-            first: milliseconds(options, "first-batch-after-ms")?.unwrap_or_default(),
-            interval: milliseconds(options, "batch-interval-ms")?.unwrap_or_default(),
-            open: milliseconds(options, "stays-open-ms")?.or(ends_at_once),
+            first: milliseconds(&options, &FIRST_BATCH_AFTER_MS)?.unwrap_or_default(),
+            interval: milliseconds(&options, &BATCH_INTERVAL_MS)?.unwrap_or_default(),
+            open: milliseconds(&options, &STAYS_OPEN_MS)?.or(ends_at_once),
         };
         let batches = decode(rows, &spec.table, &spec.schema, place_column(spec))?;
         Ok(Self { batches, bounded, schedule, clock: context.clock.clone() })
     }
 }
 
-fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<Duration>> {
-    const EXPECTED: &str = "a number of milliseconds";
-    match option::<i64>(options, key, EXPECTED)? {
-        Some(number) => match u64::try_from(number) {
-            Ok(number) => Ok(Some(Duration::from_millis(number))),
-            Err(_) => Err(OptionError::invalid_value(key, number, EXPECTED)),
-        },
-        None => Ok(None),
-    }
+fn milliseconds(options: &Options, option: &OptionSpec) -> OptionResult<Option<Duration>> {
+    let parse = |text: &str| u64::try_from(text.parse::<i64>().ok()?).ok();
+    Ok(options.parsed(option, "a number of milliseconds", parse)?.map(Duration::from_millis))
 }
 
 /// Returns the index of the sequence column that orders the rows, if it is read. It is the last

@@ -29,6 +29,7 @@ mod retention;
 mod selection;
 mod sink;
 mod source;
+mod specs;
 mod system_data;
 mod table_root;
 #[cfg(test)]
@@ -47,7 +48,6 @@ mod connector {
 use rainstorm_runtime::task;
 
 pub use commit::overwrite::{OverwriteClause, TargetRead};
-pub use declaration::TEXT_OPTIONS;
 pub use options::{
     ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL, OPTIONS, ORDER_COLUMNS,
     is_read_once,
@@ -61,5 +61,6 @@ pub use source::FilesystemSource;
 #[doc(hidden)]
 pub use source::posted::PostedFile;
 pub use source::pushdown::enforces;
+pub use specs::TEXT_OPTIONS;
 
 inventory::submit!(BuiltInConnectors(&[&declaration::Filesystem]));

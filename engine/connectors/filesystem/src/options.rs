@@ -10,6 +10,11 @@ use super::commit::overwrite;
 use super::file_format::FileFormat;
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
+use super::specs::{
+    self, ADDED_COLUMNS, COMPRESSION, DECIMAL_SEPARATOR, DEFAULT_PARTITION, ENCODING, FILE_SIZE,
+    FOLLOW, FORMAT, HEADER, KEEP_SEPARATOR_ROWS, OVERWRITE_MODE, PATH, SAMPLE_SIZE, SKIP_ROWS,
+    STRICT, TRIM_BLANKS, WRITE_HEADER,
+};
 use super::table_root::{FILE, parts};
 use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
 use crate::connector::{ConnectorContext, ErrorPolicy, LAST_REMOVAL};
@@ -18,7 +23,7 @@ use crate::format::{
     Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
     fails_on_missing_field, written_values,
 };
-use crate::option;
+use crate::option::{self, OptionSpec};
 use crate::semantics::Dialect;
 use crate::storage::Input;
 
@@ -33,9 +38,9 @@ pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
 pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
 
 /// The option that makes a path without files an empty table.
-pub const ALLOW_EMPTY: &str = "source.allow-empty";
+pub const ALLOW_EMPTY: &str = specs::ALLOW_EMPTY.key;
 /// The option that makes a table unbounded, and sets how often new files are looked for.
-pub const MONITOR_INTERVAL: &str = "source.monitor-interval";
+pub const MONITOR_INTERVAL: &str = specs::MONITOR_INTERVAL.key;
 
 /// The options of release 0.1.0. [`accepted_options`](crate::connector::accepted_options) returns
 /// all of them.
@@ -49,7 +54,7 @@ pub const OPTIONS: &[&str] = &[
     "source.monitor-interval",
     "source.follow",
     "csv.header",
-    WRITE_HEADER,
+    WRITE_HEADER.key,
     "csv.field-delimiter",
     "csv.array-element-delimiter",
     "csv.empty-string-as-null",
@@ -61,7 +66,7 @@ pub const OPTIONS: &[&str] = &[
     "sink.rolling-policy.file-size",
     "sink.rolling-policy.rollover-interval",
     "sink.rolling-policy.check-interval",
-    overwrite::MODE,
+    OVERWRITE_MODE.key,
     "sink.partition-commit.policy.kind",
     "sink.partition-commit.success-file.name",
     "sink.partition-commit.trigger",
@@ -74,26 +79,11 @@ pub const OPTIONS: &[&str] = &[
     "partition.default-name",
 ];
 
-/// Flink options that are accepted only with their default value, which is listed here.
-const FIXED: &[(&str, &str)] = &[("partition.default-name", "__DEFAULT_PARTITION__")];
-
-const WRITE_HEADER: &str = "csv.write-header";
-const ENCODING: &str = "encoding";
-const SKIP_ROWS: &str = "csv.skip-rows";
-const DECIMAL_SEPARATOR: &str = "csv.decimal-separator";
-
-/// The option that sets how much of the files inference reads.
-pub(super) const SAMPLE_SIZE: &str = "inference.sample-size";
-/// The option that says that the columns come from a sample.
-pub(super) const STRICT: &str = "inference.strict";
-/// The default size of the sample, and the maximum, because it is held in memory.
-const SAMPLE_BYTES: usize = 4 << 20;
+/// The maximum size of the sample that inference reads, because it is held in memory.
 const SAMPLE_BYTES_MAX: usize = 256 << 20;
 
 /// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// The default target size of written files.
-const FILE_BYTES: u64 = 128 << 20;
 
 /// The path of the standard input.
 const INPUT_PATH: &str = "-";
@@ -178,33 +168,29 @@ pub(super) struct TextOptions {
 }
 
 impl TextOptions {
-    fn parse(options: &BTreeMap<String, String>, format: FileFormat) -> OptionResult<Self> {
-        let invalid = |key, expected| OptionError::invalid_value(key, &options[key], expected);
-        let encoding = options.get(ENCODING).filter(|name| !name.eq_ignore_ascii_case("auto"));
+    fn parse(options: &option::Options, format: FileFormat) -> OptionResult<Self> {
+        let encoding = options.string(&ENCODING).filter(|name| !name.eq_ignore_ascii_case("auto"));
         let expected = "auto, or an encoding such as utf-8, utf-16 or windows-1252";
+        let unknown = || options.invalid(&ENCODING, expected);
         let encoding =
-            encoding.map(|name| Encoding::named(name).ok_or_else(|| invalid(ENCODING, expected)));
-        let encoding = encoding.transpose()?;
+            encoding.map(|name| Encoding::named(name).ok_or_else(unknown)).transpose()?;
         if encoding.is_some() && !format.has_lines() {
             let problem = format!("cannot be used with 'format' = '{}'", format.name());
-            return Err(OptionError::about(ENCODING, problem));
+            return Err(options.error(&ENCODING, problem));
         }
-        if encoding.is_some_and(|it| !it.is_utf_8())
-            && boolean(options, "source.follow")? == Some(true)
-        {
+        if encoding.is_some_and(|it| !it.is_utf_8()) && options.boolean(&FOLLOW)? {
             let problem = "cannot be used with 'source.follow', which reads only UTF-8";
-            return Err(OptionError::about(ENCODING, problem));
+            return Err(options.error(&ENCODING, problem));
         }
-        let skipped_lines = options.get(SKIP_ROWS).map_or(Ok(0), |text| text.trim().parse());
         Ok(Self {
             encoding,
-            skipped_lines: skipped_lines.map_err(|_| invalid(SKIP_ROWS, "a number of lines"))?,
-            skips_blanks: boolean_or_auto(options, "csv.trim-blanks")?,
-            keeps_separator_rows: boolean(options, "csv.keep-separator-rows")?.unwrap_or(false),
-            decimal_separator: match options.get(DECIMAL_SEPARATOR).map(String::as_bytes) {
-                None => None,
+            skipped_lines: options.value(&SKIP_ROWS, "a number of lines")?.unwrap_or(0),
+            skips_blanks: boolean_or_auto(options, &TRIM_BLANKS)?,
+            keeps_separator_rows: options.boolean(&KEEP_SEPARATOR_ROWS)?,
+            decimal_separator: match options.string(&DECIMAL_SEPARATOR).map(str::as_bytes) {
+                _ if !options.is_set(&DECIMAL_SEPARATOR) => None,
                 Some(&[separator @ (b'.' | b',')]) => Some(separator),
-                Some(_) => return Err(invalid(DECIMAL_SEPARATOR, "'.' or ','")),
+                _ => return Err(options.invalid(&DECIMAL_SEPARATOR, "'.' or ','")),
             },
         })
     }
@@ -213,8 +199,9 @@ impl TextOptions {
 impl Options {
     /// Parses the options.
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
-        let get = |key: &str| options.get(key).map(String::as_str);
-        let format = FileFormat::named(required(options, "format")?)?;
+        const OWNER: &str = "connector 'filesystem'";
+        let all = option::Options::new(options);
+        let format = FileFormat::named(all.required(&FORMAT, OWNER)?)?;
         let prefix = format!("{}.", format.name());
         let belongs = |key: &str| {
             !(key.starts_with("csv.") || key.starts_with("json.")) || key.starts_with(&prefix)
@@ -225,20 +212,15 @@ impl Options {
                 format!("cannot be used with 'format' = '{}'", format.name()),
             ));
         }
-        for (key, fixed) in FIXED {
-            if let Some(other) = get(key).filter(|value| !value.eq_ignore_ascii_case(fixed)) {
-                return Err(OptionError::invalid_value(
-                    key,
-                    other,
-                    &format!("'{fixed}', the only supported value"),
-                ));
-            }
+        if all.choice(&DEFAULT_PARTITION).is_err() {
+            let expected = "'__DEFAULT_PARTITION__', the only supported value";
+            return Err(all.invalid(&DEFAULT_PARTITION, expected));
         }
-        let compression = compression(options, format)?;
-        overwrite::is_dynamic(options)?;
-        sample_bytes(options)?;
-        let monitor = rolling::duration(options, "source.monitor-interval")?;
-        let follow = boolean(options, "source.follow")?.unwrap_or(false);
+        let compression = compression(&all, format)?;
+        overwrite::is_dynamic(&all)?;
+        sample_bytes(&all)?;
+        let monitor = rolling::duration(&all, &specs::MONITOR_INTERVAL)?;
+        let follow = all.boolean(&FOLLOW)?;
         if follow && !format.has_lines() {
             let reason = if format == Format::Parquet { "do not grow" } else { "have no lines" };
             let name = format.name();
@@ -246,32 +228,32 @@ impl Options {
             return Err(OptionError::about("source.follow", problem));
         }
         let policy = ErrorPolicy::of(options)?;
-        let all = option::Options::new(options);
         let (csv, values) = csv_options(&all.under("csv."))?;
         Ok(Self {
-            path: required(options, "path")?.to_owned(),
+            path: all.required(&PATH, OWNER)?.to_owned(),
             format,
             compression,
             of_format: all.under(&prefix),
             monitor: monitor.or(follow.then_some(FOLLOW_INTERVAL)),
             follow,
-            allows_empty: boolean(options, ALLOW_EMPTY)?.unwrap_or(false),
-            last_removal: get(LAST_REMOVAL).and_then(|number| number.parse().ok()),
-            file_bytes: file_bytes(options)?,
-            rollover: rolling::rollover(options)?,
-            commit: PartitionCommit::parse(options)?,
-            csv_header: csv_header(options)?,
-            csv: CsvStyle { header: writes_header(options)?, ..csv },
+            allows_empty: all.boolean(&specs::ALLOW_EMPTY)?,
+            last_removal: options.get(LAST_REMOVAL).and_then(|number| number.parse().ok()),
+            file_bytes: all.parsed(&FILE_SIZE, "a size such as 128MB", positive_size)?.unwrap_or(1),
+            rollover: rolling::rollover(&all)?,
+            commit: PartitionCommit::parse(&all)?,
+            csv_header: boolean_or_auto(&all, &HEADER)?,
+            csv: CsvStyle { header: writes_header(&all)?, ..csv },
             values: ValueRules {
                 nulls_misfits: policy.nulls_invalid_fields(),
-                is_inferred: boolean(options, STRICT)?.unwrap_or(false),
+                is_inferred: all.boolean(&STRICT)?,
                 ..values
             },
             json: written_values(&all.under("json."))?,
             json_files: JsonFileOptions::parse(&all.under("json."), follow)?,
             requires_fields: fails_on_missing_field(&all.under("json."))?,
-            text: TextOptions::parse(options, format)?,
-            added_columns: get("added-columns")
+            text: TextOptions::parse(&all, format)?,
+            added_columns: all
+                .string(&ADDED_COLUMNS)
                 .map(|names| names.split(';').map(str::to_owned).collect())
                 .unwrap_or_default(),
             policy,
@@ -331,26 +313,13 @@ impl Options {
     }
 }
 
-fn required<'a>(options: &'a BTreeMap<String, String>, key: &str) -> OptionResult<&'a str> {
-    options.get(key).map(String::as_str).ok_or_else(|| OptionError::missing_key("filesystem", key))
-}
-
-fn compression(
-    options: &BTreeMap<String, String>,
-    format: FileFormat,
-) -> OptionResult<Option<Compression>> {
-    let compression = match options.get("compression").map(String::as_str) {
-        None | Some("auto") => None,
+fn compression(options: &option::Options, format: FileFormat) -> OptionResult<Option<Compression>> {
+    let compression = match options.string(&COMPRESSION) {
+        Some("auto") => None,
         Some("none") => Some(Compression::None),
         Some("gzip" | "gz") => Some(Compression::Gzip),
         Some("zstd" | "zst") => Some(Compression::Zstd),
-        Some(other) => {
-            return Err(OptionError::invalid_value(
-                "compression",
-                other,
-                "auto, none, gzip or zstd",
-            ));
-        }
+        _ => return Err(options.invalid(&COMPRESSION, "auto, none, gzip or zstd")),
     };
     if format.has_own_compression() && compression.is_some_and(|kind| kind != Compression::None) {
         let name = format.name();
@@ -361,53 +330,39 @@ fn compression(
     Ok(compression)
 }
 
-fn boolean(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<bool>> {
-    match options.get(key) {
-        None => Ok(None),
-        Some(text) if text.eq_ignore_ascii_case("true") => Ok(Some(true)),
-        Some(text) if text.eq_ignore_ascii_case("false") => Ok(Some(false)),
-        Some(other) => Err(OptionError::invalid_value(key, other, "true or false")),
-    }
-}
-
-fn writes_header(options: &BTreeMap<String, String>) -> OptionResult<bool> {
-    match (csv_header(options)?, boolean(options, WRITE_HEADER)?) {
+fn writes_header(options: &option::Options) -> OptionResult<bool> {
+    let writes = options.is_set(&WRITE_HEADER).then_some(options.boolean(&WRITE_HEADER)?);
+    let is_flink = dialect_of(options.of_table()) == Dialect::Flink;
+    match (boolean_or_auto(options, &HEADER)?, writes) {
         (Some(reads), Some(writes)) if reads != writes => Err(OptionError::new(
             OptionSubject::Connector,
-            format!("options 'csv.header' and '{WRITE_HEADER}' contradict each other"),
+            "options 'csv.header' and 'csv.write-header' contradict each other",
         )),
-        (reads, writes) => Ok(reads.or(writes).unwrap_or(dialect_of(options) != Dialect::Flink)),
+        (reads, writes) => Ok(reads.or(writes).unwrap_or(!is_flink)),
     }
 }
 
-fn file_bytes(options: &BTreeMap<String, String>) -> OptionResult<u64> {
-    const KEY: &str = "sink.rolling-policy.file-size";
-    let Some(text) = options.get(KEY) else { return Ok(FILE_BYTES) };
-    let text = text.trim();
-    parse_size(text)
-        .filter(|bytes| *bytes > 0)
-        .ok_or_else(|| OptionError::invalid_value(KEY, text, "a size such as 128MB"))
+/// Parses the target size of files.
+pub(super) fn positive_size(text: &str) -> Option<u64> {
+    parse_size(text).filter(|bytes| *bytes > 0)
 }
 
 /// Returns the size of the sample from which columns are inferred.
-pub(super) fn sample_bytes(options: &BTreeMap<String, String>) -> OptionResult<usize> {
-    let Some(text) = options.get(SAMPLE_SIZE) else { return Ok(SAMPLE_BYTES) };
-    let bytes = parse_size(text.trim()).and_then(|bytes| usize::try_from(bytes).ok());
-    bytes
-        .filter(|bytes| (1 << 10..=SAMPLE_BYTES_MAX).contains(bytes))
-        .ok_or_else(|| OptionError::invalid_value(SAMPLE_SIZE, text, "a size from 1 kb to 256 mb"))
+pub(super) fn sample_bytes(options: &option::Options) -> OptionResult<usize> {
+    let parse = |text: &str| {
+        let bytes = usize::try_from(parse_size(text)?).ok();
+        bytes.filter(|bytes| (1 << 10..=SAMPLE_BYTES_MAX).contains(bytes))
+    };
+    Ok(options.parsed(&SAMPLE_SIZE, "a size from 1 kb to 256 mb", parse)?.unwrap_or_default())
 }
 
-fn csv_header(options: &BTreeMap<String, String>) -> OptionResult<Option<bool>> {
-    boolean_or_auto(options, "csv.header")
-}
-
-fn boolean_or_auto(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<bool>> {
-    match options.get(key) {
-        Some(text) if text.eq_ignore_ascii_case("auto") => Ok(None),
-        Some(other) => boolean(options, key)
-            .map_err(|_| OptionError::invalid_value(key, other, "auto, true or false")),
-        None => Ok(None),
+/// Spaces around the value are refused, because inference and the planner compare it as written.
+fn boolean_or_auto(options: &option::Options, option: &OptionSpec) -> OptionResult<Option<bool>> {
+    match options.string(option).unwrap_or_default().to_ascii_lowercase().as_str() {
+        "auto" => Ok(None),
+        other => {
+            other.parse().map(Some).map_err(|_| options.invalid(option, "auto, true or false"))
+        }
     }
 }
 

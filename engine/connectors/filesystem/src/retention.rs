@@ -1,17 +1,16 @@
 //! The option `retention`, which says when the files of a table expire.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::options::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use super::partition::commit::PartitionTime;
 use super::sink::rolling::duration;
-use crate::connector::options::{OptionError, OptionResult};
+use super::specs::{FORMAT, RETENTION};
+use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
 use crate::format::message::MessageFormat;
 use crate::format::message_format;
+use crate::option::{OptionError, OptionResult, Options};
 use crate::time::TimestampMs;
 
-const RETENTION: &str = "retention";
 /// A merged file spans at most one of this many parts of the retention period.
 const SPANS_PER_PERIOD: u32 = 10;
 
@@ -27,17 +26,17 @@ pub(super) struct Retention {
 
 impl Retention {
     /// Parses the options. Returns `None` if the table keeps its rows for ever.
-    pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Option<Self>> {
-        let Some(period) = duration(options, RETENTION)? else { return Ok(None) };
-        let text = options.get(RETENTION).map_or("", |text| text.trim());
+    pub(super) fn parse(options: &Options) -> OptionResult<Option<Self>> {
+        let Some(period) = duration(options, &RETENTION)? else { return Ok(None) };
+        let text = options.string(&RETENTION).unwrap_or_default().trim();
         // Other durations default to milliseconds, which here would empty the table.
         if !text.ends_with(char::is_alphabetic) {
             let expected = "a duration with a unit, such as '7 d'";
-            return Err(OptionError::invalid_value(RETENTION, text, expected));
+            return Err(options.invalid(&RETENTION, expected));
         }
-        let format = options.get("format").map_or("", String::as_str);
-        let has_changes = options.contains_key(CHANGELOG_COLUMN)
-            || options.contains_key(CHANGELOG_MODE)
+        let format = options.string(&FORMAT).unwrap_or_default();
+        let has_changes = options.is_set(&CHANGELOG_COLUMN_OPTION)
+            || options.is_set(&CHANGELOG_MODE_OPTION)
             || message_format("format", format).is_ok_and(MessageFormat::has_changes);
         Ok(Some(Self { period, time: PartitionTime::parse(options)?, has_changes }))
     }
@@ -46,7 +45,7 @@ impl Retention {
     pub(super) fn check(&self, partition_by: &[&str]) -> OptionResult<()> {
         if self.has_changes && partition_by.is_empty() {
             return Err(OptionError::about(
-                RETENTION,
+                RETENTION.key,
                 "needs PARTITIONED BY a time if the table is a changelog or has upserts: its rows \
                  depend on changes of any age",
             ));
@@ -82,12 +81,14 @@ mod tests {
     const DAY_MS: i64 = 86_400_000;
 
     fn parse(options: &[(&str, &str)]) -> OptionResult<Option<Retention>> {
-        Retention::parse(&options.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect())
+        Retention::parse(&Options::new(
+            &options.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect(),
+        ))
     }
 
     #[test]
     fn a_partition_expires_by_its_time_and_other_files_by_their_commit() {
-        let week = parse(&[(RETENTION, "7 d")]).unwrap().unwrap();
+        let week = parse(&[(RETENTION.key, "7 d")]).unwrap().unwrap();
         assert!(!week.has_expired("dt=1970-01-01/a", Some(0), 8 * DAY_MS - 1));
         assert!(week.has_expired("dt=1970-01-01/a", Some(8 * DAY_MS), 8 * DAY_MS));
         for name in ["a", "region=eu/a", "dt=__HIVE_DEFAULT_PARTITION__/a"] {
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn changes_expire_only_with_their_partition() {
-        let week = parse(&[(RETENTION, "7 d"), (CHANGELOG_COLUMN, "op")]).unwrap().unwrap();
+        let week =
+            parse(&[(RETENTION.key, "7 d"), (CHANGELOG_COLUMN_OPTION.key, "op")]).unwrap().unwrap();
         assert!(week.check(&[]).is_err());
         assert!(!week.has_expired("region=eu/a", Some(0), 99 * DAY_MS));
         assert!(week.has_expired("dt=1970-01-01/a", Some(0), 99 * DAY_MS));
@@ -108,7 +110,7 @@ mod tests {
     #[test]
     fn the_period_is_positive_and_has_a_unit() {
         for period in ["7", "0 d", "-1 d", "soon", ""] {
-            assert!(parse(&[(RETENTION, period)]).is_err(), "{period}");
+            assert!(parse(&[(RETENTION.key, period)]).is_err(), "{period}");
         }
     }
 }

@@ -1,9 +1,10 @@
 //! Reads the values of declared options.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Display};
+use std::num::NonZeroU64;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rainstorm_base::units::{parse_duration, parse_size};
@@ -15,6 +16,10 @@ use super::{OptionError, OptionResult, OptionSpec, OptionSubject, OptionType, su
 pub struct Options {
     values: Arc<BTreeMap<String, String>>,
     prefix: String,
+    /// The text that replaces the `*` in declared keys.
+    name: Option<String>,
+    /// The keys whose values have been read.
+    read: Arc<Mutex<BTreeSet<String>>>,
 }
 
 // Written by hand because values may be passwords.
@@ -28,13 +33,28 @@ impl Options {
     /// Wraps the WITH options of a table.
     #[must_use]
     pub fn new(values: &BTreeMap<String, String>) -> Self {
-        Self { values: Arc::new(values.clone()), prefix: String::new() }
+        Self { values: Arc::new(values.clone()), ..Self::default() }
     }
 
     /// Returns the options whose keys begin with `prefix`, such as `value.json.`.
     #[must_use]
     pub fn under(&self, prefix: &str) -> Self {
-        Self { values: Arc::clone(&self.values), prefix: self.whole_key(prefix) }
+        Self { prefix: self.whole_key(prefix), ..self.clone() }
+    }
+
+    /// Returns the options in whose declared keys `*` stands for `name`, as in `fields.*.min`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_name(&self, name: &str) -> Self {
+        Self { name: Some(name.to_owned()), ..self.clone() }
+    }
+
+    /// Returns the table's keys whose values were not read, under any prefix or name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unread(&self) -> Vec<&str> {
+        let read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        self.values.keys().map(String::as_str).filter(|key| !read.contains(*key)).collect()
     }
 
     /// Returns all options of the table, whatever the prefix.
@@ -52,7 +72,8 @@ impl Options {
     /// Returns a key as the user writes it.
     #[must_use]
     pub fn whole_key(&self, key: &str) -> String {
-        format!("{}{key}", self.prefix)
+        let named = self.name.as_ref().map(|name| key.replacen('*', name, 1));
+        format!("{}{}", self.prefix, named.as_deref().unwrap_or(key))
     }
 
     /// Returns whether the table sets the option.
@@ -64,7 +85,10 @@ impl Options {
     /// Returns the option's value, or else its default.
     #[must_use]
     pub fn string(&self, option: &OptionSpec) -> Option<&str> {
-        self.values.get(&self.whole_key(option.key)).map(String::as_str).or(option.default)
+        let key = self.whole_key(option.key);
+        let Some(value) = self.values.get(&key) else { return option.default };
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+        Some(value.as_str())
     }
 
     /// Returns the value of an option that must be set.
@@ -93,7 +117,29 @@ impl Options {
     /// # Errors
     /// If the value is not an integer in the range of `T`.
     pub fn integer<T: FromStr>(&self, option: &OptionSpec) -> OptionResult<Option<T>> {
-        self.parsed(option, "an integer", |text| text.parse().ok())
+        self.value(option, "an integer")
+    }
+
+    /// Returns a positive integer.
+    ///
+    /// # Errors
+    /// If the value is not one.
+    #[doc(hidden)]
+    pub fn positive(&self, option: &OptionSpec) -> OptionResult<Option<u64>> {
+        Ok(self.value(option, "a positive integer")?.map(NonZeroU64::get))
+    }
+
+    /// Returns an option that its type parses.
+    ///
+    /// # Errors
+    /// If the value is not a `T`. `expected` describes the valid values.
+    #[doc(hidden)]
+    pub fn value<T: FromStr>(
+        &self,
+        option: &OptionSpec,
+        expected: &str,
+    ) -> OptionResult<Option<T>> {
+        self.parsed(option, expected, |text| text.parse().ok())
     }
 
     /// Returns a duration. A number without a unit is in milliseconds, as in Flink.

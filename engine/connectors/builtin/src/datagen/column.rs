@@ -7,11 +7,12 @@ use arrow::buffer::{BooleanBuffer, NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Fields};
 
-use super::options::Options;
+use super::options::{END, KIND, LENGTH, MAX, MAX_PAST, MIN, NULL_RATE, START, VAR_LEN};
 use super::values::{self, Length};
 use crate::batch::map_entries::last_entries;
-use crate::connector::options::{OptionError, OptionResult, OptionSubject};
+use crate::connector::options::{OptionError, OptionResult, OptionSubject, parse_millis};
 use crate::connector::random::{RandomStream, unit};
+use crate::option::{OptionSpec, Options};
 use crate::time::TimestampMs;
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -54,13 +55,13 @@ pub(super) fn plan(
     fields: &Fields,
     parent: &str,
     seed: u64,
-    options: &mut Options<'_>,
+    options: &Options,
 ) -> OptionResult<Vec<Column>> {
     fields
         .iter()
         .map(|field| {
             let path = format!("{parent}{}", field.name());
-            let planner = Planner { path: &path, seed, options };
+            let planner = Planner { path: &path, seed, options: options.for_name(&path) };
             let (null_rate, values) = planner.plan(field.data_type())?;
             Ok(Column::new(field, &path, seed, null_rate, values))
         })
@@ -249,66 +250,49 @@ fn entries(numbers: &[u64], length: usize) -> Vec<u64> {
 }
 
 /// Plans one column.
-struct Planner<'a, 'b> {
+struct Planner<'a> {
     path: &'a str,
     seed: u64,
-    options: &'a mut Options<'b>,
+    options: Options,
 }
 
-impl Planner<'_, '_> {
-    fn key(&self, option: &str) -> String {
-        format!("{}{}.{option}", super::FIELD_OPTIONS_PREFIX, self.path)
-    }
-
+impl Planner<'_> {
     /// Returns the null rate and the value generator.
-    fn plan(self, data_type: &DataType) -> OptionResult<(f64, Values)> {
-        let kind = self.options.text(&self.key("kind")).unwrap_or("random");
-        match kind {
-            "sequence" => Ok((0.0, self.sequence(data_type)?)),
-            "random" => Ok((self.null_rate()?, self.random(data_type)?)),
-            other => {
-                Err(OptionError::invalid_value(&self.key("kind"), other, "'random' or 'sequence'"))
-            }
+    fn plan(&self, data_type: &DataType) -> OptionResult<(f64, Values)> {
+        match self.options.string(&KIND) {
+            Some("sequence") => Ok((0.0, self.sequence(data_type)?)),
+            Some("random") => Ok((self.null_rate()?, self.random(data_type)?)),
+            _ => Err(self.options.invalid(&KIND, "'random' or 'sequence'")),
         }
     }
 
     fn null_rate(&self) -> OptionResult<f64> {
-        const EXPECTED: &str = "a fraction between 0 and 1";
-        let key = self.key("null-rate");
-        let rate = self.options.number(&key, EXPECTED)?.unwrap_or(0.0);
-        if (0.0..=1.0).contains(&rate) {
-            Ok(rate)
-        } else {
-            Err(OptionError::invalid_value(&key, rate, EXPECTED))
-        }
+        let parse = |text: &str| text.parse::<f64>().ok().filter(|rate| (0.0..=1.0).contains(rate));
+        Ok(self.options.parsed(&NULL_RATE, "a fraction between 0 and 1", parse)?.unwrap_or(0.0))
     }
 
     fn sequence(&self, data_type: &DataType) -> OptionResult<Values> {
         let countable = data_type.is_numeric() || *data_type == DataType::Utf8View;
         if !countable {
             let expected = "'random', because the column's type has no sequence";
-            return Err(OptionError::invalid_value(&self.key("kind"), "sequence", expected));
+            return Err(self.options.invalid(&KIND, expected));
         }
-        let bound = |option: &str| {
-            let key = self.key(option);
-            self.options.number::<i64>(&key, "an integer")?.ok_or_else(|| {
+        let bound = |option: &OptionSpec| {
+            self.options.integer::<i64>(option)?.ok_or_else(|| {
+                let key = self.options.whole_key(option.key);
                 let message =
                     format!("option '{key}' is missing: a sequence needs a start and an end");
-                OptionError::new(OptionSubject::MissingKey(key.clone()), message)
+                OptionError::new(OptionSubject::MissingKey(key), message)
             })
         };
-        let (start, end) = (bound("start")?, bound("end")?);
+        let (start, end) = (bound(&START)?, bound(&END)?);
         if start > end {
-            return Err(OptionError::invalid_value(
-                &self.key("end"),
-                end,
-                &format!("at least {start}"),
-            ));
+            return Err(self.options.invalid(&END, &format!("at least {start}")));
         }
         Ok(Values::Sequence { start, end })
     }
 
-    fn random(mut self, data_type: &DataType) -> OptionResult<Values> {
+    fn random(&self, data_type: &DataType) -> OptionResult<Values> {
         match data_type {
             DataType::Boolean => Ok(Values::Boolean),
             DataType::Int8 => self.integer(i8::MIN.into(), i8::MAX.into()),
@@ -323,14 +307,16 @@ impl Planner<'_, '_> {
                 Ok(Values::Binary(self.text_length()?))
             }
             DataType::Timestamp(_, _) => {
-                let max_past = self.options.duration(&self.key("max-past"))?.unwrap_or_default();
+                let expected = "a duration such as '10 s' or '1 d'";
+                let max_past =
+                    self.options.parsed(&MAX_PAST, expected, parse_millis)?.unwrap_or_default();
                 Ok(Values::Timestamp { max_past_ms: max_past.as_millis() as u64 })
             }
             DataType::Date32 => Ok(Values::Date),
             DataType::Time32(_) | DataType::Time64(_) => Ok(Values::Time),
             DataType::Struct(fields) => {
                 let parent = format!("{}.", self.path);
-                Ok(Values::Row(plan(fields, &parent, self.seed, self.options)?))
+                Ok(Values::Row(plan(fields, &parent, self.seed, &self.options)?))
             }
             DataType::List(item) => {
                 let length = self.length(DEFAULT_ENTRIES)?;
@@ -357,21 +343,22 @@ impl Planner<'_, '_> {
     }
 
     /// Plans the elements of an array or map, which are always random and have their own options.
-    fn entry(&mut self, name: &str, field: &Field) -> OptionResult<Box<Column>> {
+    fn entry(&self, name: &str, field: &Field) -> OptionResult<Box<Column>> {
         let path = format!("{}.{name}", self.path);
-        let planner = Planner { path: &path, seed: self.seed, options: self.options };
+        let planner =
+            Planner { path: &path, seed: self.seed, options: self.options.for_name(&path) };
         let null_rate = if field.is_nullable() { planner.null_rate()? } else { 0.0 };
         let values = planner.random(field.data_type())?;
         Ok(Box::new(Column::new(field, &path, self.seed, null_rate, values)))
     }
 
     fn length(&self, default: usize) -> OptionResult<usize> {
-        Ok(self.options.number(&self.key("length"), "a length")?.unwrap_or(default))
+        Ok(self.options.value(&LENGTH, "a length")?.unwrap_or(default))
     }
 
     fn text_length(&self) -> OptionResult<Length> {
         let most = self.length(DEFAULT_LENGTH)?;
-        let varies = self.options.number(&self.key("var-len"), "'true' or 'false'")?;
+        let varies = self.options.value(&VAR_LEN, "'true' or 'false'")?;
         Ok(Length { most, varies: varies.unwrap_or(false) })
     }
 
@@ -380,15 +367,15 @@ impl Planner<'_, '_> {
     where
         T: std::str::FromStr + PartialOrd + Copy + std::fmt::Display,
     {
-        let min = self.options.number(&self.key("min"), expected)?.unwrap_or(least);
-        let max = self.options.number(&self.key("max"), expected)?.unwrap_or(most);
+        let min = self.options.value(&MIN, expected)?.unwrap_or(least);
+        let max = self.options.value(&MAX, expected)?.unwrap_or(most);
         let range = format!("{expected} between {least} and {most}");
         if !(least..=most).contains(&min) {
-            return Err(OptionError::invalid_value(&self.key("min"), min, &range));
+            return Err(self.options.invalid(&MIN, &range));
         }
         if !(min..=most).contains(&max) {
             let range = format!("{expected} between {min} and {most}");
-            return Err(OptionError::invalid_value(&self.key("max"), max, &range));
+            return Err(self.options.invalid(&MAX, &range));
         }
         Ok((min, max))
     }

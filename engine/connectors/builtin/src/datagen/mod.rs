@@ -15,79 +15,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use self::column::Column;
-use self::options::Options;
+use self::options::{NUMBER_OF_ROWS, ROWS_PER_SECOND, SEED, SPECS};
 use super::row_numbers::{Counter, Next, RateLimiter, Stripe, block_size};
 use super::{
     Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
     TableOptions,
 };
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::options::{OptionError, OptionResult, keys_of};
+use crate::connector::options::{OptionError, OptionResult, is_for_others, keys_of};
 use crate::graph::SourceSpec;
-use crate::option::{OptionSpec, OptionType};
+use crate::option::{OptionSpec, Options};
 use crate::time::ClockRef;
 use crate::{Error, Result};
-
-const SPECS: &[OptionSpec] = &[
-    OptionSpec::new("rows-per-second", OptionType::Integer, "The rate of all tasks together.")
-        .or("10000"),
-    OptionSpec::new(
-        "number-of-rows",
-        OptionType::Integer,
-        "The number of rows. Without it or a sequence, the table is unbounded.",
-    ),
-    OptionSpec::new("seed", OptionType::Integer, "Selects other random values.").or("0"),
-    OptionSpec::new(
-        "fields.*.kind",
-        OptionType::Choice(&["random", "sequence"]),
-        "How a column is generated. Numbers and strings can be sequences.",
-    )
-    .or("random"),
-    OptionSpec::new(
-        "fields.*.start",
-        OptionType::Integer,
-        "The first integer of a sequence, which requires it.",
-    ),
-    OptionSpec::new(
-        "fields.*.end",
-        OptionType::Integer,
-        "The last integer of a sequence, which requires it.",
-    ),
-    OptionSpec::new(
-        "fields.*.min",
-        OptionType::String,
-        "The lowest random number. By default it is the lowest of the column's type.",
-    ),
-    OptionSpec::new(
-        "fields.*.max",
-        OptionType::String,
-        "The highest random number. By default it is the highest of the column's type.",
-    ),
-    OptionSpec::new(
-        "fields.*.length",
-        OptionType::Integer,
-        "The length of strings and bytes, by default 100, or the number of elements of arrays \
-         and maps, by default 3. Duplicate keys make a map smaller.",
-    ),
-    OptionSpec::new(
-        "fields.*.var-len",
-        OptionType::Boolean,
-        "Vary the length of strings and bytes up to `length`.",
-    )
-    .or("false"),
-    OptionSpec::new(
-        "fields.*.max-past",
-        OptionType::Duration,
-        "A timestamp is the current time less a random duration up to this.",
-    )
-    .or("0 s"),
-    OptionSpec::new(
-        "fields.*.null-rate",
-        OptionType::String,
-        "The fraction of NULLs in a random column, from 0 to 1.",
-    )
-    .or("0"),
-];
 
 /// The keys of the connector's options, other than those of columns.
 pub const OPTIONS: &[&str] = &keys_of::<3>(SPECS);
@@ -160,15 +99,17 @@ impl DatagenSource {
             ))
             .into());
         }
-        let mut options = Options::new(&spec.options);
-        let seed = options.number("seed", "a non-negative integer")?.unwrap_or(0);
-        let rows_per_second = options.positive("rows-per-second")?.unwrap_or(10_000);
-        let number_of_rows = options.number("number-of-rows", "a number of rows")?;
+        let options = Options::new(&spec.options);
+        let seed = options.value(&SEED, "a non-negative integer")?.unwrap_or(0);
+        let rows_per_second = options.positive(&ROWS_PER_SECOND)?.unwrap_or(1);
+        let number_of_rows = options.value(&NUMBER_OF_ROWS, "a number of rows")?;
         // All columns are planned, even those that are not read: their options must be valid, and
         // the shortest sequence ends the table.
         let fields = spec.table_schema.fields();
-        let columns = column::plan(fields, "", seed, &mut options)?;
-        options.finish()?;
+        let columns = column::plan(fields, "", seed, &options)?;
+        if let Some(key) = options.unread().into_iter().find(|key| !is_for_others(key)) {
+            return Err(OptionError::unknown_key("datagen", key, " for this table"));
+        }
         let sequences = columns.iter().filter_map(Column::rows);
         Ok(Self {
             schema: Arc::clone(&spec.schema),

@@ -1,59 +1,79 @@
-//! Reads options and tracks which were used, so that the rest can be rejected.
+//! The options of a `datagen` table.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
-use std::time::Duration;
+use crate::option::{OptionSpec, OptionType};
 
-use crate::connector::options::{OptionError, OptionResult, is_for_others, option, parse_millis};
+pub(super) const ROWS_PER_SECOND: OptionSpec =
+    OptionSpec::new("rows-per-second", OptionType::Integer, "The rate of all tasks together.")
+        .or("10000");
+pub(super) const NUMBER_OF_ROWS: OptionSpec = OptionSpec::new(
+    "number-of-rows",
+    OptionType::Integer,
+    "The number of rows. Without it or a sequence, the table is unbounded.",
+);
+pub(super) const SEED: OptionSpec =
+    OptionSpec::new("seed", OptionType::Integer, "Selects other random values.").or("0");
+pub(super) const KIND: OptionSpec = OptionSpec::new(
+    "fields.*.kind",
+    OptionType::Choice(&["random", "sequence"]),
+    "How a column is generated. Numbers and strings can be sequences.",
+)
+.or("random");
+pub(super) const START: OptionSpec = OptionSpec::new(
+    "fields.*.start",
+    OptionType::Integer,
+    "The first integer of a sequence, which requires it.",
+);
+pub(super) const END: OptionSpec = OptionSpec::new(
+    "fields.*.end",
+    OptionType::Integer,
+    "The last integer of a sequence, which requires it.",
+);
+pub(super) const MIN: OptionSpec = OptionSpec::new(
+    "fields.*.min",
+    OptionType::String,
+    "The lowest random number. By default it is the lowest of the column's type.",
+);
+pub(super) const MAX: OptionSpec = OptionSpec::new(
+    "fields.*.max",
+    OptionType::String,
+    "The highest random number. By default it is the highest of the column's type.",
+);
+pub(super) const LENGTH: OptionSpec = OptionSpec::new(
+    "fields.*.length",
+    OptionType::Integer,
+    "The length of strings and bytes, by default 100, or the number of elements of arrays \
+         and maps, by default 3. Duplicate keys make a map smaller.",
+);
+pub(super) const VAR_LEN: OptionSpec = OptionSpec::new(
+    "fields.*.var-len",
+    OptionType::Boolean,
+    "Vary the length of strings and bytes up to `length`.",
+)
+.or("false");
+pub(super) const MAX_PAST: OptionSpec = OptionSpec::new(
+    "fields.*.max-past",
+    OptionType::Duration,
+    "A timestamp is the current time less a random duration up to this.",
+)
+.or("0 s");
+pub(super) const NULL_RATE: OptionSpec = OptionSpec::new(
+    "fields.*.null-rate",
+    OptionType::String,
+    "The fraction of NULLs in a random column, from 0 to 1.",
+)
+.or("0");
 
-/// The options of a table, and the keys that have been read.
-#[derive(Debug)]
-pub(super) struct Options<'a> {
-    options: &'a BTreeMap<String, String>,
-    asked: RefCell<BTreeSet<String>>,
-}
-
-impl<'a> Options<'a> {
-    pub(super) fn new(options: &'a BTreeMap<String, String>) -> Self {
-        Self { options, asked: RefCell::default() }
-    }
-
-    /// Returns an option as a string.
-    pub(super) fn text(&self, key: &str) -> Option<&'a str> {
-        self.asked.borrow_mut().insert(key.to_owned());
-        self.options.get(key).map(String::as_str)
-    }
-
-    /// Returns an option as a number.
-    pub(super) fn number<T: FromStr>(&self, key: &str, expected: &str) -> OptionResult<Option<T>> {
-        self.text(key);
-        option(self.options, key, expected)
-    }
-
-    /// Returns an option as a positive integer.
-    pub(super) fn positive(&self, key: &str) -> OptionResult<Option<u64>> {
-        const EXPECTED: &str = "a positive integer";
-        match self.number(key, EXPECTED)? {
-            Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
-            number => Ok(number),
-        }
-    }
-
-    /// Returns an option as a duration in Flink's syntax: `10 s`, `1 d`.
-    pub(super) fn duration(&self, key: &str) -> OptionResult<Option<Duration>> {
-        let Some(text) = self.text(key) else { return Ok(None) };
-        parse_millis(text).map(Some).ok_or_else(|| {
-            OptionError::invalid_value(key, text, "a duration such as '10 s' or '1 d'")
-        })
-    }
-
-    /// Rejects the first option that was never read.
-    pub(super) fn finish(self) -> OptionResult<()> {
-        let asked = self.asked.into_inner();
-        match self.options.keys().find(|key| !is_for_others(key) && !asked.contains(*key)) {
-            None => Ok(()),
-            Some(unknown) => Err(OptionError::unknown_key("datagen", unknown, " for this table")),
-        }
-    }
-}
+pub(super) const SPECS: &[OptionSpec] = &[
+    ROWS_PER_SECOND,
+    NUMBER_OF_ROWS,
+    SEED,
+    KIND,
+    START,
+    END,
+    MIN,
+    MAX,
+    LENGTH,
+    VAR_LEN,
+    MAX_PAST,
+    NULL_RATE,
+];

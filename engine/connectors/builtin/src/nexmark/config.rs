@@ -5,57 +5,56 @@ use std::time::Duration;
 
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 
-use crate::connector::options::{OptionError, OptionResult, check_keys, keys_of, option};
-use crate::option::{OptionSpec, OptionType};
+use crate::connector::options::{OptionResult, check_keys, keys_of};
+use crate::option::{OptionSpec, OptionType, Options};
 use crate::time::TimestampMs;
 
-pub(super) const SPECS: &[OptionSpec] = &[
-    OptionSpec::new(
-        "events",
-        OptionType::Integer,
-        "The number of events of all types. Without it the table is unbounded.",
-    ),
-    OptionSpec::new("rate", OptionType::Integer, "Events per second of event time.").or("10000"),
-    OptionSpec::new(
-        "base-time",
-        OptionType::String,
-        "The time of the first event, as a timestamp or in milliseconds since 1970.",
-    )
-    .or("2024-01-01 00:00:00"),
-    OptionSpec::new(
-        "seed",
-        OptionType::Integer,
-        "Selects other values with the same distributions.",
-    )
-    .or("0"),
-    OptionSpec::new(
-        "rows-per-second",
-        OptionType::Integer,
-        "A limit of events per second of wall-clock time, for all tasks together.",
-    ),
-    OptionSpec::new(
-        "splits",
-        OptionType::Integer,
-        "The number of splits, capped at 1,024. By default each task has one.",
-    ),
-    OptionSpec::new(
-        "out-of-order-group-size",
-        OptionType::Integer,
-        "Shuffle events within groups of this size.",
-    )
-    .or("1"),
-    OptionSpec::new(
-        "stays-open-ms",
-        OptionType::Integer,
-        "How long the source stays open after its last event.",
-    ),
-];
+const EVENTS: OptionSpec = OptionSpec::new(
+    "events",
+    OptionType::Integer,
+    "The number of events of all types. Without it the table is unbounded.",
+);
+const RATE: OptionSpec =
+    OptionSpec::new("rate", OptionType::Integer, "Events per second of event time.").or("10000");
+const BASE_TIME: OptionSpec = OptionSpec::new(
+    "base-time",
+    OptionType::String,
+    "The time of the first event, as a timestamp or in milliseconds since 1970.",
+)
+.or("2024-01-01 00:00:00");
+const SEED: OptionSpec = OptionSpec::new(
+    "seed",
+    OptionType::Integer,
+    "Selects other values with the same distributions.",
+)
+.or("0");
+const ROWS_PER_SECOND: OptionSpec = OptionSpec::new(
+    "rows-per-second",
+    OptionType::Integer,
+    "A limit of events per second of wall-clock time, for all tasks together.",
+);
+const SPLITS: OptionSpec = OptionSpec::new(
+    "splits",
+    OptionType::Integer,
+    "The number of splits, capped at 1,024. By default each task has one.",
+);
+const GROUP_SIZE: OptionSpec = OptionSpec::new(
+    "out-of-order-group-size",
+    OptionType::Integer,
+    "Shuffle events within groups of this size.",
+)
+.or("1");
+const STAYS_OPEN_MS: OptionSpec = OptionSpec::new(
+    "stays-open-ms",
+    OptionType::Integer,
+    "How long the source stays open after its last event.",
+);
+
+pub(super) const SPECS: &[OptionSpec] =
+    &[EVENTS, RATE, BASE_TIME, SEED, ROWS_PER_SECOND, SPLITS, GROUP_SIZE, STAYS_OPEN_MS];
 
 /// The keys of the connector's options.
 pub const OPTIONS: &[&str] = &keys_of::<{ SPECS.len() }>(SPECS);
-
-/// 2024-01-01 00:00:00 UTC.
-const DEFAULT_BASE_TIME_MS: TimestampMs = 1_704_067_200_000;
 
 /// Which events are generated and how fast.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,15 +85,17 @@ impl Config {
     /// Parses the options.
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
         check_keys("nexmark", options, OPTIONS)?;
+        let options = Options::new(options);
+        let time = "a timestamp such as 2024-01-01 00:00:00, or milliseconds";
         Ok(Self {
-            events: option(options, "events", "a number of events")?,
-            rate: positive(options, "rate")?.unwrap_or(10_000),
-            base_time_ms: base_time(options)?,
-            seed: option(options, "seed", "a non-negative integer")?.unwrap_or(0),
-            rows_per_second: positive(options, "rows-per-second")?,
-            group: positive(options, "out-of-order-group-size")?.unwrap_or(1),
-            open: positive(options, "stays-open-ms")?.map(Duration::from_millis),
-            splits: positive(options, "splits")?.map(|splits| splits.min(1024) as usize),
+            events: options.value(&EVENTS, "a number of events")?,
+            rate: options.positive(&RATE)?.unwrap_or(1),
+            base_time_ms: options.parsed(&BASE_TIME, time, parse_time)?.unwrap_or(0),
+            seed: options.value(&SEED, "a non-negative integer")?.unwrap_or(0),
+            rows_per_second: options.positive(&ROWS_PER_SECOND)?,
+            group: options.positive(&GROUP_SIZE)?.unwrap_or(1),
+            open: options.positive(&STAYS_OPEN_MS)?.map(Duration::from_millis),
+            splits: options.positive(&SPLITS)?.map(|splits| splits.min(1024) as usize),
         })
     }
 
@@ -119,24 +120,7 @@ impl Config {
     }
 }
 
-fn positive(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<u64>> {
-    const EXPECTED: &str = "a positive integer";
-    match option(options, key, EXPECTED)? {
-        Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
-        number => Ok(number),
-    }
-}
-
-fn base_time(options: &BTreeMap<String, String>) -> OptionResult<TimestampMs> {
-    let Some(text) = options.get("base-time") else { return Ok(DEFAULT_BASE_TIME_MS) };
-    if let Ok(ms) = text.parse() {
-        return Ok(ms);
-    }
-    string_to_datetime(&chrono::Utc, text).map(|time| time.timestamp_millis()).map_err(|_| {
-        OptionError::invalid_value(
-            "base-time",
-            text,
-            "a timestamp such as 2024-01-01 00:00:00, or milliseconds",
-        )
-    })
+fn parse_time(text: &str) -> Option<TimestampMs> {
+    let timestamp = || string_to_datetime(&chrono::Utc, text).ok();
+    text.parse().ok().or_else(|| timestamp().map(|time| time.timestamp_millis()))
 }

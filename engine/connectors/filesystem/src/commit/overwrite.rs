@@ -13,14 +13,13 @@ use super::log::Entry;
 use super::record::Change;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::partition::partitioner::partition_folder;
+use crate::connector::filesystem::specs::OVERWRITE_MODE;
 use crate::connector::filesystem::table_root::parts;
-use crate::connector::options::{OptionError, OptionResult, dialect_of};
 use crate::format::parse_value;
+use crate::option::{OptionResult, Options, dialect_of};
 use crate::semantics::Dialect;
 use crate::{Error, Result};
 
-/// The table option that says which partitions an overwrite replaces: `static` or `dynamic`.
-pub(crate) const MODE: &str = "sink.partition-overwrite-mode";
 /// The sink option with the folders of a PARTITION clause, joined by `/`. Only the planner sets it.
 const STATIC_PARTITION: &str = "sink.overwrite.partition";
 /// The sink option that holds [`TargetRead`]. Only the planner sets it.
@@ -96,13 +95,12 @@ impl OverwriteClause {
 }
 
 /// Returns whether a table's options ask for dynamic overwrites, which are Flink's default.
-pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> OptionResult<bool> {
-    match options.get(MODE) {
-        None => Ok(dialect_of(options) == Dialect::Flink),
-        Some(mode) if mode.eq_ignore_ascii_case("static") => Ok(false),
-        Some(mode) if mode.eq_ignore_ascii_case("dynamic") => Ok(true),
-        Some(other) => Err(OptionError::invalid_value(MODE, other, "static or dynamic")),
+pub(crate) fn is_dynamic(options: &Options) -> OptionResult<bool> {
+    if !options.is_set(&OVERWRITE_MODE) {
+        return Ok(dialect_of(options.of_table()) == Dialect::Flink);
     }
+    let invalid = |_| options.invalid(&OVERWRITE_MODE, "static or dynamic");
+    Ok(options.choice(&OVERWRITE_MODE).map_err(invalid)? == Some("dynamic"))
 }
 
 /// The files of the table when an overwriting job started.
@@ -147,7 +145,8 @@ impl Overwrite {
     ) -> Result<Self> {
         let clause = OverwriteClause::parse(options);
         // A fully specified partition is replaced even if the query returns no rows.
-        let is_dynamic = is_dynamic(options)? && clause.partition.len() < partition_by.len();
+        let is_dynamic =
+            is_dynamic(&Options::new(options))? && clause.partition.len() < partition_by.len();
         let columns = partition_by.iter().map(|index| schema.fields()[*index].clone()).collect();
         Ok(Self { table: table.to_owned(), columns, clause, is_dynamic })
     }
@@ -216,7 +215,7 @@ impl Overwrite {
         let plural = if count == 1 { "" } else { "s" };
         Some(format!(
             "INSERT OVERWRITE removed {count} other partition{plural} of table '{}'; to replace \
-             only some partitions, name them with PARTITION (…) or set '{MODE}' = 'dynamic'",
+             only some partitions, name them with PARTITION (…) or set 'sink.partition-overwrite-mode' = 'dynamic'",
             self.table
         ))
     }

@@ -25,8 +25,9 @@ use serde::{Deserialize, Serialize};
 pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
 use self::sample::{Sampler, Values, refused};
-use super::options::{STRICT, is_read_once};
+use super::options::is_read_once;
 use super::partition;
+use super::specs::STRICT;
 use super::table_root::TableRoot;
 use crate::format::{Format, Kind};
 use crate::storage::Storage;
@@ -106,7 +107,7 @@ async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Res
         }
     }
     let mut options = sampler.options;
-    options.insert(STRICT.to_owned(), true.to_string());
+    options.insert(STRICT.key.to_owned(), true.to_string());
     options.retain(|key, _| !given.contains_key(key));
     Ok(InferredTable { columns, partitioned_by: partitioned_by(root, files), options })
 }

@@ -8,6 +8,7 @@ use object_store::{ObjectMeta, ObjectStoreExt};
 use super::super::options::sample_bytes;
 use super::super::table_root::TableRoot;
 use crate::format::{Compression, Decompressor, Encoding, Format};
+use crate::option::Options;
 use crate::{Error, Result};
 
 /// The options of a table.
@@ -61,7 +62,8 @@ impl<'a> Sampler<'a> {
         let Some(last) = filled.len().checked_sub(1) else {
             return Err(refused(root.url(), "it is empty; declare the columns in CREATE TABLE"));
         };
-        let bytes = sample_bytes(given).map_err(|error| Error::Invalid(error.message))?;
+        let bytes =
+            sample_bytes(&Options::new(given)).map_err(|error| Error::Invalid(error.message))?;
         let count = FILES_MIN.max(bytes / BYTES_PER_FILE);
         let places: BTreeSet<_> = (0..count).map(|it| it * last / (count - 1)).collect();
         let chosen = places.into_iter().map(|place| filled[place].clone()).collect();

@@ -22,7 +22,7 @@ async fn described(files: &[(&str, &[u8])]) -> String {
     };
     let columns = table.columns.iter().map(|(name, sql)| format!("{name} {sql}"));
     let options =
-        table.options.iter().filter(|(key, _)| !["format", STRICT].contains(&key.as_str()));
+        table.options.iter().filter(|(key, _)| !["format", STRICT.key].contains(&key.as_str()));
     let options = options.map(|(key, value)| format!("{}={value}", key.replace("csv.", "")));
     columns.chain(options).collect::<Vec<_>>().join(", ")
 }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rainstorm_base::units::{parse_duration, parse_size};
+use rainstorm_base::units::parse_duration;
 
+use crate::connector::filesystem::options::positive_size;
 use crate::connector::filesystem::retention::Retention;
-use crate::connector::options::{OptionError, OptionResult};
+use crate::connector::filesystem::specs::{AUTO_COMPACTION, COMPACTION_FILE_SIZE, GRACE_PERIOD};
+use crate::option::{OptionResult, Options};
 
-const GRACE_PERIOD: Duration = Duration::from_mins(10);
 /// The bounds of the time between rounds while nothing is committed.
 const IDLE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -27,15 +28,14 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
-        let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
-        let size = |text: &str| parse_size(text).filter(|bytes| *bytes > 0);
-        let grace = "a duration such as '10 min'";
+        let options = Options::new(options);
+        let (size, grace) = ("a size such as '128 mb'", "a duration such as '10 min'");
+        let compacts = options.boolean(&AUTO_COMPACTION)?;
         Ok(Self {
-            auto_compaction: value(options, "auto-compaction", "true or false", boolean)?,
-            file_bytes: value(options, "compaction.file-size", "a size such as '128 mb'", size)?,
-            grace_period: value(options, "compaction.grace-period", grace, parse_duration)?
-                .unwrap_or(GRACE_PERIOD),
-            retention: Retention::parse(options)?,
+            auto_compaction: options.is_set(&AUTO_COMPACTION).then_some(compacts),
+            file_bytes: options.parsed(&COMPACTION_FILE_SIZE, size, positive_size)?,
+            grace_period: options.parsed(&GRACE_PERIOD, grace, parse_duration)?.unwrap_or_default(),
+            retention: Retention::parse(&options)?,
         })
     }
 
@@ -52,16 +52,4 @@ impl Settings {
         let span = self.retention.as_ref().map_or(Duration::MAX, Retention::file_span);
         span.min(self.grace_period / 2).clamp(IDLE_INTERVAL_MIN, IDLE_INTERVAL_MAX)
     }
-}
-
-fn value<T>(
-    options: &BTreeMap<String, String>,
-    key: &str,
-    expected: &str,
-    parse: impl Fn(&str) -> Option<T>,
-) -> OptionResult<Option<T>> {
-    let parsed = |text: &String| {
-        parse(text.trim()).ok_or_else(|| OptionError::invalid_value(key, text, expected))
-    };
-    options.get(key).map(parsed).transpose()
 }

@@ -6,18 +6,13 @@ use std::collections::BTreeMap;
 use super::time::{self, Pattern};
 use crate::Result;
 use crate::connector::filesystem::sink::name_limits::is_portable;
-use crate::connector::options::{OptionError, OptionResult, parse_millis};
+use crate::connector::filesystem::specs::{
+    COMMIT_DELAY, COMMIT_KIND, COMMIT_TRIGGER, SPECS, SUCCESS_FILE, TIME_EXTRACTOR, TIME_FORMATTER,
+    TIME_PATTERN, TIME_ZONE,
+};
+use crate::connector::options::parse_millis;
+use crate::option::{OptionError, OptionResult, Options};
 use crate::time::{TimestampMs, Watermark, Zone};
-
-const TRIGGER: &str = "sink.partition-commit.trigger";
-const DELAY: &str = "sink.partition-commit.delay";
-const TIME_ZONE: &str = "sink.partition-commit.watermark-time-zone";
-const KIND: &str = "sink.partition-commit.policy.kind";
-const NAME: &str = "sink.partition-commit.success-file.name";
-const EXTRACTOR: &str = "partition.time-extractor.kind";
-const PATTERN: &str = "partition.time-extractor.timestamp-pattern";
-const FORMATTER: &str = "partition.time-extractor.timestamp-formatter";
-const KNOWN: &[&str] = &[TRIGGER, DELAY, TIME_ZONE, KIND, NAME, EXTRACTOR, PATTERN, FORMATTER];
 
 /// The prefixes of the partition commit options.
 pub const PREFIXES: &[&str] = &["sink.partition-commit.", "partition.time-extractor."];
@@ -47,12 +42,12 @@ impl PartitionCommit {
     ///
     /// # Errors
     /// An option is invalid or unsupported.
-    pub(crate) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Option<Self>> {
-        let get = |key: &str| options.get(key).map(String::as_str);
-        let is_other = |key: &&String| {
-            PREFIXES.iter().any(|prefix| key.starts_with(prefix)) && !KNOWN.contains(&key.as_str())
+    pub(crate) fn parse(options: &Options) -> OptionResult<Option<Self>> {
+        let is_other = |key: &&str| {
+            PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+                && !SPECS.iter().any(|option| option.matches(key))
         };
-        if let Some(other) = options.keys().find(is_other) {
+        if let Some(other) = options.iter().map(|(key, _)| key).find(is_other) {
             return Err(refused(
                 options,
                 other,
@@ -60,25 +55,23 @@ impl PartitionCommit {
             ));
         }
         let trigger = trigger(options)?;
-        let Some(kinds) = get(KIND) else { return Ok(None) };
+        let Some(kinds) = options.string(&COMMIT_KIND) else { return Ok(None) };
         for kind in kinds.split(',').map(str::trim) {
             match kind {
                 "success-file" => {}
                 "metastore" => {
                     let reason = "there is no metastore; use success-file";
-                    return Err(refused(options, KIND, reason));
+                    return Err(refused(options, COMMIT_KIND.key, reason));
                 }
-                "custom" => return Err(refused(options, KIND, "use success-file")),
-                _ => return Err(OptionError::invalid_value(KIND, kinds, "success-file")),
+                "custom" => return Err(refused(options, COMMIT_KIND.key, "use success-file")),
+                _ => return Err(options.invalid(&COMMIT_KIND, "success-file")),
             }
         }
-        let name = get(NAME).unwrap_or("_SUCCESS");
+        let name = options.string(&SUCCESS_FILE).unwrap_or_default();
         if name.is_empty() || name.contains('/') || name.starts_with("part-") {
-            return Err(OptionError::invalid_value(
-                NAME,
-                name,
-                "a file name that does not begin with part-",
-            ));
+            return Err(
+                options.invalid(&SUCCESS_FILE, "a file name that does not begin with part-")
+            );
         }
         Ok(Some(Self { success_file: name.to_owned(), trigger }))
     }
@@ -121,11 +114,11 @@ impl PartitionCommit {
     /// another column.
     pub(crate) fn check(&self, partition_by: &[&str]) -> OptionResult<()> {
         if partition_by.is_empty() {
-            return Err(OptionError::about(KIND, "needs PARTITIONED BY"));
+            return Err(OptionError::about(COMMIT_KIND.key, "needs PARTITIONED BY"));
         }
         if !is_portable(&self.success_file) {
             return Err(OptionError::invalid_value(
-                NAME,
+                SUCCESS_FILE.key,
                 &self.success_file,
                 "a short, plain file name",
             ));
@@ -145,8 +138,8 @@ pub(crate) struct PartitionTime {
 }
 
 impl PartitionTime {
-    pub(crate) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
-        let pattern = options.get(PATTERN).map(|text| Pattern::new(text));
+    pub(crate) fn parse(options: &Options) -> OptionResult<Self> {
+        let pattern = options.string(&TIME_PATTERN).map(Pattern::new);
         Ok(Self { pattern, zone: zone(options)? })
     }
 
@@ -165,20 +158,18 @@ impl PartitionTime {
 fn check_pattern(pattern: &Pattern, partition_by: &[&str]) -> OptionResult<()> {
     let Some(name) = pattern.unknown(partition_by) else { return Ok(()) };
     let expected = format!("the partition columns {}, not '{name}'", partition_by.join(", "));
-    Err(OptionError::invalid_value(PATTERN, pattern.as_str(), expected.as_str()))
+    Err(OptionError::invalid_value(TIME_PATTERN.key, pattern.as_str(), expected.as_str()))
 }
 
-fn zone(options: &BTreeMap<String, String>) -> OptionResult<Zone> {
-    let zone = options.get(TIME_ZONE).map_or("UTC", String::as_str);
-    zone.parse().map_err(|_| {
-        OptionError::invalid_value(TIME_ZONE, zone, "a time zone such as 'Europe/Berlin'")
-    })
+fn zone(options: &Options) -> OptionResult<Zone> {
+    Ok(options.value(&TIME_ZONE, "a time zone such as 'Europe/Berlin'")?.unwrap_or_default())
 }
 
 /// Returns whether partition commits are triggered by the watermark.
 #[must_use]
 pub fn awaits_watermark(options: &BTreeMap<String, String>) -> bool {
-    options.contains_key(KIND) && options.get(TRIGGER).is_some_and(|it| it == "partition-time")
+    let options = Options::new(options);
+    options.is_set(&COMMIT_KIND) && options.string(&COMMIT_TRIGGER) == Some("partition-time")
 }
 
 /// Checks that a partition's values are a time, if the trigger needs one.
@@ -194,38 +185,31 @@ pub(crate) fn values(folder: &str) -> impl Iterator<Item = (String, Option<Strin
     super::values(&format!("{folder}/")).collect::<Vec<_>>().into_iter()
 }
 
-fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
-    let get = |key: &str| options.get(key).map(String::as_str);
-    let delay_ms = match get(DELAY) {
-        None => 0,
-        Some(text) => parse_millis(text)
-            .and_then(|delay| i64::try_from(delay.as_millis()).ok())
-            .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a duration such as '1 h'"))?,
-    };
+fn trigger(options: &Options) -> OptionResult<Trigger> {
+    let parse = |text: &str| i64::try_from(parse_millis(text)?.as_millis()).ok();
+    let delay_ms = options.parsed(&COMMIT_DELAY, "a duration such as '1 h'", parse)?.unwrap_or(0);
     let zone = zone(options)?;
-    match get(EXTRACTOR) {
-        None | Some("default") => {}
-        Some("custom") => return Err(refused(options, EXTRACTOR, "use default")),
-        Some(other) => return Err(OptionError::invalid_value(EXTRACTOR, other, "default")),
+    match options.string(&TIME_EXTRACTOR) {
+        Some("default") => {}
+        Some("custom") => return Err(refused(options, TIME_EXTRACTOR.key, "use default")),
+        _ => return Err(options.invalid(&TIME_EXTRACTOR, "default")),
     }
-    if get(FORMATTER).is_some_and(|format| format != "yyyy-MM-dd HH:mm:ss") {
-        return Err(refused(options, FORMATTER, "use 'yyyy-MM-dd HH:mm:ss'"));
+    if options.string(&TIME_FORMATTER).is_some_and(|format| format != "yyyy-MM-dd HH:mm:ss") {
+        return Err(refused(options, TIME_FORMATTER.key, "use 'yyyy-MM-dd HH:mm:ss'"));
     }
-    match get(TRIGGER) {
-        None | Some("process-time") if delay_ms == 0 => Ok(Trigger::Published),
-        None | Some("process-time") => Ok(Trigger::ProcessTime { delay_ms }),
+    match options.string(&COMMIT_TRIGGER) {
+        Some("process-time") if delay_ms == 0 => Ok(Trigger::Published),
+        Some("process-time") => Ok(Trigger::ProcessTime { delay_ms }),
         Some("partition-time") => {
-            let pattern = get(PATTERN).map(Pattern::new);
+            let pattern = options.string(&TIME_PATTERN).map(Pattern::new);
             Ok(Trigger::PartitionTime { delay_ms, pattern, zone })
         }
-        Some(other) => {
-            Err(OptionError::invalid_value(TRIGGER, other, "process-time or partition-time"))
-        }
+        _ => Err(options.invalid(&COMMIT_TRIGGER, "process-time or partition-time")),
     }
 }
 
-fn refused(options: &BTreeMap<String, String>, key: &str, reason: &str) -> OptionError {
-    let value = options.get(key).map(String::as_str).unwrap_or_default();
+fn refused(options: &Options, key: &str, reason: &str) -> OptionError {
+    let value = options.of_table().get(key).map_or("", String::as_str);
     OptionError::about(key, format!("= '{value}' is not supported: {reason}"))
 }
 
@@ -233,10 +217,10 @@ fn refused(options: &BTreeMap<String, String>, key: &str, reason: &str) -> Optio
 mod tests {
     use super::*;
 
-    fn options(options: &[(&str, &str)]) -> BTreeMap<String, String> {
-        let kind = [(KIND, "success-file")];
+    fn options(options: &[(&str, &str)]) -> Options {
+        let kind = [(COMMIT_KIND.key, "success-file")];
         let all = kind.iter().chain(options);
-        all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        Options::new(&all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
     }
 
     fn parse(all: &[(&str, &str)]) -> PartitionCommit {
@@ -250,14 +234,15 @@ mod tests {
             assert!(error.starts_with(&format!("option '{key}' = '{value}'")), "{error}");
             assert!(error.contains(expected), "{error}");
         };
-        check(TRIGGER, "moon", "process-time or partition-time");
-        check(DELAY, "soon", "a duration such as");
-        check(KIND, "metastore,success-file", "there is no metastore");
-        check(EXTRACTOR, "custom", "use default");
-        check(FORMATTER, "yyyyMMdd", "use 'yyyy-MM-dd HH:mm:ss'");
+        check(COMMIT_TRIGGER.key, "moon", "process-time or partition-time");
+        check(COMMIT_DELAY.key, "soon", "a duration such as");
+        check(COMMIT_KIND.key, "metastore,success-file", "there is no metastore");
+        check(TIME_EXTRACTOR.key, "custom", "use default");
+        check(TIME_FORMATTER.key, "yyyyMMdd", "use 'yyyy-MM-dd HH:mm:ss'");
         check("partition.time-extractor.class", "X", "a success file only");
-        check(NAME, "a/b", "a file name");
-        let pattern = parse(&[(TRIGGER, "partition-time"), (PATTERN, "$dt $hour:00:00")]);
+        check(SUCCESS_FILE.key, "a/b", "a file name");
+        let pattern =
+            parse(&[(COMMIT_TRIGGER.key, "partition-time"), (TIME_PATTERN.key, "$dt $hour:00:00")]);
         assert!(pattern.check(&["dt", "hour"]).is_ok());
         let error = pattern.check(&["dt"]).unwrap_err().to_string();
         assert!(error.contains("the partition columns dt, not 'hour'"), "{error}");
@@ -265,24 +250,34 @@ mod tests {
 
     #[test]
     fn a_success_file_has_a_name() {
-        assert_eq!(PartitionCommit::parse(&BTreeMap::new()).unwrap(), None);
+        assert_eq!(PartitionCommit::parse(&Options::default()).unwrap(), None);
         assert_eq!(parse(&[]).success_file, "_SUCCESS");
-        assert_eq!(parse(&[(NAME, "_DONE"), (DELAY, "0 s")]).success_file, "_DONE");
+        assert_eq!(
+            parse(&[(SUCCESS_FILE.key, "_DONE"), (COMMIT_DELAY.key, "0 s")]).success_file,
+            "_DONE"
+        );
         assert_eq!(parse(&[]).trigger, Trigger::Published);
     }
 
     #[test]
     fn a_partition_is_complete_after_its_time_and_the_delay() {
         const HOUR: i64 = 3_600_000;
-        let by_clock = parse(&[(DELAY, "1 h")]);
+        let by_clock = parse(&[(COMMIT_DELAY.key, "1 h")]);
         assert_eq!(by_clock.deadline("dt=x", 5).unwrap(), Some(HOUR + 5));
-        let all = [(TRIGGER, "partition-time"), (DELAY, "1 h"), (PATTERN, "$dt $hour:00:00")];
+        let all = [
+            (COMMIT_TRIGGER.key, "partition-time"),
+            (COMMIT_DELAY.key, "1 h"),
+            (TIME_PATTERN.key, "$dt $hour:00:00"),
+        ];
         let by_time = parse(&all);
         let folder = "dt=1970-01-01/hour=2";
         assert_eq!(by_time.deadline(folder, 5).unwrap(), Some(3 * HOUR));
         let none = "dt=__HIVE_DEFAULT_PARTITION__/hour=2";
         assert_eq!(by_time.deadline(none, 5).unwrap(), None);
         assert!(by_time.deadline("dt=x/hour=2", 5).is_err());
-        assert!(awaits_watermark(&options(&all)) && !awaits_watermark(&options(&[])));
+        assert!(
+            awaits_watermark(options(&all).of_table())
+                && !awaits_watermark(options(&[]).of_table())
+        );
     }
 }

@@ -4,7 +4,6 @@ mod generic;
 mod watermark;
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 use std::time::Duration;
 
 use rainstorm_base::units::parse_duration;
@@ -21,16 +20,6 @@ use super::layout::PRIMARY_KEY;
 pub use crate::option::{DIALECT, dialect_of};
 pub use crate::option::{OptionError, OptionResult, OptionSubject, suggest};
 use crate::option::{OptionSpec, OptionType};
-
-/// Parses the option `key`, if it is set. `expected` describes valid values for the error.
-pub fn option<T: FromStr>(
-    options: &BTreeMap<String, String>,
-    key: &str,
-    expected: &str,
-) -> OptionResult<Option<T>> {
-    let Some(text) = options.get(key) else { return Ok(None) };
-    text.trim().parse().map(Some).map_err(|_| OptionError::invalid_value(key, text, expected))
-}
 
 /// Parses a duration such as `30 s`. Connectors count in milliseconds, so a duration with a
 /// fraction of a millisecond is invalid.
