@@ -11,7 +11,9 @@ use crate::batch::{RowKind, record_batch};
 use crate::connector::filesystem::ORDER_COLUMNS;
 use crate::connector::options::has_order_columns;
 use crate::connector::{AS_UPSERTS, Read, RowDetails, Source, SourceRef, Split, SplitReader};
+use crate::format::notes::InputNotes;
 use crate::graph::SourceSpec;
+use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// Returns the source of the lines, if a table has [`AS_UPSERTS`]. Their first column is the kind.
@@ -99,6 +101,7 @@ impl UpsertReader {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the wrapped reader's method")]
 impl SplitReader for UpsertReader {
     async fn read(&mut self) -> Result<Read> {
         match self.lines.read().await? {
@@ -115,6 +118,18 @@ impl SplitReader for UpsertReader {
 
     fn position(&self) -> String {
         self.lines.position()
+    }
+
+    fn take_notes(&mut self) -> InputNotes {
+        self.lines.take_notes()
+    }
+
+    fn watermark(&self) -> Option<TimestampMs> {
+        self.lines.watermark()
+    }
+
+    fn joins_inputs(&self) -> bool {
+        self.lines.joins_inputs()
     }
 
     fn skipped_rows(&self) -> u64 {

@@ -11,8 +11,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
 
 use crate::connector::{Divisible, PieceSize, Pieces, Read, RowDetails, Split, SplitReader};
+use crate::format::notes::InputNotes;
 use crate::graph::SourceSpec;
 use crate::storage::s3;
+use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// How many files are opened ahead.
@@ -98,6 +100,7 @@ struct Started {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the wrapped reader's method")]
 impl SplitReader for Started {
     async fn read(&mut self) -> Result<Read> {
         match self.first.take() {
@@ -113,6 +116,18 @@ impl SplitReader for Started {
     /// It is already past the first read, but a batch query never stores a position.
     fn position(&self) -> String {
         self.reader.position()
+    }
+
+    fn take_notes(&mut self) -> InputNotes {
+        self.reader.take_notes()
+    }
+
+    fn watermark(&self) -> Option<TimestampMs> {
+        self.reader.watermark()
+    }
+
+    fn joins_inputs(&self) -> bool {
+        self.reader.joins_inputs()
     }
 
     fn skipped_rows(&self) -> u64 {

@@ -66,7 +66,10 @@ impl Spilling {
 
     /// Brings a new resident operator to the point that its predecessor had reached.
     pub(super) fn rebuild(&mut self, carried: Vec<StateTable>) -> Result<()> {
-        if self.expects_unmatched {
+        if self.expectations.deletions {
+            self.resident.expect_deletions();
+        }
+        if self.expectations.unmatched {
             self.resident.expect_unmatched();
         }
         self.restore_resident(carried)?;

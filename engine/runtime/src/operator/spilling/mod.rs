@@ -41,7 +41,7 @@ pub(crate) struct Spilling {
     drain: Option<Drain>,
     /// What the resident operator has been told.
     progress: Progress,
-    expects_unmatched: bool,
+    expectations: Expectations,
     /// The output watermark of a drain, until the timer forwards it.
     unsent_watermark: Option<Watermark>,
     /// Whether the queue has to be drained without waiting for a flush.
@@ -67,6 +67,13 @@ struct Progress {
     ended_ports: BTreeSet<usize>,
 }
 
+/// What was announced about the input. It is repeated to each new resident operator.
+#[derive(Debug, Default)]
+struct Expectations {
+    unmatched: bool,
+    deletions: bool,
+}
+
 impl Spilling {
     /// Wraps a new operator, which was built from `node` and `context`.
     pub(crate) fn new(
@@ -88,7 +95,7 @@ impl Spilling {
             queued_bytes: 0,
             drain: None,
             progress: Progress { watermark: TimestampMs::MIN, now: 0, ended_ports: [].into() },
-            expects_unmatched: false,
+            expectations: Expectations::default(),
             unsent_watermark: None,
             is_overdue: false,
             expansion: eviction::ASSUMED_EXPANSION,
@@ -141,6 +148,10 @@ impl Spilling {
     }
 }
 
+#[deny(
+    clippy::missing_trait_methods,
+    reason = "a default would hide the wrapped operator's method"
+)]
 impl Operator for Spilling {
     fn process(
         &mut self,
@@ -207,13 +218,35 @@ impl Operator for Spilling {
         self.resident.memory_bytes() + self.pinned_bytes()
     }
 
+    /// The state is spilled here, so it must not be wrapped again.
+    fn spill_layout(&self) -> Option<SpillLayout> {
+        None
+    }
+
     fn spilled_bytes(&self) -> u64 {
         self.spilled.disk_bytes()
     }
 
     fn expect_unmatched(&mut self) {
-        self.expects_unmatched = true;
+        self.expectations.unmatched = true;
         self.resident.expect_unmatched();
+    }
+
+    fn expect_deletions(&mut self) {
+        self.expectations.deletions = true;
+        self.resident.expect_deletions();
+    }
+
+    fn clock_watermark(&self, now: TimestampMs) -> Option<TimestampMs> {
+        self.resident.clock_watermark(now)
+    }
+
+    fn accepts(&self, port: usize) -> bool {
+        self.resident.accepts(port)
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.resident.is_satisfied()
     }
 
     fn counts(&self) -> Counts {
