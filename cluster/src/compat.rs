@@ -44,7 +44,7 @@ pub mod key {
 
 /// The leading master.
 pub mod master {
-    pub use rainstorm_sql::Master;
+    pub use rainstorm_sql_service::Master;
 }
 
 /// Cluster membership and failure detection.

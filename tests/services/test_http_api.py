@@ -292,7 +292,7 @@ def test_foreign_hosts_and_other_sites_are_refused(rainstorm):
 
 
 def test_the_description_has_every_route_and_matches_the_responses(rainstorm, api):
-    source = (HERE.parents[1] / "cluster/sql/src/http/api/mod.rs").read_text()
+    source = (HERE.parents[1] / "cluster/http/src/api/mod.rs").read_text()
     assert set(re.findall(r'route\("([^"]+)"', source)) == set(api.get("openapi.json")["paths"])
     api.sql(
         NUMBERS

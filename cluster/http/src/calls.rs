@@ -25,11 +25,10 @@ use rainstorm_proto::session::{
     CloseSessionReply, CloseSessionRequest, Description, GetSessionRequest, OpenSessionReply,
     OpenSessionRequest, ParameterTypes, RunEvent, RunRequest, SessionState,
 };
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::sql_state;
+use rainstorm_sql_service::users::Identity;
 use tonic::{Request, Response, Status, Streaming};
-
-use crate::service::leader::Leaders;
-use crate::sql_state;
-use crate::users::Identity;
 
 type Reply<T> = Result<Response<T>, Status>;
 

@@ -27,22 +27,18 @@ const fn asset(route: &'static str, media_type: &'static str, content: &'static 
 }
 
 static ASSETS: [Asset; 5] = [
-    asset("/", "text/html; charset=utf-8", include_bytes!("../../console/dist/index.html")),
+    asset("/", "text/html; charset=utf-8", include_bytes!("../console/dist/index.html")),
     asset(
         "/console.js",
         "text/javascript; charset=utf-8",
-        include_bytes!("../../console/dist/console.js"),
+        include_bytes!("../console/dist/console.js"),
     ),
-    asset(
-        "/console.css",
-        "text/css; charset=utf-8",
-        include_bytes!("../../console/dist/console.css"),
-    ),
-    asset("/icon.svg", "image/svg+xml", include_bytes!("../../console/dist/icon.svg")),
+    asset("/console.css", "text/css; charset=utf-8", include_bytes!("../console/dist/console.css")),
+    asset("/icon.svg", "image/svg+xml", include_bytes!("../console/dist/icon.svg")),
     asset(
         "/licenses.txt",
         "text/plain; charset=utf-8",
-        include_bytes!("../../console/dist/licenses.txt"),
+        include_bytes!("../console/dist/licenses.txt"),
     ),
 ];
 

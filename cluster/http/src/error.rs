@@ -4,12 +4,11 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use rainstorm_engine::Error;
+use rainstorm_sql_service::service::error::StatementError;
+use rainstorm_sql_service::sql_state;
 use serde::Serialize;
 use serde_json::json;
 use tonic::Status;
-
-use crate::service::error::StatementError;
-use crate::sql_state;
 
 pub(super) type Result<T, E = ApiError> = std::result::Result<T, E>;
 

@@ -39,6 +39,8 @@ use rainstorm_net::tls::ServerTls;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::users::throttle::Throttle;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tonic::codegen::Service as _;
@@ -50,8 +52,6 @@ use self::calls::{Calls, needs_key};
 use self::error::{ApiError, Code};
 use self::login::Logins;
 use self::socket::Admission;
-use crate::service::leader::Leaders;
-use crate::users::throttle::Throttle;
 
 /// The largest gRPC request. It holds the largest script.
 const REQUEST_BYTES_MAX: usize = 32 << 20;

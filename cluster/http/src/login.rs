@@ -13,16 +13,16 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_planner::user::Role;
 use rainstorm_proto::session::Login;
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::service::login::{login_of, login_of_token};
+use rainstorm_sql_service::users::Identity;
+use rainstorm_sql_service::users::scram::Verifier;
+use rainstorm_sql_service::users::throttle::{Refused, Throttle};
 use tokio::runtime::Handle;
 use tonic::Status;
 
 use super::error::{ApiError, Code, Denial, Result};
 use super::socket::Peer;
-use crate::service::leader::Leaders;
-use crate::service::login::{login_of, login_of_token};
-use crate::users::Identity;
-use crate::users::scram::Verifier;
-use crate::users::throttle::{Refused, Throttle};
 
 /// The sender of a request to the API.
 #[derive(Clone)]

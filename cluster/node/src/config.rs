@@ -10,7 +10,7 @@ use rainstorm_logs::LogFiles;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
-use rainstorm_sql::QueryLimits;
+use rainstorm_sql_service::QueryLimits;
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]

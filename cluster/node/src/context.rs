@@ -9,7 +9,7 @@ use rainstorm_membership::{Member, MembershipRef, NodeId, Role};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::route::Route;
 use rainstorm_sdfs::Sdfs;
-use rainstorm_sql::QueryLimits;
+use rainstorm_sql_service::QueryLimits;
 
 use crate::config::Config;
 

@@ -10,6 +10,11 @@ use arrow::datatypes::{Field, Schema};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use rainstorm_planner::prepared::{StatementText, Value};
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::service::rows::{Columns, Execution};
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 use sqlparser::keywords::Keyword;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -20,11 +25,6 @@ use super::cursor::{Cursor, Opened};
 use super::settings::Settings;
 use super::value::Type;
 use super::wire::Writer;
-use crate::service::error::{Result, StatementError};
-use crate::service::leader::Leaders;
-use crate::service::rows::{Columns, Execution};
-use crate::service::session::Session;
-use crate::sql_state;
 
 /// The most cursors of a session. Each holds a running query.
 const CURSORS_MAX: usize = 16;

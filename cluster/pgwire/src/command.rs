@@ -1,13 +1,13 @@
 //! Parses the statements that only this protocol has. All others go to the planner.
 
 use rainstorm_planner::prepared::{StatementText, character_at, parse_boolean};
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 use sqlparser::tokenizer::{Token, Word};
 use tokio::task::block_in_place;
 
 use super::copy::{Format, TableColumns};
 use super::settings;
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// A text above this size takes long enough to delay the other sessions of its thread.
 const LONG_TEXT_BYTES: usize = 64 << 10;

@@ -2,6 +2,8 @@
 
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::response::EmptyQueryResponse;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 
 use super::backends::Backend;
 use super::client::Client;
@@ -9,8 +11,6 @@ use super::command::Command;
 use super::cursor::Layout;
 use super::extended::Extended;
 use super::wire::{Reader, violation};
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// A connection that takes queries.
 pub(super) struct Connection {

@@ -6,13 +6,13 @@ use arrow::array::RecordBatch;
 use bytes::BufMut as _;
 use futures::{FutureExt as _, TryFutureExt as _};
 use pgwire::messages::data::{FieldDescription, RowDescription};
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::rows::{Columns, Execution, Output};
+use rainstorm_sql_service::sql_state;
 use tokio::time::timeout;
 
 use super::value::{Encoder, Type, is_binary};
 use super::wire::{Writer, c_string};
-use crate::service::error::{Result, StatementError};
-use crate::service::rows::{Columns, Execution, Output};
-use crate::sql_state;
 
 /// How long the rows of a bounded result wait for more before they are written.
 const FLUSH_DELAY: Duration = Duration::from_millis(10);

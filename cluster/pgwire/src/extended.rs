@@ -11,6 +11,9 @@ use pgwire::messages::extendedquery::{
     TARGET_TYPE_BYTE_STATEMENT as STATEMENT,
 };
 use rainstorm_planner::prepared::{StatementText, Value};
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::rows::Columns;
+use rainstorm_sql_service::sql_state;
 use tokio::sync::Semaphore;
 
 use super::client::{Client, Prepared, Started};
@@ -18,9 +21,6 @@ use super::command::Command;
 use super::cursor::Layout;
 use super::value::{Type, decode, is_binary};
 use super::wire::violation;
-use crate::service::error::{Result, StatementError};
-use crate::service::rows::Columns;
-use crate::sql_state;
 
 /// The most prepared statements of a session, and the most memory that they take.
 const STATEMENTS_MAX: usize = 10_000;

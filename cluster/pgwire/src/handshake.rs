@@ -11,13 +11,13 @@ use pgwire::messages::{
     DecodeContext, Message, PgWireFrontendMessage as Frontend, ProtocolVersion,
 };
 use rainstorm_net::tls::ServerTls;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use super::wire::{Input, Output, violation};
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// How long a client may take to send its startup message, and then to prove its password.
 const TIMEOUT: Duration = Duration::from_secs(10);

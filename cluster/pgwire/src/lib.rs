@@ -1,4 +1,4 @@
-//! The PostgreSQL protocol, as an adapter on the sessions of [`service`](crate::service).
+//! The PostgreSQL protocol, as an adapter on the sessions of the SQL service.
 //!
 //! `pgwire` encodes and decodes the messages. The loop around them is ours, because it must bound
 //! what a client can hold, and must notice a disconnect while a statement runs.
@@ -6,6 +6,7 @@
 //! - `startup`: admits a client; `handshake`: TLS; `login`: its password
 //! - `connection`, `extended`: the simple and the extended query protocol
 //! - `client`: runs a `command` in the client's session
+//! - `catalog`: answers queries of `pg_catalog` and `information_schema`
 //! - `settings`: the settings of PostgreSQL that drivers send
 //! - `cursor`, `copy`: send the rows of a result
 //! - `value`: types, and the text and binary forms of their values
@@ -38,6 +39,9 @@ use rainstorm_engine::Error;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
+use rainstorm_sql_service::Current;
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::users::throttle::Throttle;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
@@ -45,9 +49,6 @@ use tokio::sync::Semaphore;
 
 use self::backends::Backends;
 use self::startup::Admission;
-use crate::grpc::Current;
-use crate::service::leader::Leaders;
-use crate::users::throttle::Throttle;
 
 /// The most sessions of one master. They also get at most half of its file descriptors.
 const SESSIONS_MAX: u64 = 4096;

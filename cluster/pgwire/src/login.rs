@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use pgwire::messages::startup::Authentication;
 use rainstorm_engine::Error;
 use rainstorm_proto::session::Login;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
+use rainstorm_sql_service::users::scram::{Exchange, MECHANISM, Verifier, random};
+use rainstorm_sql_service::users::throttle::{Refused, Throttle};
 
 use super::handshake::Handshake;
 use super::wire::violation;
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
-use crate::users::scram::{Exchange, MECHANISM, Verifier, random};
-use crate::users::throttle::{Refused, Throttle};
 
 /// Returns the identity of the user once the client has proved the password. An unknown user and a
 /// wrong password get the same messages.

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use pgwire::messages::startup::ParameterStatus;
 use rainstorm_engine::time::Zone;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 
 use super::wire::{Writer, c_string};
-use crate::service::error::{Result, StatementError};
-use crate::service::session::Session;
-use crate::sql_state;
 
 pub(super) const TIME_ZONE: &str = "TimeZone";
 pub(super) const ISOLATION: &str = "transaction_isolation";

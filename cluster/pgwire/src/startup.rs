@@ -9,6 +9,12 @@ use pgwire::messages::startup::{
 };
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::service::login::login_of;
+use rainstorm_sql_service::sql_state;
+use rainstorm_sql_service::users::Identity;
+use rainstorm_sql_service::users::throttle::Throttle;
 use tokio::net::TcpStream;
 
 use super::backends::{Backend, Backends};
@@ -17,12 +23,6 @@ use super::connection::Connection;
 use super::handshake::Handshake;
 use super::login::authenticate;
 use super::wire;
-use crate::service::error::{Result, StatementError};
-use crate::service::leader::Leaders;
-use crate::service::login::login_of;
-use crate::sql_state;
-use crate::users::Identity;
-use crate::users::throttle::Throttle;
 
 /// The prefix of the options that extend the protocol.
 const PROTOCOL_OPTION: &str = "_pq_.";

@@ -7,11 +7,10 @@ use pgwire::messages::response::{CommandComplete, ErrorResponse, NoticeResponse}
 use pgwire::messages::{
     DecodeContext, Message, PgWireFrontendMessage as Frontend, ProtocolVersion,
 };
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
-
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// The largest message from a client. It holds the largest statement.
 const MESSAGE_BYTES_MAX: usize = 17 << 20;

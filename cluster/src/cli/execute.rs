@@ -16,7 +16,7 @@ use rainstorm_proto::client::{
     Progress, RowsStarted,
 };
 use rainstorm_proto::session::{RunEvent, RunRequest};
-use rainstorm_sql::dropped_row_notes;
+use rainstorm_sql_service::dropped_row_notes;
 use tonic::{Code, Status};
 
 use super::connect::ClusterClient;

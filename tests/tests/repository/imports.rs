@@ -29,6 +29,9 @@ const CRATES: &[&str] = &[
     "cluster/jobs",
     "cluster/worker",
     "cluster/master",
+    "cluster/sql/service",
+    "cluster/pgwire",
+    "cluster/http",
     "cluster/sql",
     "cluster/node",
     "cluster",
@@ -62,8 +65,9 @@ fn crates_depend_only_on_earlier_crates() {
     let mut complaints = Vec::new();
     for (position, directory) in CRATES.iter().enumerate() {
         for later in &CRATES[position..] {
-            let name = later.rsplit('/').next().unwrap_or(later);
-            if depends_on(directory, &format!("rainstorm-{name}")) {
+            let manifest = manifest(later);
+            let package = manifest.split('"').nth(1).expect("a manifest begins with its name");
+            if depends_on(directory, package) {
                 complaints.push(format!("{directory} depends on {later}"));
             }
         }

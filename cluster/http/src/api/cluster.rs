@@ -21,8 +21,8 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{Api, Json, unless_empty};
-use crate::http::error::{ApiError, Code, Result};
-use crate::http::login::Principal;
+use crate::error::{ApiError, Code, Result};
+use crate::login::Principal;
 
 /// How long a node may take to report its disk.
 const DISK_TIMEOUT: Duration = Duration::from_millis(500);

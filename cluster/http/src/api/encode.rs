@@ -11,11 +11,11 @@ use rainstorm_engine::Error;
 use rainstorm_engine::format::{CsvStyle, json_text, write_csv};
 use rainstorm_engine::function::intervals_in_days;
 use rainstorm_engine::wording::type_sql;
+use rainstorm_sql_service::service::rows::Columns;
 use serde_json::{Value, json};
 
 use super::formulas::escaped;
-use crate::http::error::{ApiError, Code, Result};
-use crate::service::rows::Columns;
+use crate::error::{ApiError, Code, Result};
 
 /// Describes the columns of a result.
 pub(super) fn json_columns(columns: &Columns) -> Value {

@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use super::formulas::FileEscaper;
 use super::request::Query;
 use super::{Api, Json, TIMEOUT};
-use crate::http::error::{ApiError, Code, Result};
-use crate::http::login::Principal;
+use crate::error::{ApiError, Code, Result};
+use crate::login::Principal;
 
 /// The most entries in one response.
 const ENTRIES_MAX: usize = 1000;

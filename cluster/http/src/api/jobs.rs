@@ -16,15 +16,15 @@ use rainstorm_proto::client::{
 };
 use rainstorm_proto::monitor::{OperatorMeasures, SourceCounts, SplitWatermark, TaskMeasures};
 use rainstorm_proto::state::JobState;
+use rainstorm_sql_service::service::error::StatementError;
+use rainstorm_sql_service::service::rows::Output;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::request::{JsonBody, Name};
 use super::{Api, Json, TIMEOUT, unless_empty};
-use crate::http::error::{ApiError, Code, Result};
-use crate::http::login::Principal;
-use crate::service::error::StatementError;
-use crate::service::rows::Output;
+use crate::error::{ApiError, Code, Result};
+use crate::login::Principal;
 
 /// How long a savepoint may take.
 const SAVEPOINT_TIMEOUT: Duration = Duration::from_mins(10);

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::request::Query;
 use super::{Api, Json, TIMEOUT};
-use crate::http::error::{ApiError, Result};
-use crate::http::login::Principal;
+use crate::error::{ApiError, Result};
+use crate::login::Principal;
 
 const LINES_DEFAULT: usize = 100;
 const LINES_MAX: usize = 1000;

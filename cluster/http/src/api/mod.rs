@@ -29,14 +29,14 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
 use rainstorm_planner::user::Role;
+use rainstorm_sql_service::service::leader::Leaders;
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::users::Identity;
 use serde_json::{Value, json};
 
 use self::request::Budget;
 use super::error::{ApiError, Code, Result};
 use super::login::Principal;
-use crate::service::leader::Leaders;
-use crate::service::session::Session;
-use crate::users::Identity;
 
 /// How long a request may take, unless it says otherwise.
 const TIMEOUT: Duration = Duration::from_mins(1);

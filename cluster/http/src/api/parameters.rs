@@ -3,7 +3,7 @@
 use rainstorm_planner::prepared::{Value, ValueType};
 use serde_json::Value as Json;
 
-use crate::http::error::{ApiError, Result};
+use crate::error::{ApiError, Result};
 
 pub(super) fn values_of(parameters: &[Json]) -> Result<Vec<Value>> {
     let convert = |(json, number): (&Json, usize)| {

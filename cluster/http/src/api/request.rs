@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::Api;
-use crate::http::error::{ApiError, Code, Result};
+use crate::error::{ApiError, Code, Result};
 
 /// The largest body of a request.
 const BODY_BYTES_MAX: usize = 16 << 20;

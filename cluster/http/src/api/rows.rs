@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::request::{Name, RawBody, media_type};
 use super::{Api, Json, TIMEOUT};
-use crate::http::error::{ApiError, Code, Result};
-use crate::http::login::Principal;
+use crate::error::{ApiError, Code, Result};
+use crate::login::Principal;
 
 const KEY_BYTES_MAX: usize = 255;
 const RETRY_HINT: &str =

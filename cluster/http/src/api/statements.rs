@@ -13,6 +13,9 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use rainstorm_planner::prepared::{StatementText, character_at};
+use rainstorm_sql_service::service::error::StatementError;
+use rainstorm_sql_service::service::rows::{Columns, Execution, Output};
+use rainstorm_sql_service::service::session::Session;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -23,11 +26,8 @@ use super::encode::{ArrowStream, csv, json_columns, json_rows};
 use super::parameters::values_of;
 use super::request::{Buffer, JsonBody, Query};
 use super::{Api, TIMEOUT};
-use crate::http::error::{ApiError, Code, Result};
-use crate::http::login::Principal;
-use crate::service::error::StatementError;
-use crate::service::rows::{Columns, Execution, Output};
-use crate::service::session::Session;
+use crate::error::{ApiError, Code, Result};
+use crate::login::Principal;
 
 /// The largest result that is returned whole.
 const RESULT_BYTES_MAX: usize = 64 << 20;

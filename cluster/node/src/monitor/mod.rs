@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use rainstorm_membership::Gossip;
 use rainstorm_sdfs::{Chunks, Sdfs};
-use rainstorm_sql::{Current, Master};
+use rainstorm_sql_service::{Current, Master};
 use rainstorm_worker::Worker;
 
 pub use self::families::{MetricFamily, MetricKind, MetricScope, metric_families};

@@ -10,7 +10,7 @@ use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::OPERATOR_SEPARATOR;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::TaskMeasures;
-use rainstorm_sql::ViewStatus;
+use rainstorm_sql_service::ViewStatus;
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 

@@ -7,7 +7,7 @@ use rainstorm_logs::Queue;
 use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use rainstorm_proto::state::{JobState, MemberState};
-use rainstorm_sql::ViewStatus;
+use rainstorm_sql_service::ViewStatus;
 use rainstorm_worker::Worker;
 use tokio::time::timeout;
 

@@ -5,7 +5,7 @@ use rainstorm_jobs::codec::encode_streams;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::monitor::monitor_server::{self, MonitorServer};
 use rainstorm_proto::monitor::{TableReply, TableRequest};
-use rainstorm_sql::show::members::table_of_members;
+use rainstorm_sql_service::show::members::table_of_members;
 use tonic::{Request, Response, Status};
 
 use super::Monitor;

@@ -11,7 +11,7 @@ use rainstorm_proto::state::{AdminState, MemberState};
 use rainstorm_sdfs::ring::layout::Disk;
 use rainstorm_sdfs::ring::liveness::LivenessTracker;
 use rainstorm_sdfs::{FsError, Sdfs};
-use rainstorm_sql::{Current, Master};
+use rainstorm_sql_service::{Current, Master};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;

@@ -16,7 +16,7 @@ use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
-use rainstorm_sql::{
+use rainstorm_sql_service::{
     alignment_service, client_service, ingest_service, session_service, statement_service,
     user_service, worker_service,
 };

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::Value;
+use rainstorm_sql_service::service::error::Result;
 use regex::{Regex, RegexBuilder};
 
 use super::datum::{Base, Datum, Kind, Row, Shape, UNKNOWN};
@@ -13,7 +14,6 @@ use super::error::{bad_data, exceeded, invalid};
 use super::objects::{Objects, SCHEMAS};
 use super::roles::Users;
 use super::types;
-use crate::service::error::Result;
 
 /// The most steps of a query. A step computes one small value or visits one row.
 const STEPS_MAX: usize = 30_000_000;

@@ -17,7 +17,7 @@ pub(super) type Row = Rc<[Datum]>;
 
 /// Builds a `Vec<Datum>` from values of different types.
 macro_rules! datums {
-    ($($value:expr),* $(,)?) => { vec![$($crate::postgres::catalog::datum::Datum::from($value)),*] };
+    ($($value:expr),* $(,)?) => { vec![$($crate::catalog::datum::Datum::from($value)),*] };
 }
 pub(super) use datums;
 

@@ -3,9 +3,8 @@
 use std::fmt::Display;
 
 use rainstorm_planner::error::SqlErrorCode;
-
-use crate::service::error::StatementError;
-use crate::sql_state;
+use rainstorm_sql_service::service::error::StatementError;
+use rainstorm_sql_service::sql_state;
 
 /// Returns an error in the text of a query.
 pub(super) fn invalid(code: SqlErrorCode, message: impl Into<String>) -> StatementError {

@@ -1,6 +1,7 @@
 //! The functions of catalog queries whose parameters have fixed types.
 
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::Result;
 
 use super::context::Context;
 use super::datum::{BOOL, Base, Datum, INT4, INT8, Kind, TEXT};
@@ -9,7 +10,6 @@ use super::objects::{
     Attribute, DATABASE, OWNER, Object, PG_CATALOG, PUBLIC, hashed_oid, parse_name, quote,
 };
 use super::types;
-use crate::service::error::Result;
 
 const TEXTS: Kind = Base::Text.array();
 const OID: Kind = INT8;

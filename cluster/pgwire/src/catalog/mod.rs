@@ -23,6 +23,10 @@ mod types;
 use arrow::array::RecordBatch;
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::prepared::{StatementText, Value};
+use rainstorm_sql_service::planning_threads;
+use rainstorm_sql_service::service::error::Result;
+use rainstorm_sql_service::service::rows::{Columns, Execution};
+use rainstorm_sql_service::service::session::Session;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
@@ -30,10 +34,6 @@ use self::context::{Context, Snapshot};
 use self::objects::{INFORMATION_SCHEMA, Objects, PG_CATALOG};
 use self::roles::Users;
 use super::settings::Settings;
-use crate::planning_threads;
-use crate::service::error::Result;
-use crate::service::rows::{Columns, Execution};
-use crate::service::session::Session;
 
 /// Returns whether a statement is a query of the catalog.
 ///

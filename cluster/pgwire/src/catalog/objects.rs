@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
+use rainstorm_sql_service::service::error::Result;
+use rainstorm_sql_service::service::session::Session;
 
 use super::super::value::Type;
 use super::snapshot::{flag, list, rows_of, string};
 use super::tables::{self, Table};
 pub(super) use super::tables::{INFORMATION_SCHEMA, PG_CATALOG};
 use super::types;
-use crate::service::error::Result;
-use crate::service::session::Session;
 
 pub(super) const DATABASE: &str = "rainstorm";
 pub(super) const PUBLIC: &str = "public";

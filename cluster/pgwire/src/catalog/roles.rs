@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use rainstorm_planner::user::Role;
+use rainstorm_sql_service::service::error::Result;
+use rainstorm_sql_service::service::session::Session;
 
 use super::snapshot::{rows_of, string};
-use crate::service::error::Result;
-use crate::service::session::Session;
 
 /// The users by their names, each with whether it is an admin.
 pub(super) type Users = BTreeMap<String, bool>;

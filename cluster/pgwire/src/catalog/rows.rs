@@ -1,5 +1,7 @@
 //! The rows of the catalog's tables.
 
+use rainstorm_sql_service::service::error::Result;
+
 use super::context::Context;
 use super::datum::{Datum, Row, UNKNOWN, datums};
 use super::objects::{
@@ -8,7 +10,6 @@ use super::objects::{
 use super::roles::Users;
 use super::tables::{PG_CLASS, Table};
 use super::types::{self, DEFAULT_COLLATION, PgType};
-use crate::service::error::Result;
 
 /// The access method under which a primary key is listed. Clients expect one that they know.
 const BTREE: i64 = 403;

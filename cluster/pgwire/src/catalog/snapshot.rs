@@ -5,11 +5,10 @@ use std::sync::Arc;
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StructArray};
 use arrow::util::display::array_value_to_string;
 use rainstorm_planner::prepared::StatementText;
-
-use crate::service::error::{Result, StatementError};
-use crate::service::rows::Output;
-use crate::service::session::Session;
-use crate::sql_state;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::rows::Output;
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 
 /// Runs a statement and converts each row. `convert` gets an array of rows and a position.
 pub(super) async fn rows_of<T>(

@@ -9,6 +9,10 @@ use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
 use rainstorm_engine::format::saved::{SavedText, regular_form};
 use rainstorm_engine::time::Zone;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::rows::Output;
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 use tokio::task::block_in_place;
 
 use super::super::value::to_json;
@@ -18,10 +22,6 @@ use super::layout::{Layout, style_of};
 use super::records::{Fields, NOT_CLOSED, NOT_UTF8, Records};
 use super::staged::Staged;
 use super::target::{TableColumns, Target};
-use crate::service::error::{Result, StatementError};
-use crate::service::rows::Output;
-use crate::service::session::Session;
-use crate::sql_state;
 
 /// How much data is converted at a time. Less JSON than this is sent as a part of the statement.
 const PART_BYTES: usize = 1 << 20;

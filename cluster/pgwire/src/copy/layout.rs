@@ -5,11 +5,11 @@
 
 use rainstorm_engine::format::CsvStyle;
 use rainstorm_engine::format::saved::FirstLines;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 
 use super::Format;
 use super::target::Target;
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// How the records of the data become rows.
 #[derive(Debug, Default)]

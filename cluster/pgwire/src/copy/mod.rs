@@ -13,12 +13,12 @@ mod staged;
 mod target;
 
 use rainstorm_engine::format::saved::SavedText;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 
 pub(super) use self::input::Import;
 pub(super) use self::output::send;
 pub(super) use self::target::TableColumns;
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// The options of COPY.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

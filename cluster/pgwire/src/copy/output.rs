@@ -2,11 +2,11 @@
 
 use bytes::{BufMut as _, BytesMut};
 use pgwire::messages::copy::{CopyDone, CopyOutResponse};
+use rainstorm_sql_service::service::error::Result;
 
 use super::super::cursor::{Cursor, Layout};
 use super::super::wire::Writer;
 use super::Format;
-use crate::service::error::Result;
 
 /// Sends all rows, and returns their number.
 pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) -> Result<u64> {

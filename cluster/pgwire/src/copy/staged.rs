@@ -8,11 +8,10 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::Error;
+use rainstorm_sql_service::service::error::Result;
+use rainstorm_sql_service::service::session::Session;
 use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Handle;
-
-use crate::service::error::Result;
-use crate::service::session::Session;
 
 const DIRECTORY: &str = "tables/copy-from-stdin";
 /// The age at which a file must have been left by a master that died.

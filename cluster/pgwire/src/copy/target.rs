@@ -5,11 +5,10 @@ use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::StatementText;
-
-use crate::service::error::{Result, StatementError};
-use crate::service::rows::Output;
-use crate::service::session::Session;
-use crate::sql_state;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::service::rows::Output;
+use rainstorm_sql_service::service::session::Session;
+use rainstorm_sql_service::sql_state;
 
 /// The table of the script that holds the client's rows.
 const ROWS_TABLE: &str = "`COPY FROM STDIN`";

@@ -15,12 +15,12 @@ use rainstorm_engine::format::json_text;
 use rainstorm_engine::function::{intervals_in_days, shown_in_zone};
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::prepared::ValueType;
+use rainstorm_sql_service::service::error::{Result, StatementError};
+use rainstorm_sql_service::sql_state;
 
 use super::super::wire::with_length;
 use super::time::{self, DAY, EPOCH_DAYS, SECOND};
 use super::{JSON, Type, numeric};
-use crate::service::error::{Result, StatementError};
-use crate::sql_state;
 
 /// Writes the value of a row that is not NULL.
 type Writer = Box<dyn Fn(usize, &mut BytesMut) + Send + Sync>;

@@ -10,12 +10,12 @@ use std::fmt;
 
 use arrow::datatypes::DataType;
 use rainstorm_planner::prepared::{Value, ValueType};
+use rainstorm_sql_service::service::error::{Result, StatementError};
 
 pub(super) use self::decode::decode;
 pub(super) use self::encode::Encoder;
 pub(super) use self::json::to_json;
 use super::wire::violation;
-use crate::service::error::{Result, StatementError};
 
 /// A type that is not an array.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,11 +1,10 @@
-//! The SQL service. The leading master plans scripts and runs their steps, and any master serves
-//! PostgreSQL clients.
+//! The SQL service. The leading master plans scripts and runs their steps. On any master,
+//! `rainstorm-pgwire` and `rainstorm-http` run their clients' statements in the sessions of
+//! `service`.
 //!
 //! Each module depends only on those listed after it:
 //!
 //! - `backup`: what a backup lacks, and the jobs that a restored cluster does not start
-//! - `postgres`: the PostgreSQL protocol
-//! - `http`: the HTTP API, the web console, and the gRPC calls of users
 //! - `service`: sessions that return final answers, by calling the leader
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
@@ -32,7 +31,6 @@ mod batch;
 mod compat;
 mod events;
 mod grpc;
-mod http;
 mod index;
 mod inference;
 mod ingest;
@@ -41,20 +39,23 @@ mod limits;
 mod master;
 mod own_thread;
 mod planning;
-mod planning_threads;
-mod postgres;
+#[doc(hidden)]
+pub mod planning_threads;
 mod rescale;
 mod script;
 mod secrets;
-mod service;
+#[doc(hidden)]
+pub mod service;
 mod session;
 pub mod show;
-mod sql_state;
+#[doc(hidden)]
+pub mod sql_state;
 mod statements;
 mod subscription;
 #[cfg(test)]
 mod testing;
-mod users;
+#[doc(hidden)]
+pub mod users;
 
 pub use self::answer::consolidate::Consolidator;
 #[expect(deprecated, reason = "the names of earlier releases")]
@@ -63,12 +64,10 @@ pub use self::grpc::{
     Current, alignment_service, client_service, ingest_service, session_service, statement_service,
     user_service, worker_service,
 };
-pub use self::http::{HttpConfig, HttpServer};
 pub use self::inference::FileInference;
 #[doc(hidden)]
 pub use self::limits::{QueryLimits, Quota};
 pub use self::master::Master;
-pub use self::postgres::PostgresServer;
 pub use self::script::views::status::ViewStatus;
 pub use self::service::dropped_rows::dropped_row_notes;
 pub use self::session::catalog::read_catalog;

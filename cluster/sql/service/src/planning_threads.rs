@@ -29,7 +29,7 @@ static THREADS: Semaphore = Semaphore::const_new(16);
 /// # Errors
 /// `Io` if the thread cannot be started, `Internal` if the function panics, `ProcessMemory` if it
 /// generates a value that does not fit.
-pub(crate) async fn on_thread<T: Send + 'static>(
+pub async fn on_thread<T: Send + 'static>(
     function: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T> {
     let permit = THREADS.acquire().await.map_err(|error| Error::Internal(error.to_string()))?;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::num::NonZero;
 
 use clap::Args;
-use rainstorm_sql::{QueryLimits, Quota};
+use rainstorm_sql_service::{QueryLimits, Quota};
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct LimitFlags {

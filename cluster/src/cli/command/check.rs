@@ -18,7 +18,7 @@ use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
 use rainstorm_planner::{Planner, STACK_BYTES};
 use rainstorm_proto::client::{self as proto, ExecuteRequest};
-use rainstorm_sql::{FileInference, read_catalog};
+use rainstorm_sql_service::{FileInference, read_catalog};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;

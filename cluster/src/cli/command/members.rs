@@ -13,7 +13,7 @@ use rainstorm_proto::client::{DrainMemberRequest, MaintainMemberRequest};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use rainstorm_proto::state::AdminState;
-use rainstorm_sql::show::members::table_of_members;
+use rainstorm_sql_service::show::members::table_of_members;
 
 use crate::cli::args::{Drain, Maintenance, Members};
 use crate::cli::connect::{add_admin_states, connect_any, connect_running};

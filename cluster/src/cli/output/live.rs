@@ -9,7 +9,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use rainstorm_engine::escape;
 use rainstorm_proto::client::{RowsStarted, SortColumn};
-use rainstorm_sql::Consolidator;
+use rainstorm_sql_service::Consolidator;
 
 use super::stdout::write_exact;
 use super::{Style, terminal_width};

@@ -24,7 +24,7 @@ use rainstorm_engine::function::shown_in_zone;
 use rainstorm_engine::time::{Zone, take_shown_zone};
 use rainstorm_engine::{RowKind, row_kinds};
 use rainstorm_proto::client::RowsStarted;
-use rainstorm_sql::Consolidator;
+use rainstorm_sql_service::Consolidator;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 

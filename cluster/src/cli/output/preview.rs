@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use arrow::array::{Int8Array, RecordBatch};
 use rainstorm_proto::client::RowsStarted;
-use rainstorm_sql::Consolidator;
+use rainstorm_sql_service::Consolidator;
 
 use super::{Destination, Mode, RowWriter, Style};
 use crate::cli::stderr::write_stderr;

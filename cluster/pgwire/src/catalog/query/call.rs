@@ -1,6 +1,7 @@
 //! Binds calls of functions.
 
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::{Result, StatementError};
 use sqlparser::ast::{
     self, DuplicateTreatment, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, OrderByExpr, WindowType,
@@ -13,7 +14,6 @@ use super::super::functions::{self, Call};
 use super::expression::{self, array_of, bind_all};
 use super::operator;
 use super::scope::{Expr, Extra, Fold, Order, Scope, parts, unify, values};
-use crate::service::error::{Result, StatementError};
 
 const AGGREGATES: [&str; 8] =
     ["count", "sum", "min", "max", "bool_and", "bool_or", "array_agg", "string_agg"];

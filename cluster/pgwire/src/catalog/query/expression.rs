@@ -2,6 +2,7 @@
 
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::{Value as Parameter, ValueType};
+use rainstorm_sql_service::service::error::Result;
 use sqlparser::ast::{
     AccessExpr, CaseWhen, DataType, Expr as Ast, Query, Subscript, TrimWhereField, UnaryOperator,
     Value,
@@ -12,7 +13,6 @@ use super::super::error::{bad_data, invalid, unsupported};
 use super::super::functions::BARE;
 use super::scope::{Expr, Scope, folded, parts, unify, values};
 use super::{call, operator, select};
-use crate::service::error::Result;
 
 pub(super) fn bind(ast: &Ast, scope: &Scope<'_>) -> Result<Expr> {
     scope.context.hold(size_of::<Expr>() + scope.group_keys.len())?;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rainstorm_sql_service::service::error::Result;
+
 use super::super::datum::{Datum, Row};
 use super::scope::{Env, Expr, Extra, Joined, Order, compare, values};
-use crate::service::error::Result;
 
 /// Returns a row for each group, with its aggregates. Without keys, `blank` stands for no rows.
 pub(super) fn group(

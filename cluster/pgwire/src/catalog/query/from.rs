@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::Result;
 use sqlparser::ast::{
     BinaryOperator, Expr as Ast, JoinConstraint, JoinOperator, Select, TableFactor,
 };
@@ -18,7 +19,6 @@ use super::scope::{
     Column, Env, Expr, Joined, Names, Place, Relation, Scope, folded, parts, unify, values,
 };
 use super::{call, operator, select};
-use crate::service::error::Result;
 
 const SOURCES_MAX: usize = 64;
 

@@ -25,6 +25,7 @@ use arrow::buffer::OffsetBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::Result;
 use sqlparser::ast::Query;
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
@@ -35,7 +36,6 @@ use super::context::Context;
 use super::datum::{Base, Datum, Kind, Row, Shape, TEXT};
 use super::error::{exceeded, invalid, unsupported};
 use super::tables::{PG_CATALOG, is_name};
-use crate::service::error::Result;
 
 /// The most tokens of a query. This also limits the depth of a chain of operators.
 const TOKENS_MAX: usize = 50_000;

@@ -2,13 +2,13 @@
 
 use std::cmp::Ordering;
 
+use rainstorm_sql_service::service::error::Result;
 use sqlparser::ast::BinaryOperator;
 
 use super::super::context::{Context, in_range};
 use super::super::datum::{BOOL, Base, Datum, INT4, Kind, TEXT, UNKNOWN};
 use super::super::error::{bad_data, unsupported};
 use super::scope::{Expr, common};
-use crate::service::error::Result;
 
 /// Returns the symbol of an operator, which may be written `OPERATOR(~)`.
 pub(super) fn symbol(operator: &BinaryOperator) -> String {

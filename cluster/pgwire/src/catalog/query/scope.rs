@@ -5,12 +5,12 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::{Result, StatementError};
 use sqlparser::ast::{self, Ident, ObjectName, OrderByOptions};
 
 use super::super::context::Context;
 use super::super::datum::{Datum, Kind, Row, UNKNOWN};
 use super::super::error::invalid;
-use crate::service::error::{Result, StatementError};
 
 /// A row of each source of a query, and then the values of its [extras](Extra). A source without a
 /// row is all NULL.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rainstorm_planner::error::SqlErrorCode;
+use rainstorm_sql_service::service::error::Result;
 use sqlparser::ast::{
     Distinct, Expr as Ast, GroupByExpr, LimitClause, OrderByExpr, OrderByKind, Query, Select,
     SelectItem, SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, Value,
@@ -16,7 +17,6 @@ use super::from::Sources;
 use super::scope::{
     Column, Env, Expr, Extra, Relation, Scope, common, compare, folded, no_column, parts, values,
 };
-use crate::service::error::Result;
 
 const UNNAMED: &str = "?column?";
 

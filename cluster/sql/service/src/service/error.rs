@@ -9,32 +9,33 @@ use rainstorm_proto::client::Failed;
 use crate::events::{failed_in_text, failed_with};
 use crate::sql_state;
 
-pub(crate) type Result<T, E = StatementError> = std::result::Result<T, E>;
+pub type Result<T, E = StatementError> = std::result::Result<T, E>;
 
 /// Why a statement failed. Its session remains usable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct StatementError {
+pub struct StatementError {
     /// The SQLSTATE.
-    pub(crate) state: String,
-    pub(crate) message: String,
+    pub state: String,
+    pub message: String,
     /// The causes, or the further errors of the statement.
-    pub(crate) detail: Option<String>,
-    pub(crate) hint: Option<String>,
+    pub detail: Option<String>,
+    pub hint: Option<String>,
     /// The number of a character in the client's text, from 1.
-    pub(crate) position: Option<usize>,
+    pub position: Option<usize>,
 }
 
 impl StatementError {
-    pub(crate) fn new(state: &str, message: impl Into<String>) -> Self {
+    pub fn new(state: &str, message: impl Into<String>) -> Self {
         let (state, message) = (state.to_owned(), message.into());
         Self { state, message, detail: None, hint: None, position: None }
     }
 
-    pub(crate) fn unsupported(feature: &str) -> Self {
+    pub fn unsupported(feature: &str) -> Self {
         Self::new(sql_state::FEATURE_NOT_SUPPORTED, format!("{feature} is not supported"))
     }
 
-    pub(crate) fn with_hint(self, hint: &str) -> Self {
+    #[must_use]
+    pub fn with_hint(self, hint: &str) -> Self {
         Self { hint: Some(hint.to_owned()), ..self }
     }
 

@@ -19,7 +19,7 @@ use crate::users::Identity;
 /// Finds the leader. Its connection is not that of the node, so results that clients leave unread
 /// cannot delay the node's own calls.
 #[derive(Clone)]
-pub(crate) struct Leaders {
+pub struct Leaders {
     route: Route,
     pub(super) clock: ClockRef,
     last: Arc<Mutex<Option<Leader>>>,
@@ -39,12 +39,13 @@ pub(super) struct Leader {
 }
 
 impl Leaders {
-    pub(crate) fn new(route: Route, clock: ClockRef) -> Self {
+    pub fn new(route: Route, clock: ClockRef) -> Self {
         Self { route, clock, last: Arc::default(), user: None, own: None, files: None }
     }
 
     /// Lets sessions call the master of this process directly, and write to SDFS.
-    pub(crate) fn beside(self, own: Option<Current>, files: Arc<dyn ObjectStore>) -> Self {
+    #[must_use]
+    pub fn beside(self, own: Option<Current>, files: Arc<dyn ObjectStore>) -> Self {
         Self { own, files: Some(files), ..self }
     }
 
@@ -54,17 +55,18 @@ impl Leaders {
     }
 
     /// Returns a copy whose sessions have the rights of a user.
-    pub(crate) fn for_user(&self, identity: Identity) -> Self {
+    #[must_use]
+    pub fn for_user(&self, identity: Identity) -> Self {
         Self { user: Some(identity), ..self.clone() }
     }
 
     /// Returns the connection to the master that is thought to lead, for calls that are passed on.
-    pub(crate) fn connection(&self) -> Result<Connection> {
+    pub fn connection(&self) -> Result<Connection> {
         Ok(self.current()?.connection)
     }
 
     /// Returns the leader's reply to a call, unless another master becomes the leader first.
-    pub(crate) async fn call<T, F: Future<Output = Result<T, Status>>>(
+    pub async fn call<T, F: Future<Output = Result<T, Status>>>(
         &self,
         call: impl FnOnce(Connection) -> F,
     ) -> Result<Result<T, Status>> {

@@ -10,12 +10,12 @@ use crate::sql_state;
 use crate::users::tokens::hash_of;
 
 /// Waits for a leader, and returns the login of a user.
-pub(crate) async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
+pub async fn login_of(leaders: &Leaders, user: &str) -> Result<Login> {
     ask(leaders, GetLoginRequest { user: user.to_owned(), ..GetLoginRequest::default() }).await
 }
 
 /// Waits for a leader, and returns the login of the user who has a token.
-pub(crate) async fn login_of_token(leaders: &Leaders, token: &str) -> Result<Login> {
+pub async fn login_of_token(leaders: &Leaders, token: &str) -> Result<Login> {
     let (user, token_hash) = (String::new(), hash_of(token));
     ask(leaders, GetLoginRequest { user, token_hash, accepts_restricted: true }).await
 }

@@ -10,8 +10,8 @@
 //! - `error`: errors with their SQLSTATE
 
 pub(crate) mod dropped_rows;
-pub(crate) mod error;
-pub(crate) mod leader;
-pub(crate) mod login;
-pub(crate) mod rows;
-pub(crate) mod session;
+pub mod error;
+pub mod leader;
+pub mod login;
+pub mod rows;
+pub mod session;

@@ -23,12 +23,12 @@ use crate::answer::{FinalRows, PendingRows, split_weights};
 
 /// The columns of a result.
 #[derive(Debug, Clone)]
-pub(crate) struct Columns {
+pub struct Columns {
     /// The changes of an updating result begin with the column `op`.
-    pub(crate) schema: SchemaRef,
+    pub schema: SchemaRef,
     /// The zone in which instants are shown.
-    pub(crate) zone: Zone,
-    pub(crate) is_bounded: bool,
+    pub zone: Zone,
+    pub is_bounded: bool,
 }
 
 impl Columns {
@@ -42,7 +42,7 @@ impl Columns {
     }
 
     /// Returns the columns of a result that consists of one string.
-    pub(crate) fn of_string(name: &str) -> Self {
+    pub fn of_string(name: &str) -> Self {
         let schema = Arc::new(Schema::new(vec![Field::new(name, DataType::Utf8, false)]));
         Self { schema, zone: Zone::UTC, is_bounded: true }
     }
@@ -53,7 +53,7 @@ fn has_op(started: &RowsStarted) -> bool {
 }
 
 /// A part of an answer.
-pub(crate) enum Output {
+pub enum Output {
     /// The statement returns rows, which follow.
     Columns(Columns),
     Rows(RecordBatch),
@@ -62,7 +62,7 @@ pub(crate) enum Output {
 
 /// A running statement. Dropping it cancels the statement.
 #[derive(Default)]
-pub(crate) struct Execution {
+pub struct Execution {
     /// `None` once the statement has finished.
     events: Option<Events>,
     ready: VecDeque<Output>,
@@ -94,12 +94,12 @@ impl Execution {
     }
 
     /// Returns a statement that has finished with these rows.
-    pub(crate) fn of_rows(columns: Columns, rows: RecordBatch) -> Self {
+    pub fn of_rows(columns: Columns, rows: RecordBatch) -> Self {
         Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
     }
 
     /// Adds a result that consists of one string.
-    pub(crate) fn with_string(mut self, column: &str, value: &str) -> Result<Self> {
+    pub fn with_string(mut self, column: &str, value: &str) -> Result<Self> {
         let columns = Columns::of_string(column);
         let value: ArrayRef = Arc::new(StringArray::from(vec![value]));
         let rows = RecordBatch::try_new(Arc::clone(&columns.schema), vec![value])?;
@@ -116,17 +116,17 @@ impl Execution {
     }
 
     /// Returns the confirmations since the last call.
-    pub(crate) fn take_messages(&mut self) -> Vec<String> {
+    pub fn take_messages(&mut self) -> Vec<String> {
         std::mem::take(&mut self.messages)
     }
 
     /// Returns how the leader has described the result, while it is read.
-    pub(crate) fn announcement(&self) -> Option<&RowsStarted> {
+    pub fn announcement(&self) -> Option<&RowsStarted> {
         self.result.as_ref().map(|result| &result.started)
     }
 
     /// Returns the number of rows that its job has written.
-    pub(crate) fn rows_written(&self) -> u64 {
+    pub fn rows_written(&self) -> u64 {
         self.progress.rows_out
     }
 
@@ -139,7 +139,7 @@ impl Execution {
     }
 
     /// Returns the next part of the answer, or `None` after the statement has finished.
-    pub(crate) async fn next(&mut self) -> Result<Option<Output>> {
+    pub async fn next(&mut self) -> Result<Option<Output>> {
         while self.ready.is_empty() && self.events.is_some() {
             self.receive().await?;
         }

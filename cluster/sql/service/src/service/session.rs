@@ -45,7 +45,7 @@ const JOB_ID: &str = "job_id";
 const CONSTANT_BYTES_MAX: usize = 256;
 
 /// A session on the shared catalog. It is closed when it is dropped.
-pub(crate) struct Session {
+pub struct Session {
     leaders: Arc<Leaders>,
     name: String,
     /// The copy from which a new leader restores the session.
@@ -59,7 +59,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(leaders: &Arc<Leaders>) -> Self {
+    pub fn open(leaders: &Arc<Leaders>) -> Self {
         let (leaders, name) = (Arc::clone(leaders), unique_id().simple().to_string());
         Self {
             leaders,
@@ -72,24 +72,24 @@ impl Session {
     }
 
     /// Returns SDFS, and the current time in milliseconds.
-    pub(crate) fn files(&self) -> Result<(Arc<dyn ObjectStore>, i64)> {
+    pub fn files(&self) -> Result<(Arc<dyn ObjectStore>, i64)> {
         let missing = || StatementError::unsupported("storing the rows of a client");
         Ok((self.leaders.files.clone().ok_or_else(missing)?, self.leaders.clock.now_ms()))
     }
 
     /// Returns whether the session has the rights of an admin now.
-    pub(crate) async fn is_admin(&self) -> Result<bool> {
+    pub async fn is_admin(&self) -> Result<bool> {
         let Some(user) = &self.leaders.user else { return Ok(true) };
         Ok(Role::named(&login_of(&self.leaders, user.name()).await?.role) == Some(Role::Admin))
     }
 
     /// Returns the value of a setting, unless it has its default.
-    pub(crate) fn setting(&self, key: &str) -> Option<&str> {
+    pub fn setting(&self, key: &str) -> Option<&str> {
         self.saved.settings.get(key).map(String::as_str)
     }
 
     /// Changes a setting, or resets it if `value` is `None`.
-    pub(crate) async fn set(&mut self, key: &str, value: Option<&str>) -> Result<()> {
+    pub async fn set(&mut self, key: &str, value: Option<&str>) -> Result<()> {
         if self.is_unsaved {
             self.leader().await?;
         }
@@ -108,7 +108,7 @@ impl Session {
     }
 
     /// Returns the types of the parameters that their context determines, by their numbers.
-    pub(crate) async fn parameter_types(
+    pub async fn parameter_types(
         &mut self,
         statement: &StatementText,
     ) -> Result<BTreeMap<usize, DataType>> {
@@ -122,7 +122,7 @@ impl Session {
     }
 
     /// Returns the columns that a statement would return, without running it.
-    pub(crate) async fn describe(
+    pub async fn describe(
         &mut self,
         statement: &StatementText,
         values: &[Value],
@@ -145,7 +145,7 @@ impl Session {
     }
 
     /// Starts a statement. An unbounded INSERT is submitted as a durable job, and returns its id.
-    pub(crate) async fn execute(
+    pub async fn execute(
         &mut self,
         statement: &StatementText,
         values: &[Value],
@@ -235,7 +235,7 @@ impl Session {
     }
 
     /// Submits a script with the session's rights, as `rainstorm submit` does.
-    pub(crate) async fn submit_script(&mut self, mut script: ExecuteRequest) -> Result<Execution> {
+    pub async fn submit_script(&mut self, mut script: ExecuteRequest) -> Result<Execution> {
         let leader = self.leader().await?;
         let ExecuteRequest { base_directory, variables, .. } = self.request("");
         // SQL cannot name the variables that have a space. They are the cluster's own.
@@ -250,7 +250,7 @@ impl Session {
     /// Starts a script of its own, which has the session's settings and temporary objects. Its job
     /// takes only the final checkpoint, so it commits once. It may read the file `staged` whatever
     /// its user's role is.
-    pub(crate) async fn write_atomically(
+    pub async fn write_atomically(
         &mut self,
         script: &str,
         staged: Option<&str>,

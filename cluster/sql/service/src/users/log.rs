@@ -25,7 +25,7 @@ const REASON_BYTES_MAX: usize = 200;
 
 /// The lines of one port, or of the leader. Each line's `skipped` counts those that were left out
 /// since the sender's last.
-pub(crate) struct AccessLog {
+pub struct AccessLog {
     clock: ClockRef,
     logins: Rate,
     failures: Rate,
@@ -69,7 +69,7 @@ impl AccessLog {
     }
 
     /// Logs a request that a user has no right to, or that exceeds a limit.
-    pub(crate) fn refused(&self, user: Option<&str>, reason: &str) {
+    pub fn refused(&self, user: Option<&str>, reason: &str) {
         let (user, reason) = (user.unwrap_or(NO_USER), cut(reason, REASON_BYTES_MAX));
         if let Some(skipped) = self.refusals.admit(user.to_owned(), self.clock.instant()) {
             tracing::warn!(user, reason, skipped, "a request was refused");

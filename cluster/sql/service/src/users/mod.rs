@@ -10,11 +10,11 @@
 //! The master that admits a client names the user in each request. The leader looks up the role for
 //! each statement, and the planner enforces it.
 
-pub(crate) mod log;
-pub(crate) mod scram;
+pub mod log;
+pub mod scram;
 mod statements;
 mod store;
-pub(crate) mod throttle;
+pub mod throttle;
 pub(crate) mod tokens;
 
 use rainstorm_jobs::record::JobRecord;
@@ -31,20 +31,20 @@ const NO_USER: &str = "(key or owner)";
 
 /// A user who has logged in.
 #[derive(Clone)]
-pub(crate) struct Identity {
+pub struct Identity {
     /// The [name and id](User::identity).
-    pub(crate) id: String,
+    pub id: String,
     /// Whether the login was with a restricted token.
-    pub(crate) is_restricted: bool,
+    pub is_restricted: bool,
 }
 
 impl Identity {
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         name_of(&self.id)
     }
 
     /// Returns the variables that make a script run with the rights of this login.
-    pub(crate) fn variables(&self) -> impl Iterator<Item = (String, String)> {
+    pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
         let restriction = self.is_restricted.then(|| (RESTRICTED.to_owned(), String::new()));
         [(USER.to_owned(), self.id.clone())].into_iter().chain(restriction)
     }

@@ -9,7 +9,7 @@ use rainstorm_engine::{Error, Result};
 use ring::rand::SystemRandom;
 use ring::{digest, hmac, pbkdf2};
 
-pub(crate) const MECHANISM: &str = "SCRAM-SHA-256";
+pub const MECHANISM: &str = "SCRAM-SHA-256";
 /// The number of iterations and the length of a salt are PostgreSQL's.
 const ITERATIONS: NonZero<u32> = NonZero::new(4096).expect("not zero");
 const SALT_BYTES: usize = 16;
@@ -19,7 +19,7 @@ pub(super) const ITERATIONS_MAX: u32 = 100_000;
 type Key = [u8; digest::SHA256_OUTPUT_LEN];
 
 /// Returns random bytes that are fit for secrets.
-pub(crate) fn random() -> Result<[u8; SALT_BYTES]> {
+pub fn random() -> Result<[u8; SALT_BYTES]> {
     let bytes = ring::rand::generate(&SystemRandom::new()).map(ring::rand::Random::expose);
     bytes.map_err(|_| Error::Internal("the system supplies no random numbers".to_owned()))
 }
@@ -44,7 +44,7 @@ fn decode_key(text: &str) -> Option<Key> {
 }
 
 /// What is stored in place of a password. It is displayed as PostgreSQL stores it.
-pub(crate) struct Verifier {
+pub struct Verifier {
     iterations: NonZero<u32>,
     salt: Vec<u8>,
     stored_key: Key,
@@ -58,7 +58,7 @@ impl Verifier {
     }
 
     /// Returns whether this is the verifier of a password, which takes milliseconds.
-    pub(crate) fn matches(&self, password: &str) -> bool {
+    pub fn matches(&self, password: &str) -> bool {
         let claimed = Self::with_iterations(password, &self.salt, self.iterations);
         are_equal(&claimed.stored_key, &self.stored_key)
     }
@@ -85,7 +85,7 @@ impl Verifier {
     }
 
     /// Parses `SCRAM-SHA-256$ITERATIONS:SALT$STORED_KEY:SERVER_KEY`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (costs, keys) = text.strip_prefix(MECHANISM)?.strip_prefix('$')?.split_once('$')?;
         let ((iterations, salt), (stored, server)) =
             costs.split_once(':').zip(keys.split_once(':'))?;
@@ -110,12 +110,12 @@ impl fmt::Display for Verifier {
 }
 
 /// A login after the client's first message.
-pub(crate) struct Exchange {
+pub struct Exchange {
     verifier: Verifier,
     /// The client's first message without its header.
     greeting: String,
     /// The server's first message.
-    pub(crate) challenge: String,
+    pub challenge: String,
     /// What the client's final message must begin with: its header and the nonce.
     echo: String,
 }
@@ -123,7 +123,7 @@ pub(crate) struct Exchange {
 impl Exchange {
     /// Reads the client's first message. Returns `None` if it is malformed, or demands channel
     /// binding or an extension. `nonce` must be random.
-    pub(crate) fn begin(verifier: Verifier, message: &str, nonce: &[u8]) -> Option<Self> {
+    pub fn begin(verifier: Verifier, message: &str, nonce: &[u8]) -> Option<Self> {
         let (header, greeting) = message.split_at_checked(3)?;
         let mut attributes = greeting.split(',');
         // The user is the one in the startup message.
@@ -139,7 +139,7 @@ impl Exchange {
     }
 
     /// Returns the server's final message if the client's final message proves the password.
-    pub(crate) fn finish(&self, message: &str) -> Option<String> {
+    pub fn finish(&self, message: &str) -> Option<String> {
         let (echo, proof) = message.rsplit_once(",p=").filter(|(echo, _)| *echo == self.echo)?;
         let Verifier { stored_key, server_key, .. } = &self.verifier;
         let transcript = format!("{},{},{echo}", self.greeting, self.challenge);

@@ -20,7 +20,7 @@ const TRACKED_MAX: usize = 10_000;
 type Key = (IpAddr, Option<String>);
 
 /// Why a login has failed.
-pub(crate) enum Refused {
+pub enum Refused {
     WrongPassword,
     /// The password was not checked, and none is for this long.
     TooManyFailures(Duration),
@@ -28,7 +28,7 @@ pub(crate) enum Refused {
 
 impl Refused {
     /// Returns what the client is told.
-    pub(crate) fn message(&self, user: &str) -> String {
+    pub fn message(&self, user: &str) -> String {
         match self {
             Self::WrongPassword => format!("password authentication failed for user \"{user}\""),
             Self::TooManyFailures(pause) => {
@@ -39,32 +39,32 @@ impl Refused {
 }
 
 /// The recent failures of one listener's clients.
-pub(crate) struct Throttle {
+pub struct Throttle {
     /// The name of the listener in the log.
     port: &'static str,
     clock: ClockRef,
-    pub(crate) log: AccessLog,
+    pub log: AccessLog,
     failures: Mutex<BTreeMap<Key, (Instant, u32)>>,
 }
 
 impl Throttle {
-    pub(crate) fn new(port: &'static str, clock: ClockRef) -> Self {
+    pub fn new(port: &'static str, clock: ClockRef) -> Self {
         Self { port, log: AccessLog::new(Arc::clone(&clock)), clock, failures: Mutex::default() }
     }
 
     /// Logs a login. A local account has no user.
-    pub(crate) fn log_login(&self, user: Option<&str>, address: IpAddr, method: &str) {
+    pub fn log_login(&self, user: Option<&str>, address: IpAddr, method: &str) {
         self.log.logged_in(self.port, user, address, method);
     }
 
     /// Logs a login that has failed without a check of its password.
-    pub(crate) fn log_failure(&self, user: &str, address: IpAddr, reason: &str) {
+    pub fn log_failure(&self, user: &str, address: IpAddr, reason: &str) {
         self.log.login_failed(self.port, &FailedLogin { user, address, reason, is_blocked: false });
     }
 
     /// Checks a password with `verify`, unless too many have been wrong. The lock is held meanwhile,
     /// so parallel connections get no more attempts.
-    pub(crate) fn attempt<T>(
+    pub fn attempt<T>(
         &self,
         address: IpAddr,
         user: &str,

@@ -20,7 +20,7 @@ use rainstorm_net::dial::Caller;
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_sdfs::FsError;
 use rainstorm_sdfs::backup::{Event, Manifest, Repository, Source};
-use rainstorm_sql::backup::Outside;
+use rainstorm_sql_service::backup::Outside;
 use uuid::Uuid;
 
 pub(crate) use self::restore::restore;

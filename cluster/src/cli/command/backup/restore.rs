@@ -13,7 +13,7 @@ use rainstorm_base::data_directory::{DataDirectory, FILES_DIRECTORY};
 use rainstorm_base::time::SystemClock;
 use rainstorm_sdfs::backup::Repository;
 use rainstorm_sdfs::{Config, Sdfs, SdfsStore};
-use rainstorm_sql::backup::Outside;
+use rainstorm_sql_service::backup::Outside;
 
 use super::{describe, existing, note, note_missing, open, reporter};
 use crate::cli::args::RestoreBackup;
