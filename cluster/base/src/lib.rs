@@ -4,7 +4,10 @@
 //! - [`disk`]: file access that tests can simulate; [`data_directory`]: a node's identity and lock
 //! - [`mod@format`]: versions of stored formats; [`timeline`]: Raft terms across forced recoveries
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
+//! - `backoff`: the delays between retries
 
+#[doc(hidden)]
+pub mod backoff;
 pub mod data_directory;
 pub mod disk;
 pub mod format;

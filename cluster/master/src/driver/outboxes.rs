@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use rainstorm_base::backoff::Backoff;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::outbox::{
     Checkpoint, HEARTBEAT_INTERVAL, Outbox, Ownership, Publication, Staging,
@@ -292,7 +293,8 @@ impl Outboxes {
         spec: &SinkSpec,
         step: impl Fn() -> F,
     ) -> Result<T> {
-        let (began, mut pause, mut is_shown) = (self.clock.instant(), PAUSE, false);
+        let (began, mut is_shown) = (self.clock.instant(), false);
+        let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         loop {
             let grace = async {
                 self.stopping.cancelled().await;
@@ -318,8 +320,7 @@ impl Outboxes {
                 self.job
                     .wait_for_sink(Some(format!("waiting for table '{}': {cause}", spec.table)));
             }
-            self.clock.sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
+            self.clock.sleep(backoff.next_delay()).await;
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rainstorm_base::backoff::Backoff;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::Committable;
@@ -175,16 +176,19 @@ impl Compactor {
         }
         // The first round does not wait for a commit.
         self.committed.notify_one();
-        let mut pause = PAUSE_MIN;
+        let (mut pause, mut backoff) = (PAUSE_MIN, None);
         loop {
             finished.run_until_cancelled(self.until_due(pause)).await;
             let (is_last, started) = (finished.is_cancelled(), self.clock.instant());
             pause = match self.round().await {
                 // Pausing as long as the round took limits maintenance to half of a thread's time.
-                Ok(()) => self.clock.instant().since(started).clamp(PAUSE_MIN, PAUSE_MAX),
+                Ok(()) => {
+                    backoff = None;
+                    self.clock.instant().since(started).clamp(PAUSE_MIN, PAUSE_MAX)
+                }
                 Err(error) => {
                     self.warn(&error);
-                    (pause * 2).min(PAUSE_MAX)
+                    backoff.get_or_insert_with(|| Backoff::new(pause, PAUSE_MAX)).next_delay()
                 }
             };
             if is_last {

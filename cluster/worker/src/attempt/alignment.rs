@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_base::backoff::Backoff;
 use rainstorm_proto::master::{AlignRequest, GroupWatermark};
 
 use super::Attempt;
@@ -18,11 +19,15 @@ pub(super) async fn exchange_watermarks(attempt: Arc<Attempt>) {
     let Some(interval) = alignment.update_interval() else { return };
     let clock = &attempt.shared.config.connectors.clock;
     let exchange = async {
-        let mut delay = DELAY_MIN;
+        let mut backoff = Backoff::new(DELAY_MIN, DELAY_MAX);
         loop {
             let due = clock.instant() + interval;
-            let has_news = exchange_once(&attempt).await;
-            delay = if has_news { DELAY_MIN } else { DELAY_MAX.min(2 * delay) };
+            let delay = if exchange_once(&attempt).await {
+                backoff = Backoff::new(DELAY_MIN, DELAY_MAX);
+                DELAY_MIN
+            } else {
+                backoff.next_delay()
+            };
             clock.sleep(delay.min(interval)).await;
             tokio::select! {
                 () = clock.sleep_until(due) => {}

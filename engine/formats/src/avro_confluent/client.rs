@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use rainstorm_base::backoff::Backoff;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use crate::time::ClockRef;
 use crate::wording::shortened;
 use crate::{Error, Result};
 
-/// By default the pauses double from 200 ms to 5 s, and add up to 16 s.
+/// By default the pauses double from 200 ms to 5 s, and add up to about 16 s.
 const DEFAULT_RETRIES: u32 = 7;
 const DEFAULT_PAUSE_MS: u32 = 200;
 const DEFAULT_PAUSE_MAX_MS: u32 = 5000;
@@ -113,8 +114,11 @@ impl Registry {
         let connection = &*self.connection.insert(connection);
         let retries = connection.number(RETRIES).unwrap_or(DEFAULT_RETRIES);
         let mut retries = (retries as usize).max(connection.servers() - 1);
-        let mut pause_ms = connection.number(PAUSE).unwrap_or(DEFAULT_PAUSE_MS);
-        let pause_max_ms = connection.number(PAUSE_MAX).unwrap_or(DEFAULT_PAUSE_MAX_MS);
+        let millis = |key: &str, default: u32| {
+            Duration::from_millis(connection.number(key).unwrap_or(default).into())
+        };
+        let mut backoff =
+            Backoff::new(millis(PAUSE, DEFAULT_PAUSE_MS), millis(PAUSE_MAX, DEFAULT_PAUSE_MAX_MS));
         let (cause, is_transient) = loop {
             let cause = match connection.send(self.server, path, body).await {
                 Err(cause) => cause,
@@ -129,8 +133,7 @@ impl Registry {
             }
             let (registry, cause) = (&connection.name, shortened(&connection.redact(&cause)));
             tracing::warn!(registry, cause, "cannot {action} in the schema registry; retrying");
-            self.clock.sleep(Duration::from_millis(pause_ms.min(pause_max_ms).into())).await;
-            pause_ms = pause_ms.saturating_mul(2);
+            self.clock.sleep(backoff.next_delay()).await;
             retries -= 1;
             self.server = (self.server + 1) % connection.servers();
         };

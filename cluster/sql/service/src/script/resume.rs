@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use rainstorm_base::backoff::Backoff;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
@@ -20,21 +21,20 @@ const PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// Resumes every submitted script. It keeps trying until the term ends.
 pub(crate) async fn resume_submitted(scripts: Arc<Scripts>) {
-    let mut pause = PAUSE;
+    let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
     let names = loop {
         match scripts.node.job_records().names().await {
             Ok(names) => break names,
             Err(error) => tracing::warn!(%error, "submitted scripts cannot be listed yet"),
         }
-        scripts.node.clock.sleep(pause).await;
-        pause = (2 * pause).min(PAUSE_MAX);
+        scripts.node.clock.sleep(backoff.next_delay()).await;
     };
     join_all(names.iter().map(|name| resume_or_suspend(&scripts, name))).await;
 }
 
 /// Starts a script. If it cannot be read, planned or admitted, it is suspended and tried again.
 async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
-    let (mut pause, mut last_error) = (PAUSE, String::new());
+    let (mut backoff, mut last_error) = (Backoff::new(PAUSE, PAUSE_MAX), String::new());
     let start = || async {
         match scripts.adopt_view_job(name).await {
             Ok(true) => Ok(()),
@@ -52,8 +52,8 @@ async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
             tracing::error!(job_id = name, error, "a submitted script is suspended");
         }
         scripts.jobs.suspend(name, &error);
-        scripts.node.clock.sleep(pause).await;
-        (pause, last_error) = ((2 * pause).min(PAUSE_MAX), error);
+        scripts.node.clock.sleep(backoff.next_delay()).await;
+        last_error = error;
         // The script may have been cancelled, removed or replaced.
         if scripts.jobs.suspended_of(name).is_empty() {
             return;

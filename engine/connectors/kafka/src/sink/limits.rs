@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
+use rainstorm_base::backoff::Backoff;
 use rainstorm_engine::Result;
 use rainstorm_engine::time::{ClockRef, TimestampMs};
 
@@ -140,10 +141,10 @@ impl Limits {
 
     /// Keeps the limits current. Those that cannot be read stay as they are. Never returns.
     pub(super) async fn refresh_periodically(self, clock: ClockRef) {
-        let mut retry = RETRY_INTERVAL;
+        let mut backoff = Backoff::new(RETRY_INTERVAL, REFRESH_INTERVAL);
         loop {
+            let retry = backoff.next_delay();
             clock.sleep(if self.has_unknown() { retry } else { REFRESH_INTERVAL }).await;
-            retry = (2 * retry).min(REFRESH_INTERVAL);
             let Ok(admin) = Admin::new(&self.settings) else { continue };
             let names: Vec<_> = self.topics().keys().cloned().collect();
             let rules = join_all(names.iter().map(|it| TopicRules::read(&admin, it))).await;
