@@ -4,7 +4,7 @@
 //! - [`disk`]: file access that tests can simulate; [`data_directory`]: a node's identity and lock
 //! - [`mod@format`]: versions of stored formats; [`timeline`]: Raft terms across forced recoveries
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
-//! - `backoff`: the delays between retries
+//! - `backoff`: the delays between retries; `tls`: the TLS configurations of servers and clients
 
 #[doc(hidden)]
 pub mod backoff;
@@ -17,4 +17,6 @@ pub mod runtime;
 pub mod threads;
 pub mod time;
 pub mod timeline;
+#[doc(hidden)]
+pub mod tls;
 pub mod units;

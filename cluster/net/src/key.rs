@@ -9,14 +9,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rainstorm_base::tls::{self, TrustStore};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, SerialNumber};
 use ring::aead::{CHACHA20_POLY1305, LessSafeKey, UnboundKey};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
-use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 const SECRET_BYTES: usize = 32;
@@ -126,24 +125,14 @@ impl ClusterKey {
     ///
     /// # Errors
     /// `Crypto`.
-    #[expect(deprecated, reason = "connections to others are made by the same provider")]
     pub fn tls_acceptor(&self) -> Result<TlsAcceptor, KeyError> {
         let failed = |error: &dyn std::error::Error| KeyError::Crypto(error.to_string());
         let certificate = CertificateDer::from_pem_slice(self.0.certificate.as_bytes());
         let certificate = certificate.map_err(|error| failed(&error))?;
         let private = PrivateKeyDer::from_pem_slice(self.0.private.as_bytes());
         let private = private.map_err(|error| failed(&error))?;
-        let mut trusted = RootCertStore::empty();
-        trusted.add(certificate.clone()).map_err(|error| failed(&error))?;
-        let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(trusted.into(), Arc::clone(&provider));
-        let clients = clients.build();
-        let server = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| failed(&error))?
-            .with_client_cert_verifier(clients.map_err(|error| failed(&error))?)
-            .with_single_cert(vec![certificate], private);
+        let clients = TrustStore::new(vec![certificate.clone()]);
+        let server = tls::server((vec![certificate], private), Some(clients));
         let mut server = server.map_err(|error| failed(&error))?;
         server.alpn_protocols = vec![b"h2".to_vec()];
         Ok(TlsAcceptor::from(Arc::new(server)))

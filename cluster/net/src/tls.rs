@@ -5,13 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rainstorm_base::tls::{self, TrustStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 use tonic::transport::ClientTlsConfig;
 
 /// A file that does not hold a usable certificate or key.
@@ -38,7 +38,6 @@ impl ServerTls {
     ///
     /// # Errors
     /// If a file cannot be read, or the two do not belong together.
-    #[expect(deprecated, reason = "the program has only this provider")]
     pub fn read(certificate_file: &Path, key_file: &Path) -> Result<Self, TlsError> {
         let failed = |file: &Path, expected, reason: &dyn fmt::Display| TlsError {
             file: file.to_owned(),
@@ -55,10 +54,8 @@ impl ServerTls {
             return Err(bad_chain(&"it has no certificate in the PEM format"));
         }
         let key = PrivateKeyDer::from_pem_file(key_file).map_err(|error| bad_key(&error))?;
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));
-        Ok(Self(Arc::new(config.map_err(|error| bad_key(&error))?).into()))
+        let config = tls::server((chain, key), None).map_err(|error| bad_key(&error))?;
+        Ok(Self(Arc::new(config).into()))
     }
 
     /// Returns a copy that offers HTTP/2, as gRPC requires, and HTTP/1.1.
@@ -85,7 +82,5 @@ impl ServerTls {
 /// that `SSL_CERT_FILE` names.
 #[must_use]
 pub fn client_config() -> ClientTlsConfig {
-    let mut trusted = RootCertStore::empty();
-    trusted.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    ClientTlsConfig::new().trust_anchors(trusted.roots)
+    ClientTlsConfig::new().trust_anchors(TrustStore::system().roots.roots)
 }

@@ -1,21 +1,12 @@
 //! The certificates with which a registry and its client identify themselves.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use object_store::ObjectStoreExt;
+use rainstorm_base::tls::{self, TrustStore, Verify};
 use reqwest::{ClientBuilder, Identity};
-use tokio_rustls::rustls::client::danger::{
-    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
-};
-use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{
-    self, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::options::{CHAIN, KEY, KEYSTORE, Property, TRUSTED, TRUSTSTORE, URLS, USE_PEM};
 use crate::option::OptionError;
@@ -41,91 +32,21 @@ pub(super) async fn with_tls(
         let Some((key, pem)) = identity else { return Ok(builder) };
         return Ok(builder.identity(Identity::from_pem(&pem).map_err(|_| invalid_identity(key))?));
     };
-    let store = TrustStore::new(&pem)
+    let store = certificates(&pem).map(TrustStore::new).filter(|store| !store.roots.is_empty());
+    let store = store
         .ok_or_else(|| OptionError::about(key, format!("has no PEM certificate: {USE_PEM}")))?;
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| Error::Internal(error.to_string()))?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(store));
+    let verify = Verify::IssuerAndName(store);
     let config = match identity {
-        None => config.with_no_client_auth(),
+        None => tls::client(verify, None).map_err(|error| Error::Internal(error.to_string()))?,
         Some((key, pem)) => (certificates(&pem).zip(PrivateKeyDer::from_pem_slice(&pem).ok()))
-            .and_then(|(chain, private)| config.with_client_auth_cert(chain, private).ok())
+            .and_then(|identity| tls::client(verify, Some(identity)).ok())
             .ok_or_else(|| invalid_identity(key))?,
     };
     Ok(builder.use_preconfigured_tls(config))
 }
 
-#[expect(deprecated, reason = "reqwest uses ring too, and the other provider is not built")]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     CertificateDer::pem_slice_iter(pem).map(Result::ok).collect()
-}
-
-/// Verifies a server as rustls does, but also accepts an authority's certificate that is itself in
-/// the store, as Java and OpenSSL do. `openssl req -x509` makes such certificates.
-#[derive(Debug)]
-struct TrustStore {
-    certificates: Vec<CertificateDer<'static>>,
-    verifier: Arc<WebPkiServerVerifier>,
-}
-
-impl TrustStore {
-    fn new(pem: &[u8]) -> Option<Self> {
-        let certificates = certificates(pem)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().cloned());
-        let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
-        Some(Self { certificates, verifier: builder.build().ok()? })
-    }
-}
-
-impl ServerCertVerifier for TrustStore {
-    fn verify_server_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        match self.verifier.verify_server_cert(own, chain, name, ocsp_response, now) {
-            // The dates are checked before the use as an authority, and have errors of their own.
-            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_)))
-                if self.certificates.iter().any(|it| it.as_ref() == own.as_ref()) =>
-            {
-                verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
-                Ok(ServerCertVerified::assertion())
-            }
-            result => result,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
 }
 
 /// Returns the content of the file that the property `location` names, or else the properties
