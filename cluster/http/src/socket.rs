@@ -1,7 +1,6 @@
 //! Accepts connections. Their number is bounded, and one without a login is soon closed, so that
 //! strangers cannot use up the file descriptors of a master.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -11,23 +10,21 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{FutureExt as _, Stream, StreamExt as _};
+use futures::{FutureExt as _, Stream};
 use rainstorm_base::time::ClockRef;
+use rainstorm_net::accept::connections;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::transport::server::Connected;
 
 /// The most connections. They also get at most an eighth of the file descriptors.
 const CONNECTIONS_MAX: u64 = 1024;
 /// How long a connection may go without a login. It includes the wait for a leader.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after a failed `accept`.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
@@ -63,29 +60,12 @@ pub(super) struct Socket {
 pub(super) fn accept(
     listener: TcpListener,
     admission: Admission,
-) -> impl Stream<Item = Result<Socket, Infallible>> {
+) -> impl Stream<Item = io::Result<Socket>> {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptors / 8) as usize));
-    let (sender, sockets) = mpsc::channel(1);
-    tokio::spawn(async move {
-        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
-            match listener.accept().await {
-                Ok((stream, _)) => {
-                    let (admission, sender) = (admission.clone(), sender.clone());
-                    tokio::spawn(async move {
-                        if let Some(socket) = Socket::open(stream, admission, permit).await {
-                            drop(sender.send(socket).await);
-                        }
-                    });
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
-                    admission.clock.sleep(ACCEPT_PAUSE).await;
-                }
-            }
-        }
-    });
-    ReceiverStream::new(sockets).map(Ok)
+    let limit = CONNECTIONS_MAX.min(descriptors / 8) as usize;
+    connections(listener, limit, move |stream, _, permit| {
+        Socket::open(stream, admission.clone(), permit)
+    })
 }
 
 impl Socket {
@@ -94,8 +74,6 @@ impl Socket {
         Admission { tls, local, clock }: Admission,
         permit: OwnedSemaphorePermit,
     ) -> Option<Self> {
-        // Small replies must not be delayed. A failure only costs time.
-        let _ = stream.set_nodelay(true);
         let peer = Peer {
             address: stream.peer_addr().ok()?.ip(),
             own_address: stream.local_addr().ok()?.ip(),

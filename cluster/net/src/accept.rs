@@ -5,11 +5,13 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, Stream};
 use rainstorm_base::time::{Clock as _, SystemClock};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, rustls};
@@ -30,7 +32,7 @@ pub fn open(
     listener: TcpListener,
     refusals: Refusals,
 ) -> impl Stream<Item = io::Result<TcpStream>> {
-    accept(listener, move |connection, peer| {
+    handshakes(listener, move |connection, peer| {
         let refusals = refusals.clone();
         async move {
             let mut first = [0];
@@ -53,7 +55,7 @@ pub fn sealed(
     key: TlsAcceptor,
     refusals: Refusals,
 ) -> impl Stream<Item = io::Result<TlsStream<TcpStream>>> {
-    accept(listener, move |connection, peer| {
+    handshakes(listener, move |connection, peer| {
         let (key, refusals) = (key.clone(), refusals.clone());
         async move {
             match key.accept(connection).await {
@@ -79,8 +81,8 @@ fn rejection_reason(error: &io::Error) -> Option<&'static str> {
     }
 }
 
-/// Accepts connections and yields those that `handshake` returns. Handshakes run concurrently.
-fn accept<C, F>(
+/// Accepts connections and yields those that `handshake` returns in time.
+fn handshakes<C, F>(
     listener: TcpListener,
     handshake: impl Fn(TcpStream, SocketAddr) -> F,
 ) -> impl Stream<Item = io::Result<C>>
@@ -88,28 +90,64 @@ where
     C: Send + 'static,
     F: Future<Output = Option<C>> + Send + 'static,
 {
-    let pending = JoinSet::new();
-    stream::unfold((listener, pending, handshake), async |(listener, mut pending, handshake)| {
+    connections(listener, PENDING_MAX, move |connection, peer, permit| {
+        let attempt = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(connection, peer));
+        async move {
+            let _permit = permit;
+            attempt.await.ok()?
+        }
+    })
+}
+
+/// Accepts connections, runs `handle` on each in a task of its own, and yields what it returns.
+/// Dropping the stream closes the listener and aborts the tasks.
+///
+/// Each connection gets one of `limit` permits. While all are held, further connections wait in the
+/// listen backlog.
+#[doc(hidden)]
+pub fn connections<C, F>(
+    listener: TcpListener,
+    limit: usize,
+    handle: impl Fn(TcpStream, SocketAddr, OwnedSemaphorePermit) -> F,
+) -> impl Stream<Item = io::Result<C>>
+where
+    C: Send + 'static,
+    F: Future<Output = Option<C>> + Send + 'static,
+{
+    let state = (listener, Arc::new(Semaphore::new(limit)), JoinSet::new(), handle);
+    stream::unfold(state, async |(listener, permits, mut tasks, handle)| {
         loop {
             tokio::select! {
-                Some(connection) = pending.join_next() => {
-                    if let Ok(Ok(Some(connection))) = connection {
-                        return Some((Ok(connection), (listener, pending, handshake)));
+                // Finished tasks come first, because they may have released their permits.
+                biased;
+                Some(handled) = tasks.join_next() => {
+                    if let Ok(Some(connection)) = handled {
+                        return Some((Ok(connection), (listener, permits, tasks, handle)));
                     }
                 }
-                accepted = listener.accept(), if pending.len() < PENDING_MAX => match accepted {
-                    Ok((connection, peer)) => {
-                        // Small replies, such as credits and single rows, must not be delayed.
-                        let _ = connection.set_nodelay(true);
-                        let attempt = handshake(connection, peer);
-                        pending.spawn(tokio::time::timeout(HANDSHAKE_TIMEOUT, attempt));
+                accepted = accept(&listener, &permits) => match accepted {
+                    Ok((connection, peer, permit)) => {
+                        tasks.spawn(handle(connection, peer, permit));
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "cannot accept a connection; retrying");
+                        let address = listener.local_addr().ok().map(tracing::field::display);
+                        tracing::warn!(%error, address, "cannot accept a connection; retrying");
                         SystemClock.sleep(PAUSE).await;
                     }
                 }
             }
         }
     })
+}
+
+/// Waits for a permit, and then for a connection.
+async fn accept(
+    listener: &TcpListener,
+    permits: &Arc<Semaphore>,
+) -> io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
+    let permit = Arc::clone(permits).acquire_owned().await.map_err(io::Error::other)?;
+    let (connection, peer) = listener.accept().await?;
+    // Small replies, such as credits and single rows, must not be delayed. A failure only costs time.
+    let _ = connection.set_nodelay(true);
+    Ok((connection, peer, permit))
 }

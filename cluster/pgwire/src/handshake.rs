@@ -39,8 +39,6 @@ pub(super) struct Handshake {
 impl Handshake {
     /// Answers the requests for encryption. Returns `None` if the socket has become unusable.
     pub(super) async fn begin(mut socket: TcpStream, tls: Option<&ServerTls>) -> Option<Self> {
-        // Small replies must not be delayed. A failure only costs time.
-        let _ = socket.set_nodelay(true);
         let deadline = Instant::now() + TIMEOUT;
         let head = loop {
             let mut head = [0; 8];

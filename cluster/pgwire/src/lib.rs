@@ -30,12 +30,13 @@ mod wire;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures::StreamExt as _;
 use object_store::ObjectStore;
 use rainstorm_base::runtime::OwnRuntime;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
+use rainstorm_net::accept::connections;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_net::route::Route;
 use rainstorm_net::tls::ServerTls;
@@ -45,7 +46,6 @@ use rainstorm_sql_service::users::throttle::Throttle;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
-use tokio::sync::Semaphore;
 
 use self::backends::Backends;
 use self::startup::Admission;
@@ -54,8 +54,6 @@ use self::startup::Admission;
 const SESSIONS_MAX: u64 = 4096;
 /// How many further connections may be starting, for example to cancel a query.
 const STARTING_MAX: usize = 128;
-/// The pause after a failed `accept`.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves PostgreSQL clients until it is dropped.
 ///
@@ -90,11 +88,11 @@ impl PostgresServer {
             tls,
             throttle: Throttle::new("postgres", Arc::clone(&clock)),
             backends: Backends::new(SESSIONS_MAX.min(descriptors / 2) as usize),
-            leaders: Arc::new(Leaders::new(leader, Arc::clone(&clock)).beside(own, files)),
+            leaders: Arc::new(Leaders::new(leader, clock).beside(own, files)),
         };
         let runtime = runtime.map_err(failed)?;
         runtime.spawn(async move {
-            if let Err(error) = accept(listener, Arc::new(admission), clock).await {
+            if let Err(error) = serve(listener, Arc::new(admission)).await {
                 tracing::error!(%error, "the PostgreSQL server has stopped");
             }
         });
@@ -108,29 +106,17 @@ impl PostgresServer {
     }
 }
 
-async fn accept(
-    listener: std::net::TcpListener,
-    admission: Arc<Admission>,
-    clock: ClockRef,
-) -> io::Result<()> {
-    let listener = TcpListener::from_std(listener)?;
-    let sockets = Arc::new(Semaphore::new(admission.backends.capacity() + STARTING_MAX));
-    while let Ok(permit) = Arc::clone(&sockets).acquire_owned().await {
-        match listener.accept().await {
-            Ok((socket, _)) => {
-                let admission = Arc::clone(&admission);
-                tokio::spawn(async move {
-                    if let Some(connection) = Box::pin(admission.admit(socket)).await {
-                        Box::pin(connection.serve()).await;
-                    }
-                    drop(permit);
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a PostgreSQL connection; retrying");
-                clock.sleep(ACCEPT_PAUSE).await;
-            }
+async fn serve(listener: std::net::TcpListener, admission: Arc<Admission>) -> io::Result<()> {
+    let limit = admission.backends.capacity() + STARTING_MAX;
+    let served = connections(TcpListener::from_std(listener)?, limit, move |socket, _, permit| {
+        let admission = Arc::clone(&admission);
+        async move {
+            let _permit = permit;
+            let connection = Box::pin(admission.admit(socket)).await?;
+            Box::pin(connection.serve()).await;
+            Some(())
         }
-    }
+    });
+    served.count().await;
     Ok(())
 }
