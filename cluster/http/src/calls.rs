@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
+use futures::stream::{MapErr, TryStreamExt as _};
 use rainstorm_net::deadline::Connection;
+use rainstorm_net::failure::describe_failure;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_planner::prepared::literal_variables;
 use rainstorm_proto::client::client_client::ClientClient;
@@ -31,6 +33,7 @@ use rainstorm_sql_service::users::Identity;
 use tonic::{Request, Response, Status, Streaming};
 
 type Reply<T> = Result<Response<T>, Status>;
+type Relayed<T> = MapErr<Streaming<T>, fn(Status) -> Status>;
 
 pub(super) fn needs_key() -> Status {
     Status::permission_denied("permission denied: this needs the cluster key, at the --listen port")
@@ -61,8 +64,9 @@ impl Calls {
         let text = format!("{statement} '{}'", job.replace('\'', "''"));
         let variables = literal_variables(&text).into_iter().collect();
         let script = ExecuteRequest { text, variables, ..ExecuteRequest::default() };
-        let mut events = self.client()?.execute(script_of(&user, script)).await?.into_inner();
-        while let Some(ExecuteEvent { event }) = events.message().await? {
+        let mut events =
+            relay(self.client()?.execute(script_of(&user, script)).await)?.into_inner();
+        while let Some(ExecuteEvent { event }) = events.message().await.map_err(described)? {
             match event {
                 Some(Event::Finished(_)) => return Ok(()),
                 Some(Event::Failed(mut failed)) => {
@@ -96,9 +100,19 @@ fn parts<T>(request: Request<T>) -> Result<(Identity, T), Status> {
     Ok((user.ok_or_else(|| Status::unauthenticated("there is no user"))?, request.into_inner()))
 }
 
-/// Drops the headers of a response.
-fn bare<T>(response: Response<T>) -> Response<T> {
-    Response::new(response.into_inner())
+/// Passes on the leader's reply without its headers.
+fn relay<T>(reply: Reply<T>) -> Reply<T> {
+    Ok(Response::new(reply.map_err(described)?.into_inner()))
+}
+
+fn relay_stream<T>(reply: Reply<Streaming<T>>) -> Reply<Relayed<T>> {
+    Ok(relay(reply)?.map(|events| events.map_err(described as fn(_) -> _)))
+}
+
+/// Describes a failure of the connection to the leader, because its causes do not reach the client.
+#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
+fn described(status: Status) -> Status {
+    Status::new(status.code(), describe_failure(&status))
 }
 
 fn session_of(user: &Identity, name: &str) -> String {
@@ -107,15 +121,15 @@ fn session_of(user: &Identity, name: &str) -> String {
 
 #[tonic::async_trait]
 impl Client for Calls {
-    type ExecuteStream = Streaming<ExecuteEvent>;
+    type ExecuteStream = Relayed<ExecuteEvent>;
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Reply<Self::ExecuteStream> {
         let (user, script) = parts(request)?;
-        self.client()?.execute(script_of(&user, script)).await.map(bare)
+        relay_stream(self.client()?.execute(script_of(&user, script)).await)
     }
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Reply<ListJobsReply> {
-        self.client()?.list_jobs(request.into_inner()).await.map(bare)
+        relay(self.client()?.list_jobs(request.into_inner()).await)
     }
 
     async fn cancel_job(&self, request: Request<CancelJobRequest>) -> Reply<CancelJobReply> {
@@ -162,12 +176,12 @@ impl Client for Calls {
 
 #[tonic::async_trait]
 impl Statements for Calls {
-    type RunStream = Streaming<RunEvent>;
+    type RunStream = Relayed<RunEvent>;
 
     async fn run(&self, request: Request<RunRequest>) -> Reply<Self::RunStream> {
         let (user, RunRequest { script, changes, pipe_changes }) = parts(request)?;
         let script = Some(script_of(&user, script.unwrap_or_default()));
-        self.statements()?.run(RunRequest { script, changes, pipe_changes }).await.map(bare)
+        relay_stream(self.statements()?.run(RunRequest { script, changes, pipe_changes }).await)
     }
 
     async fn describe(&self, _: Request<ExecuteRequest>) -> Reply<Description> {
@@ -184,13 +198,13 @@ impl Sessions for Calls {
     async fn open_session(&self, request: Request<OpenSessionRequest>) -> Reply<OpenSessionReply> {
         let (user, OpenSessionRequest { session, state }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.open_session(OpenSessionRequest { session, state }).await.map(bare)
+        relay(self.sessions()?.open_session(OpenSessionRequest { session, state }).await)
     }
 
     async fn get_session(&self, request: Request<GetSessionRequest>) -> Reply<SessionState> {
         let (user, GetSessionRequest { session }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.get_session(GetSessionRequest { session }).await.map(bare)
+        relay(self.sessions()?.get_session(GetSessionRequest { session }).await)
     }
 
     async fn close_session(
@@ -199,6 +213,6 @@ impl Sessions for Calls {
     ) -> Reply<CloseSessionReply> {
         let (user, CloseSessionRequest { session }) = parts(request)?;
         let session = session_of(&user, &session);
-        self.sessions()?.close_session(CloseSessionRequest { session }).await.map(bare)
+        relay(self.sessions()?.close_session(CloseSessionRequest { session }).await)
     }
 }

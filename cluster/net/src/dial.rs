@@ -8,6 +8,7 @@ use tonic::{Request, Status};
 use uuid::Uuid;
 
 use crate::deadline::{Connection, with_deadlines};
+pub use crate::failure::key_mismatch;
 use crate::key::ClusterKey;
 use crate::tls;
 
@@ -192,33 +193,6 @@ pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection,
 pub fn result_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.initial_stream_window_size(1 << 20);
     Ok(with_deadlines(endpoint.initial_connection_window_size(1 << 30).connect_lazy()))
-}
-
-/// Fragments of the errors that rustls and h2 report when the cluster keys of two sides differ,
-/// each with its explanation.
-const KEY_MISMATCHES: [(&str, &str); 3] = [
-    ("invalid peer certificate", "it has a different cluster key"),
-    (
-        "received corrupt message",
-        "it has no cluster key, but one was given with --cluster-key-file",
-    ),
-    (
-        "frame with invalid size",
-        "it may require a cluster key; pass the key with --cluster-key-file",
-    ),
-];
-
-/// Explains a connection error if it was caused by a different or missing cluster key.
-pub fn key_mismatch(error: &dyn std::error::Error) -> Option<&'static str> {
-    let mut next = Some(error);
-    while let Some(error) = next {
-        let text = error.to_string();
-        if let Some((_, said)) = KEY_MISMATCHES.iter().find(|(sign, _)| text.contains(sign)) {
-            return Some(said);
-        }
-        next = error.source();
-    }
-    None
 }
 
 #[cfg(test)]

@@ -2,12 +2,15 @@
 //!
 //! - [`key`]: the cluster key; [`deadline`], [`limits`]: bounds on calls and messages
 //! - [`dial`]: outgoing connections; [`route`]: connections that follow the leader
+//! - `failure`: why a connection has failed
 //! - [`listen`], [`accept`]: incoming connections; [`refusals`]: the log of rejected peers
 //! - [`local`]: which accounts of this machine need no credentials; [`tls`]: certificates for users
 
 pub mod accept;
 pub mod deadline;
 pub mod dial;
+#[doc(hidden)]
+pub mod failure;
 pub mod key;
 pub mod limits;
 pub mod listen;

@@ -7,6 +7,7 @@ use rainstorm_base::data_directory::{DataDirectory, Owner};
 use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_net::deadline::{Connection, with_deadlines};
 use rainstorm_net::dial::{self, Caller};
+use rainstorm_net::failure::is_connection_closed;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::{Route, leader_of};
 use rainstorm_node::embedded::{self, Cluster};
@@ -23,7 +24,7 @@ use tonic::Code;
 
 use super::args::{MemoryFlags, Target};
 use super::context::Context;
-use super::error::{CliError, Result, is_connection_closed};
+use super::error::{CliError, Result};
 use super::login::{ClientConnection, is_url, log_in, without_login};
 
 /// How many times to look for the leader before giving up.

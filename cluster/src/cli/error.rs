@@ -5,7 +5,7 @@ use std::io;
 use std::process::ExitCode;
 
 use rainstorm_base::data_directory::IdentityError;
-use rainstorm_net::dial::key_mismatch;
+use rainstorm_net::failure::{describe_failure, key_mismatch};
 use rainstorm_sdfs::FsError;
 use tonic::Status;
 
@@ -26,19 +26,6 @@ pub(crate) enum CliError {
     Interrupted,
     /// The reader closed standard output. Nothing is printed. Exit status 141.
     OutputClosed,
-}
-
-/// Describes why a call to a master failed, without transport jargon.
-pub(crate) fn describe_failure(status: &Status) -> &str {
-    if is_connection_closed(status) { "the connection was closed" } else { status.message() }
-}
-
-/// Returns whether the connection was closed before a reply arrived. Tonic reports this only in the
-/// text of the status.
-pub(crate) fn is_connection_closed(status: &Status) -> bool {
-    let prefixes =
-        ["h2 protocol error", "transport error", "error reading a body", "operation was canceled"];
-    prefixes.iter().any(|words| status.message().starts_with(words))
 }
 
 impl CliError {

@@ -9,6 +9,7 @@ use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use rainstorm_engine::connector::print;
+use rainstorm_net::failure::describe_failure;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
@@ -20,7 +21,7 @@ use rainstorm_sql_service::dropped_row_notes;
 use tonic::{Code, Status};
 
 use super::connect::ClusterClient;
-use super::error::{CliError, describe_failure};
+use super::error::CliError;
 use super::interrupt::Interrupt;
 use super::login::ClientConnection;
 use super::output::{Destination, Expanded, Format, RowWriter};

@@ -10,10 +10,9 @@ use datafusion::common::{TableReference, internal_err, plan_err};
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{Extension, LogicalPlan, ScalarUDF};
-use datafusion_proto::bytes::{
-    logical_plan_from_bytes_with_extension_codec, logical_plan_to_bytes_with_extension_codec,
-};
-use datafusion_proto::logical_plan::LogicalExtensionCodec;
+use datafusion_proto::bytes::logical_plan_to_bytes_with_extension_codec;
+use datafusion_proto::logical_plan::{AsLogicalPlan as _, LogicalExtensionCodec};
+use datafusion_proto::protobuf::LogicalPlanNode;
 use prost::Message;
 use rainstorm_base::threads::PLAN_STACK_BYTES as STACK_BYTES;
 use rainstorm_engine::batch_query::QueryTable;
@@ -40,8 +39,10 @@ pub(super) fn encode(query: &BatchQuery) -> Result<proto::Query> {
 pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<BatchQuery> {
     on_deep_stack(|| {
         let codec = Codec { functions: functions.scalar_functions().clone() };
-        let plan = logical_plan_from_bytes_with_extension_codec(&query.plan, functions, &codec)
-            .map_err(not_decoded)?;
+        // The bytes come from `encode`, so only prost's limit of 100 nested messages refuses them.
+        let node = LogicalPlanNode::decode(&*query.plan).map_err(|_| too_deep())?;
+        let plan = node.try_into_logical_plan(functions, &codec);
+        let plan = plan.map_err(|error| Error::compute("decode a query", error))?;
         let shape = shape_of(&plan)?;
         if shape != query.shape {
             return Err(Error::Invalid(format!(
@@ -53,12 +54,9 @@ pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<Ba
     })
 }
 
-fn not_decoded(error: DataFusionError) -> Error {
-    if error.to_string().contains("recursion limit") {
-        let message = "an expression or a query that is nested so deeply is not supported";
-        return Error::Invalid(format!("{message} in batch mode"));
-    }
-    Error::compute("decode a query", error)
+fn too_deep() -> Error {
+    let message = "an expression or a query that is nested so deeply is not supported";
+    Error::Invalid(format!("{message} in batch mode"))
 }
 
 /// Prints the nodes of a plan with their columns, to detect a plan that changed in encoding.

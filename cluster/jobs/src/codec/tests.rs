@@ -7,7 +7,9 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::common::{JoinType, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::functions_aggregate::count::count_udaf;
-use datafusion::logical_expr::{Operator, WindowFrame, WindowFunctionDefinition};
+use datafusion::logical_expr::{
+    LogicalPlanBuilder, Operator, WindowFrame, WindowFunctionDefinition,
+};
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use proptest::prelude::*;
@@ -17,7 +19,7 @@ use rainstorm_engine::graph::*;
 use rainstorm_engine::{OperatorId, StageId};
 use rainstorm_proto::graph as proto;
 
-use super::{decode_graph, encode_graph};
+use super::{decode_graph, encode_graph, query};
 
 fn functions() -> Arc<TaskContext> {
     super::functions(&(Arc::new(SimulatedClock::new(0)) as ClockRef))
@@ -343,6 +345,19 @@ fn arithmetic_is_checked_after_shipping() {
         rainstorm_engine::wording::reason(&error),
         "9223372036854775807 + 9223372036854775807 does not fit BIGINT"
     );
+}
+
+#[test]
+fn a_batch_query_that_is_nested_too_deeply_is_refused() {
+    let ship = |depth: usize| {
+        let one_row = LogicalPlanBuilder::empty(true);
+        let plan = (0..depth).try_fold(one_row, |plan, _| plan.limit(0, Some(1))).unwrap();
+        let sent = BatchQuery { plan: plan.build().unwrap().into(), parallelism: 1 };
+        query::decode(&query::encode(&sent).unwrap(), &functions())
+    };
+    ship(40).unwrap();
+    let error = ship(60).unwrap_err().to_string();
+    assert!(error.ends_with("nested so deeply is not supported in batch mode"), "{error}");
 }
 
 #[test]

@@ -20,6 +20,7 @@ pub(crate) use send::send_channel;
 use std::io;
 
 use rainstorm_engine::{Error, Result};
+use rainstorm_net::failure;
 use rainstorm_proto::worker as proto;
 
 /// The credit of one channel, in bytes. The last frame may exceed it.
@@ -36,10 +37,7 @@ fn broken<T>(context: String, status: &tonic::Status) -> Result<T> {
     let first = std::error::Error::source(status);
     let causes = std::iter::successors(first, |cause| cause.source());
     let cause = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
-    // hyper and tonic expose no types for keep-alive and connect timeouts.
-    let signs = ["timed out", "deadline has elapsed", "unreachable", "No route", "refused"];
-    let is_unreachable = first.is_some() && signs.iter().any(|sign| cause.contains(sign));
-    let kind = if is_unreachable {
+    let kind = if failure::is_unreachable(status) {
         io::ErrorKind::HostUnreachable
     } else {
         io::ErrorKind::ConnectionReset
