@@ -1,4 +1,4 @@
-//! Keeps `RAINSTORM_LOG` filters written for 0.1.0 working.
+//! Keeps `RAINSTORM_LOG` filters written for earlier releases working.
 //!
 //! A log target is a module path. In 0.1.0 all cluster modules were in `rainstorm_cluster`; they
 //! are now spread over several crates. A directive for an old module is widened to the crate that
@@ -24,9 +24,22 @@ const MOVES: &[(&str, &[&str])] = &[
     ("rainstorm_worker::attempt", &["worker::attempt", "worker::reporter"]),
 ];
 
+/// Crates and modules of 0.2.0, each with a current target that has its code under the same paths.
+const RENAMES: &[(&str, &str)] = &[
+    ("rainstorm_engine", "rainstorm_core"),
+    ("rainstorm_engine", "rainstorm_runtime"),
+    ("rainstorm_engine::connector", "rainstorm_builtin"),
+    ("rainstorm_engine::connector::filesystem", "rainstorm_filesystem"),
+    ("rainstorm_engine::format", "rainstorm_formats"),
+    ("rainstorm_engine::function", "rainstorm_functions"),
+    ("rainstorm_sql", "rainstorm_sql_service"),
+    ("rainstorm_sql::http", "rainstorm_http"),
+    ("rainstorm_sql::postgres", "rainstorm_pgwire"),
+];
+
 /// Returns `filter` with a directive added for each current target that its old targets refer to.
 pub(super) fn translate(filter: &str) -> String {
-    let directives: Vec<_> = filter.split(',').filter_map(Directive::parse).collect();
+    let mut directives: Vec<_> = filter.split(',').filter_map(Directive::parse).collect();
     let mut translated = Vec::new();
     for (target, modules) in MOVES {
         let paths: Vec<_> = modules.iter().map(|module| format!("{OLD_CRATE}::{module}")).collect();
@@ -42,7 +55,10 @@ pub(super) fn translate(filter: &str) -> String {
         }
         translated.extend(in_spans.iter().map(|it| format!("{target}{}={}", it.span, it.level)));
     }
-    // Of two directives for one target the later wins, so the user's own come last.
+    // Of two directives for one target the later wins, so the more specific come later, and the
+    // user's own come last.
+    directives.sort_by_key(|directive| directive.target.len());
+    translated.extend(directives.iter().flat_map(Directive::renamed));
     translated.push(filter.to_owned());
     translated.join(",")
 }
@@ -79,6 +95,17 @@ impl<'a> Directive<'a> {
     /// Returns whether the directive matches all of a module. `tracing` compares string prefixes.
     fn covers(&self, path: &str) -> bool {
         path.starts_with(self.target)
+    }
+
+    /// Returns the directive for each target that [`RENAMES`] gives to the code that it matched.
+    fn renamed(&self) -> Vec<String> {
+        let missed = RENAMES.iter().filter(|(_, new)| !self.covers(new));
+        let renamed = missed.filter_map(|(old, new)| {
+            let inner = self.target.strip_prefix(old).filter(|inner| inner.starts_with("::"));
+            let inner = if self.covers(old) { "" } else { inner? };
+            Some(format!("{new}{inner}{}={}", self.span, self.level))
+        });
+        renamed.collect()
     }
 
     /// Returns whether the directive has an old target that matches an old module, or a part of
@@ -135,6 +162,17 @@ mod tests {
         assert_eq!(added("info,rainstorm_cluster::raft=off"), "rainstorm_raft=off");
         let filter = "rainstorm_cluster::fs=debug,rainstorm_cluster::ring=warn";
         assert_eq!(added(filter), "rainstorm_sdfs=debug");
+    }
+
+    #[test]
+    fn targets_of_crates_that_were_split_are_renamed() {
+        assert_eq!(added("rainstorm_sql=info"), "rainstorm_http=info,rainstorm_pgwire=info");
+        assert_eq!(added("rainstorm_sql::users=info"), "rainstorm_sql_service::users=info");
+        let tasks = added("rainstorm_engine::task=debug");
+        assert!(tasks.ends_with("rainstorm_runtime::task=debug"), "{tasks}");
+        let specific = added("rainstorm_sql::http=off,rainstorm_sql=info");
+        assert!(specific.ends_with("rainstorm_http=off"), "{specific}");
+        assert_eq!(added("rainstorm_sql_service::users=info"), "");
     }
 
     #[test]
