@@ -11,7 +11,7 @@ use sqlparser::ast::{
     TableFactor, Visitor,
 };
 
-use crate::catalog::{Catalog, Namespace, Relation, TableDefinition};
+use crate::catalog::{Catalog, Namespace, Relation, RelationKind, TableDefinition};
 use crate::hint;
 use crate::visit::visit;
 
@@ -19,9 +19,13 @@ use crate::visit::visit;
 /// include the objects that it reads through plain views.
 pub(crate) fn of(catalog: &Catalog, relation: &Relation) -> Vec<u64> {
     let mut uses = Uses { catalog, ids: BTreeSet::new(), queries: Vec::new() };
-    match relation {
-        Relation::Table(table) => uses.table(table),
-        Relation::View(view) => drop(visit(&*view.query, &mut uses)),
+    match relation.kind() {
+        RelationKind::Table(table) => uses.table(table),
+        RelationKind::View(view) => drop(visit(&*view.query, &mut uses)),
+        RelationKind::MaterializedView(view) => {
+            view.record.relations.iter().for_each(|name| uses.add(Namespace::Relation, name));
+            view.record.functions.iter().for_each(|name| uses.add(Namespace::Function, name));
+        }
     }
     uses.ids.into_iter().collect()
 }
@@ -59,10 +63,6 @@ impl Uses<'_> {
     fn table(&mut self, table: &TableDefinition) {
         for option in [DEAD_LETTER_TABLE.key, SINK_DEAD_LETTER_TABLE.key] {
             table.options.get(option).into_iter().for_each(|it| self.add(Namespace::Relation, it));
-        }
-        if let Some(record) = table.materialization() {
-            record.relations.iter().for_each(|name| self.add(Namespace::Relation, name));
-            record.functions.iter().for_each(|name| self.add(Namespace::Function, name));
         }
     }
 

@@ -14,7 +14,8 @@ use rainstorm_engine::function::Registry;
 use rainstorm_engine::semantics::Semantics;
 
 use crate::catalog::{
-    Column, ColumnKind, FunctionDefinition, Relation, TableDefinition, ViewDefinition,
+    Column, ColumnKind, FunctionDefinition, MaterializedView, Relation, RelationKind,
+    TableDefinition, ViewDefinition,
 };
 use crate::expression::expression_sql;
 use crate::parse::pin::Pin;
@@ -50,14 +51,14 @@ pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> Recor
     match show {
         Show::Tables => text_rows(
             ["name", "kind", "connector"],
-            relations().map(|relation| match relation {
-                Relation::Table(table) if table.is_materialized_view() => {
-                    [table.name.clone(), "materialized view".to_owned(), String::new()]
-                }
-                Relation::Table(table) => {
-                    [table.name.clone(), "table".to_owned(), table.connector.clone()]
-                }
-                Relation::View(view) => [view.name.clone(), "view".to_owned(), String::new()],
+            relations().map(|relation| {
+                let kind = relation.kind();
+                let connector = if let RelationKind::Table(table) = &kind {
+                    table.connector.as_str()
+                } else {
+                    ""
+                };
+                [relation.name(), kind.name(), connector].map(str::to_owned)
             }),
         ),
         Show::Views => text_rows(
@@ -148,14 +149,14 @@ impl Relation {
 
     /// Returns a CREATE statement that has the object's meaning in a session with these semantics.
     pub(crate) fn to_sql_in(&self, session: Semantics) -> String {
-        match self {
-            Self::Table(table) if table.is_materialized_view() => table.to_view_sql(),
-            Self::Table(table) if table.dialect() != session.dialect => {
+        match self.kind() {
+            RelationKind::MaterializedView(view) => view.to_sql(),
+            RelationKind::Table(table) if table.dialect() != session.dialect => {
                 let mut table = (**table).clone();
                 table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 table.to_sql()
             }
-            Self::View(view) if view.pin() != Pin::of(session) => {
+            RelationKind::View(view) if view.pin() != Pin::of(session) => {
                 let mut query = (*view.query).clone();
                 view.pin().attach(&mut query);
                 ViewDefinition { query: query.into(), ..(**view).clone() }.to_sql()
@@ -165,21 +166,22 @@ impl Relation {
     }
 }
 
-impl TableDefinition {
-    /// Returns the CREATE statement of a materialized view.
-    fn to_view_sql(&self) -> String {
-        let names: Vec<_> = self.columns.iter().map(|column| column.name.clone()).collect();
-        let (name, names) = (identifier_sql(&self.name), names_sql(&names));
-        let comment = self.comment.as_deref().map(text_sql);
+impl MaterializedView {
+    fn to_sql(&self) -> String {
+        let Self { table, query, record } = self;
+        let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
+        let (name, names) = (identifier_sql(&table.name), names_sql(&names));
+        let comment = table.comment.as_deref().map(text_sql);
         let comment = comment.map_or_else(String::new, |it| format!(" COMMENT {it}"));
-        let seconds = self.materialization().map_or(0.0, |it| it.freshness().as_secs_f64());
+        let seconds = record.freshness().as_secs_f64();
         format!(
             "CREATE MATERIALIZED VIEW {name} ({names}){comment}\n\
-             FRESHNESS = INTERVAL '{seconds}' SECOND AS\n{}",
-            self.materialized_query().unwrap_or_default()
+             FRESHNESS = INTERVAL '{seconds}' SECOND AS\n{query}"
         )
     }
+}
 
+impl TableDefinition {
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {

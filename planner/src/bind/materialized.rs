@@ -9,13 +9,14 @@ use sqlparser::tokenizer::Span;
 
 use super::relation::PlannedRelation;
 use super::{Binder, physical};
-use crate::catalog::TableDefinition;
+use crate::catalog::MaterializedView;
 use crate::error::{SqlError, SqlErrorCode, fail};
 
 impl Binder<'_> {
     /// Reads the table of the served build, without its hidden key.
-    pub(super) fn materialized(&self, view: &TableDefinition) -> Result<Arc<dyn TableSource>> {
-        if view.materialization().is_none_or(|record| record.served.is_none()) {
+    pub(super) fn materialized(&self, view: &MaterializedView) -> Result<Arc<dyn TableSource>> {
+        let MaterializedView { table: view, record, .. } = view;
+        if record.served.is_none() {
             let message = format!("materialized view '{}' has not been populated yet", view.name);
             let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
             return Err(fail(error.with_help("rainstorm.materialized_views shows its state")));

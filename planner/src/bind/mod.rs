@@ -64,7 +64,7 @@ use self::staged::StagedFunctions;
 pub(crate) use self::staged::{StagedExpression, TypedStep};
 pub(crate) use self::ties::{Found, Position, schemas_of};
 use self::window_table::{NamesTaken, RENAMED_COLUMNS};
-use crate::catalog::{Relation, ViewDefinition, followed};
+use crate::catalog::{Relation, RelationKind, ViewDefinition, followed};
 use crate::coerce::decimals::DecimalOperations;
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
@@ -347,14 +347,12 @@ fn physical(name: &str) -> Expr {
 
 impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
-        match self.context.session.relation(name.table()) {
-            Some(Relation::Table(table)) if table.is_materialized_view() => {
-                self.materialized(table)
-            }
-            Some(Relation::Table(table)) => self.table_in_dialect(
+        match self.context.session.relation(name.table()).map(Relation::kind) {
+            Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
+            Some(RelationKind::Table(table)) => self.table_in_dialect(
                 followed(table).filter(|_| self.follows).as_ref().unwrap_or(table),
             ),
-            Some(Relation::View(view)) => self.view(view),
+            Some(RelationKind::View(view)) => self.view(view),
             None => {
                 let Some(table) = crate::infer::registered(name.table()) else {
                     return plan_err!("there is no table or view '{name}'");

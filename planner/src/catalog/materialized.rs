@@ -1,4 +1,4 @@
-//! Materialized views. Each is a table, with a record of the query and the job that fill it.
+//! Materialized views. Each has a query, a table for its rows, and a record of its job.
 //!
 //! A *build* is one run of that query from the beginning, with its own job and directory. Readers
 //! see the *served* build. When a new one has caught up, it replaces the served one.
@@ -16,13 +16,37 @@ use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};
 use crate::statement::CreateTable;
 use crate::types::identifier_sql;
 
-/// The options of a view's table that hold its query, and the rest of its record as JSON.
+/// The options in which a [`TableDefinition`] carries the query and the record of a view. That type
+/// and [`Relation`] are released, so they cannot get a field or a variant.
 const QUERY: &str = "materialized.query";
 const RECORD: &str = "materialized.record";
 /// The hidden primary key of an updating view whose query has no usable key.
 pub(crate) const ROW_ID: &str = "_row_id";
 /// The bounds of the interval at which a view looks for the commits of its tables.
 const POLL_MS: (u64, u64) = (50, 1000);
+
+/// A materialized view, as [`Relation::kind`] returns it.
+#[derive(Debug, Clone)]
+pub(crate) struct MaterializedView {
+    /// Its entry in the catalog, with its name and its columns.
+    pub(crate) table: Arc<TableDefinition>,
+    /// The query as written.
+    pub(crate) query: String,
+    pub(crate) record: Materialization,
+}
+
+impl MaterializedView {
+    pub(crate) fn new(mut table: TableDefinition, query: String, record: Materialization) -> Self {
+        table.options.insert(QUERY.to_owned(), query.clone());
+        Self { table: Arc::new(table.with_materialization(&record)), query, record }
+    }
+
+    pub(super) fn of(table: &Arc<TableDefinition>) -> Option<Self> {
+        let record = table.materialization()?;
+        let query = table.materialized_query().unwrap_or_default().to_owned();
+        Some(Self { table: Arc::clone(table), query, record })
+    }
+}
 
 /// The record of a materialized view.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,12 +162,6 @@ impl TableDefinition {
         table.options.insert("path".to_owned(), Materialization::directory_of(&served));
         table.options.insert(RECORD.to_owned(), serde_json::json!(record).to_string());
         table
-    }
-
-    /// Makes it a materialized view of a query.
-    pub(crate) fn materializing(mut self, query: &str, record: &Materialization) -> Self {
-        self.options.insert(QUERY.to_owned(), query.to_owned());
-        self.with_materialization(record)
     }
 
     /// Returns the plain table that holds the rows of a materialized view. Any other table is

@@ -25,7 +25,7 @@ use rainstorm_engine::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::materialized::Materialization;
-pub(crate) use self::materialized::{ROW_ID, check_record};
+pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};
 pub use self::objects::{Catalog, Unreadable};
 pub use self::owners::{Change, Namespace};
 pub use self::source::CatalogTable;
@@ -346,13 +346,41 @@ impl FunctionDefinition {
 /// A table or a view. They share one namespace.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Relation {
-    /// A table.
+    /// A table, or a [materialized view](TableDefinition::materialization).
     Table(Arc<TableDefinition>),
     /// A view.
     View(Arc<ViewDefinition>),
 }
 
+/// The kind of a relation, with its definition.
+#[derive(Debug)]
+pub(crate) enum RelationKind<'a> {
+    Table(&'a Arc<TableDefinition>),
+    View(&'a Arc<ViewDefinition>),
+    MaterializedView(MaterializedView),
+}
+
+impl RelationKind<'_> {
+    /// Returns the name of the kind, for messages.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Table(_) => "table",
+            Self::View(_) => "view",
+            Self::MaterializedView(_) => "materialized view",
+        }
+    }
+}
+
 impl Relation {
+    /// Tells tables, views and materialized views apart.
+    pub(crate) fn kind(&self) -> RelationKind<'_> {
+        match self {
+            Self::Table(table) => MaterializedView::of(table)
+                .map_or(RelationKind::Table(table), RelationKind::MaterializedView),
+            Self::View(view) => RelationKind::View(view),
+        }
+    }
+
     /// Returns the name as declared.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -5,7 +5,9 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use crate::catalog::{Catalog, Materialization, Relation, TableDefinition, Unreadable};
+use crate::catalog::{
+    Catalog, Materialization, Relation, RelationKind, TableDefinition, Unreadable,
+};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::query;
 use crate::session::Session;
@@ -39,9 +41,10 @@ impl Definer<'_> {
     /// through plain views.
     pub(crate) fn dependents(&self, session: &Session, object: Dependency<'_>) -> Vec<Relation> {
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
-        let depends = |relation: &&Relation| match relation {
-            Relation::Table(table) => table.materialization().is_some_and(|it| object.is_of(&it)),
-            Relation::View(view) => {
+        let depends = |relation: &&Relation| match relation.kind() {
+            RelationKind::Table(_) => false,
+            RelationKind::MaterializedView(view) => object.is_of(&view.record),
+            RelationKind::View(view) => {
                 let recording = shared.recording();
                 // A view that no longer binds has still looked up some names.
                 let _ = query::view_schema(self.context(&recording), view, Span::empty());

@@ -14,7 +14,7 @@ use sqlparser::ast::Query;
 
 use super::Definer;
 use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
-use crate::catalog::{Catalog, Materialization, ROW_ID, Relation, TableDefinition};
+use crate::catalog::{Catalog, Materialization, MaterializedView, ROW_ID, Relation};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::inspect::describe;
 use crate::resolve::resolve_query;
@@ -48,7 +48,7 @@ impl Definer<'_> {
         session: &Session,
         create: &CreateView,
         freshness: Option<Duration>,
-    ) -> Result<TableDefinition, SqlErrors> {
+    ) -> Result<MaterializedView, SqlErrors> {
         let create = &infer::with_absolute_paths(session, create, Some(self.base_directory));
         let mut record = new_record(create, freshness, &session.settings);
         let mut session = Session { settings: Settings::default(), ..session.clone() };
@@ -80,7 +80,7 @@ impl Definer<'_> {
         let unchecked = Definer { checked: false, ..*self };
         let table =
             unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
-        Ok(table.materializing(&create.query_sql, &record))
+        Ok(MaterializedView::new(table, create.query_sql.clone(), record))
     }
 
     fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {

@@ -268,11 +268,7 @@ pub(crate) fn relation_exists(
     let Some(known) = layer.relation(&name.value).filter(|known| known.name() == name.value) else {
         return Ok(None);
     };
-    let known = match known {
-        Relation::Table(table) if table.is_materialized_view() => "materialized view",
-        Relation::Table(_) => "table",
-        Relation::View(_) => "view",
-    };
+    let known = known.kind().name();
     if mode.or_replace && known == kind {
         return Ok(None);
     }

@@ -10,7 +10,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Materialization, Relation, TableDefinition};
+use crate::catalog::{Materialization, MaterializedView, Relation, RelationKind};
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
@@ -19,10 +19,8 @@ use crate::session::Session;
 use crate::statement::{CreateView, Drop, ObjectKind, TableName, ViewAlteration, ViewCommand};
 use crate::{parse, show};
 
-type View = (Arc<TableDefinition>, Materialization);
-
-fn view_step((table, record): &View, action: ViewAction) -> ViewStep {
-    ViewStep { name: table.name.clone(), id: record.id.clone(), action, is_forced: false }
+fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
+    ViewStep { name: view.table.name.clone(), id: view.record.id.clone(), action, is_forced: false }
 }
 
 impl ScriptPlanner<'_> {
@@ -54,16 +52,14 @@ impl ScriptPlanner<'_> {
     }
 
     /// Finds a view. `is_own` refuses one that a script has only inherited.
-    fn materialized(&self, name: &Ident, is_own: bool) -> Result<View, SqlErrors> {
+    fn materialized(&self, name: &Ident, is_own: bool) -> Result<MaterializedView, SqlErrors> {
         let refused = |why: &str| {
             let message = format!("'{}' {why}", name.value);
             SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)
         };
-        let view = match self.relation(name)? {
-            Relation::Table(table) => table.materialization().map(|it| (Arc::clone(table), it)),
-            Relation::View(_) => None,
+        let RelationKind::MaterializedView(view) = self.relation(name)?.kind() else {
+            return Err(refused("is not a materialized view").into());
         };
-        let view = view.ok_or_else(|| refused("is not a materialized view"))?;
         if is_own && !define::is_own(&self.session, &name.value) {
             let help = "a script changes only its own definitions: use `rainstorm sql`";
             return Err(refused("belongs to the catalog").with_help(help).into());
@@ -71,14 +67,14 @@ impl ScriptPlanner<'_> {
         Ok(view)
     }
 
-    fn push_view_step(&mut self, view: &View, action: ViewAction) {
+    fn push_view_step(&mut self, view: &MaterializedView, action: ViewAction) {
         self.push(Step::View(view_step(view, action)));
     }
 
     /// Adds the step that waits for a build, and lets the later statements read that build.
-    fn build(&mut self, view: &View, build: u64, is_forced: bool) {
+    fn build(&mut self, view: &MaterializedView, build: u64, is_forced: bool) {
         self.push(Step::View(ViewStep { is_forced, ..view_step(view, ViewAction::Build(build)) }));
-        let (table, record) = view;
+        let MaterializedView { table, record, .. } = view;
         self.unbuilt.entry(record.id.clone()).or_insert_with(|| Arc::clone(table));
         let record = Materialization { build, served: Some(build), ..record.clone() };
         let table = Arc::new(table.with_materialization(&record));
@@ -107,11 +103,8 @@ impl ScriptPlanner<'_> {
             self.push(Step::Done { message });
             return Ok(());
         }
-        let table =
-            Arc::new(self.definer(true).define_materialized(&self.session, create, freshness)?);
-        let lost =
-            || SqlError::at(SqlErrorCode::Internal, create.name.span, "the view has no record");
-        let view = (Arc::clone(&table), table.materialization().ok_or_else(lost)?);
+        let view = self.definer(true).define_materialized(&self.session, create, freshness)?;
+        let table = &view.table;
         let job = self.job_of(&view).map_err(|mut errors| {
             // The positions refer to the text of the job.
             for error in &mut errors.0 {
@@ -124,7 +117,7 @@ impl ScriptPlanner<'_> {
         self.build(&view, 1, false);
         let message = format!("{kind} {} created", table.name);
         self.push(Step::Created(CreatedTable {
-            table: Arc::clone(&table),
+            table: Arc::clone(table),
             replaced: None,
             message,
         }));
@@ -146,7 +139,8 @@ impl ScriptPlanner<'_> {
     }
 
     /// Plans the job of a view, as the master will.
-    fn job_of(&self, (table, record): &View) -> Result<JobPlan, SqlErrors> {
+    fn job_of(&self, view: &MaterializedView) -> Result<JobPlan, SqlErrors> {
+        let MaterializedView { table, record, .. } = view;
         let all = self.session.recording().catalog.inherited().catalog().cloned();
         let (catalog, insert) = record.job(table, &all.unwrap_or_default(), &BTreeMap::new());
         let mut session = Session { catalog, ..Session::default() };
@@ -181,16 +175,20 @@ impl ScriptPlanner<'_> {
                 "resumed"
             }
             ViewAlteration::Refresh | ViewAlteration::ForcedRefresh => {
-                self.build(&view, view.1.build + 1, alteration == ViewAlteration::ForcedRefresh);
+                self.build(
+                    &view,
+                    view.record.build + 1,
+                    alteration == ViewAlteration::ForcedRefresh,
+                );
                 "refreshed"
             }
         };
-        self.push(Step::Done { message: format!("materialized view {} {verb}", view.0.name) });
+        self.push(Step::Done { message: format!("materialized view {} {verb}", view.table.name) });
         Ok(())
     }
 
     fn drop_view(&mut self, name: &Ident, cascades: bool) -> Result<(), SqlErrors> {
-        let (table, _) = self.materialized(name, true)?;
+        let table = self.materialized(name, true)?.table;
         let object = Dependency::Relation(&table.name);
         let dependents = self.definer(true).dependents(&self.session, object);
         if let Some(dependent) = dependents.first().filter(|_| !cascades) {
@@ -215,14 +213,11 @@ impl ScriptPlanner<'_> {
         for dependent in &dependents {
             self.drop_cascading(dependent);
         }
-        let mut kind = "view";
-        if let Relation::Table(table) = view
-            && let Some(record) = table.materialization()
-        {
-            self.push_view_step(&(Arc::clone(table), record), ViewAction::Remove);
-            kind = "materialized view";
+        let kind = view.kind();
+        if let RelationKind::MaterializedView(view) = &kind {
+            self.push_view_step(view, ViewAction::Remove);
         }
-        self.push(Step::Done { message: format!("{kind} {name} dropped") });
+        self.push(Step::Done { message: format!("{} {name} dropped", kind.name()) });
     }
 
     pub(super) fn drop_with_dependents(&mut self, drop: &Drop) -> Result<(), SqlErrors> {
@@ -246,20 +241,18 @@ impl ScriptPlanner<'_> {
 
     fn show_views(&mut self) {
         let row = |name: &str| {
-            let table = self.session.table(name)?;
-            let freshness = describe_ms(table.materialization()?.freshness_ms as i64);
-            Some([
-                table.name.clone(),
-                freshness,
-                Passwords::find(table.materialized_query()?).masked(),
-            ])
+            let RelationKind::MaterializedView(view) = self.session.relation(name)?.kind() else {
+                return None;
+            };
+            let freshness = describe_ms(view.record.freshness_ms as i64);
+            Some([view.table.name.clone(), freshness, Passwords::find(&view.query).masked()])
         };
         let rows = self.session.relation_names().into_iter().filter_map(row);
         self.push(Step::Rows(show::text_rows(["name", "freshness", "query"], rows)));
     }
 
     fn subscribe(&mut self, name: &Ident) -> Result<(), SqlErrors> {
-        let (view, record) = self.materialized(name, false)?;
+        let MaterializedView { table: view, record, .. } = self.materialized(name, false)?;
         if record.served.is_none() {
             let message = format!("materialized view '{}' has not been populated yet", view.name);
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into());

@@ -8,7 +8,7 @@ use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Relation, TableDefinition};
+use crate::catalog::{Relation, RelationKind, TableDefinition};
 use crate::define::{self, TableFromQuery};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::infer;
@@ -51,13 +51,13 @@ impl ScriptPlanner<'_> {
 
     /// Finds the table that a statement changes.
     fn changed_table(&self, name: &Ident) -> Result<Arc<TableDefinition>, SqlErrors> {
-        let kind = match self.relation(name)? {
-            Relation::Table(table) if table.is_materialized_view() => "a materialized view",
-            Relation::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
-            Relation::Table(_) => "a system table",
-            Relation::View(_) => "a view",
+        let kind = match self.relation(name)?.kind() {
+            RelationKind::Table(table) if !table.is_system() => return Ok(Arc::clone(table)),
+            RelationKind::Table(_) => "system table",
+            other => other.name(),
         };
-        let message = format!("this statement does not apply to '{}', which is {kind}", name.value);
+        let message =
+            format!("this statement does not apply to '{}', which is a {kind}", name.value);
         Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message).into())
     }
 

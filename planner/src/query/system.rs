@@ -16,7 +16,7 @@ use super::recent::with_present_bounds;
 use super::time_predicates::make_continuous;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
-use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
+use crate::catalog::{CatalogTable, Relation, RelationKind, TableDefinition, system_tables};
 use crate::dependencies::relations_used;
 use crate::passwords::Passwords;
 use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
@@ -111,12 +111,12 @@ fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
 }
 
 fn kind(schema: &str, relation: &Relation) -> &'static str {
-    match relation {
+    match relation.kind() {
         _ if schema != SCHEMA => "SYSTEM VIEW",
-        Relation::Table(table) if table.temporary => "LOCAL TEMPORARY",
-        Relation::Table(table) if table.is_materialized_view() => "MATERIALIZED VIEW",
-        Relation::Table(_) => "BASE TABLE",
-        Relation::View(_) => "VIEW",
+        RelationKind::Table(table) if table.temporary => "LOCAL TEMPORARY",
+        RelationKind::Table(_) => "BASE TABLE",
+        RelationKind::MaterializedView(_) => "MATERIALIZED VIEW",
+        RelationKind::View(_) => "VIEW",
     }
 }
 
@@ -133,11 +133,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
         Relation::Table(table) => {
             let table = table.seen_with(context.semantics());
             let query = table.materialized_query().map(|it| Passwords::find(it).masked());
-            let kind = match query {
-                _ if schema != SCHEMA => "system view",
-                Some(_) => "materialized view",
-                None => "table",
-            };
+            let kind = if schema == SCHEMA { relation.kind().name() } else { "system view" };
             let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);

@@ -18,7 +18,7 @@ use rainstorm_engine::function::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::{HEADER, invalid, load};
-use crate::catalog::{Catalog, Namespace, Relation, Unreadable};
+use crate::catalog::{Catalog, Namespace, Relation, RelationKind, Unreadable};
 use crate::dependencies;
 use crate::error::SqlErrors;
 use crate::parse::parse_script;
@@ -63,10 +63,10 @@ enum Kind {
 
 impl Kind {
     fn of(relation: &Relation) -> Self {
-        match relation {
-            Relation::Table(table) if table.is_materialized_view() => Self::MaterializedView,
-            Relation::Table(_) => Self::Table,
-            Relation::View(_) => Self::View,
+        match relation.kind() {
+            RelationKind::Table(_) => Self::Table,
+            RelationKind::View(_) => Self::View,
+            RelationKind::MaterializedView(_) => Self::MaterializedView,
         }
     }
 
