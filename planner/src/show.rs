@@ -22,7 +22,7 @@ use crate::parse::pin::Pin;
 use crate::query;
 use crate::session::Session;
 use crate::statement::{DEFAULT_CATALOG, DEFAULT_DATABASE, Metadata, NameFilter, Show};
-use crate::types::{identifier_sql, type_sql};
+use crate::types::{identifier_sql, text_sql, type_sql};
 
 /// Builds a batch of string columns.
 pub(crate) fn text_rows<const N: usize>(
@@ -284,8 +284,4 @@ fn temporary(temporary: bool) -> &'static str {
 
 fn names_sql(names: &[String]) -> String {
     names.iter().map(|name| identifier_sql(name)).collect::<Vec<_>>().join(", ")
-}
-
-fn text_sql(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }

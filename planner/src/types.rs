@@ -51,3 +51,8 @@ pub(crate) fn with_declared_digits(
     let width = ScalarValue::new_interval_mdn(0, 0, unit.cast_signed());
     Ok(functions.udf("date_bin")?.call(vec![lit(width), value]))
 }
+
+/// Returns a string literal.
+pub(crate) fn text_sql(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}

@@ -107,6 +107,13 @@ pub trait Membership: Send + Sync + fmt::Debug {
     /// left.
     fn list(&self) -> Vec<MemberStatus>;
 
+    /// Returns whether any known node, active or not, runs a minor release such as `0.2`. Formats
+    /// that it cannot read must not be written while it does.
+    fn has_release(&self, release: &str) -> bool {
+        let prefix = format!("{release}.");
+        self.list().iter().any(|node| node.version.starts_with(&prefix))
+    }
+
     /// Returns the current members and a channel of all later events, in order and without gaps.
     /// The channel is unbounded, so the subscriber must keep reading.
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>);

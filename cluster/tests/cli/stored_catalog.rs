@@ -38,7 +38,10 @@ impl Data {
 
     async fn objects(&self) -> Vec<Value> {
         let text = self.text().await;
-        let document: Value = serde_json::from_str(text.strip_prefix(HEADER).unwrap()).unwrap();
+        let (header, json) = text.split_once('\n').unwrap();
+        let document: Value = serde_json::from_str(json).unwrap();
+        let has_views = json.contains(r#""kind": "materialized_view""#);
+        assert_eq!(header, format!("-- rainstorm catalog {}", if has_views { 4 } else { 3 }));
         document["objects"].as_array().unwrap().clone()
     }
 }
@@ -161,7 +164,7 @@ async fn a_damaged_or_newer_document_is_refused_and_left_as_it_is() {
     for (text, cause) in [
         (format!("{HEADER}{{\"next_id\": 1,"), "malformed document: EOF"),
         (format!("{HEADER}{}", json!({"next_id": 2, "objects": twice})), "1 is not less than 1"),
-        ("-- rainstorm catalog 4\n{}".to_owned(), "version 4 of the format 'catalog'"),
+        ("-- rainstorm catalog 5\n{}".to_owned(), "version 5 of the format 'catalog'"),
     ] {
         data.put(&text).await;
         let ran = data.attempt("CREATE VIEW v AS SELECT 1 AS n").await;
@@ -188,7 +191,7 @@ async fn a_view_whose_record_cannot_be_read_keeps_its_rows() {
     let data = Data::new();
     let create = "CREATE MATERIALIZED VIEW IF NOT EXISTS v AS SELECT SUM(n) AS s FROM t";
     data.sql(&format!("CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2); {create}")).await;
-    data.put(&data.text().await.replace("is_suspended", r#"later\":1,\"is_suspended"#)).await;
+    data.put(&data.text().await.replace("is_suspended", r#"later":1,"is_suspended"#)).await;
     for refused in ["SELECT * FROM v", create, "CREATE OR REPLACE TABLE v (n INT)"] {
         let ran = data.attempt(refused).await;
         assert!(ran.code == Some(1) && ran.stderr.contains("`later`"), "{refused}: {}", ran.stderr);
@@ -241,7 +244,7 @@ async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
     assert_eq!(data.sql("SELECT * FROM v").await, "s\n3\n");
     let builds = "SELECT RIGHT(job_id, 1) AS build FROM rainstorm.materialized_views";
     assert_eq!(data.sql(builds).await, "build\n1\n1\n");
-    data.put(&whole.replace("is_suspended", r#"later\":1,\"is_suspended"#)).await;
+    data.put(&whole.replace("is_suspended", r#"later":1,"is_suspended"#)).await;
     let (_master, address) = start().await;
     sql(&address, "DROP TABLE v").await;
     let files = "SELECT COUNT(*) AS n FROM rainstorm.files WHERE path LIKE '/tables/view-v-%'";

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};
 use crate::statement::CreateTable;
-use crate::types::identifier_sql;
+use crate::types::{identifier_sql, text_sql};
 
 /// The options in which a [`TableDefinition`] carries the query and the record of a view. That type
 /// and [`Relation`] are released, so they cannot get a field or a variant.
@@ -45,6 +45,19 @@ impl MaterializedView {
         let record = table.materialization()?;
         let query = table.materialized_query().unwrap_or_default().to_owned();
         Some(Self { table: Arc::clone(table), query, record })
+    }
+
+    /// Returns its table without the query and the record.
+    pub(crate) fn plain_table(&self) -> TableDefinition {
+        self.table.without_view()
+    }
+
+    /// Adds a query and a record to the CREATE statement of a [plain table](Self::plain_table). This
+    /// works on text, so that a definition or a record that cannot be read is still kept whole.
+    pub(crate) fn join_sql(table: &str, query: &str, record: &serde_json::Value) -> String {
+        let open = table.strip_suffix("\n)").unwrap_or(table);
+        let (query, record) = (text_sql(query), text_sql(&record.to_string()));
+        format!("{open},\n  '{QUERY}' = {query},\n  '{RECORD}' = {record}\n)")
     }
 }
 
@@ -164,12 +177,17 @@ impl TableDefinition {
         table
     }
 
+    fn without_view(&self) -> Self {
+        let mut table = self.clone();
+        table.options.retain(|key, _| key != QUERY && key != RECORD);
+        table
+    }
+
     /// Returns the plain table that holds the rows of a materialized view. Any other table is
     /// returned as it is.
     #[must_use]
     pub fn stored(&self) -> Self {
-        let mut table = self.clone();
-        table.options.retain(|key, _| key != QUERY && key != RECORD);
+        let mut table = self.without_view();
         if self.materialization().is_some_and(|record| record.has_row_id) {
             table.columns.push(undeclared(ROW_ID, DataType::Utf8View));
             table.primary_key = vec![ROW_ID.to_owned()];

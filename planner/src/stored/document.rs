@@ -13,19 +13,23 @@
 //!
 //! The names in a view are resolved at each use. So kinds, names and dependencies are derived from
 //! the definitions at each write.
+//!
+//! Version 4 has the query and the record of a materialized view as fields of its object. Version 3
+//! has them as options in its definition. A catalog without such views is written as version 3.
 
 use rainstorm_engine::function::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::{HEADER, invalid, load};
-use crate::catalog::{Catalog, Namespace, Relation, RelationKind, Unreadable};
+use crate::catalog::{Catalog, MaterializedView, Namespace, Relation, RelationKind, Unreadable};
 use crate::dependencies;
 use crate::error::SqlErrors;
 use crate::parse::parse_script;
 use crate::session::Session;
 use crate::statement::ObjectKind;
 
-pub(super) const VERSION: u64 = 3;
+pub(super) const FIRST_VERSION: u64 = 3;
+pub(super) const VERSION: u64 = 4;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
 
@@ -50,6 +54,17 @@ struct Object {
     dependencies: Vec<u64>,
     /// The CREATE statement. That of a materialized view creates its table.
     definition: String,
+    /// The rest of a materialized view, from version 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    materialized: Option<Materialized>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Materialized {
+    query: String,
+    /// A `Materialization`. It is parsed later, so that an invalid record affects only its view.
+    record: serde_json::Value,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -104,12 +119,39 @@ impl Catalog {
     /// [`Planner::catalog`]: crate::Planner::catalog
     #[must_use]
     pub fn to_document(&self) -> String {
+        self.document(VERSION)
+    }
+
+    /// Returns the document in the version that release 0.2 can read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_document_for_0_2(&self) -> String {
+        self.document(FIRST_VERSION)
+    }
+
+    fn document(&self, version_max: u64) -> String {
         let object = |id, kind: Kind, name: &str, dependencies, definition| {
             let owner = self.recorded_owner(kind.namespace(), name).map(str::to_owned);
-            Object { id, kind, name: name.to_owned(), owner, dependencies, definition }
+            Object {
+                id,
+                kind,
+                name: name.to_owned(),
+                owner,
+                dependencies,
+                definition,
+                materialized: None,
+            }
         };
-        let relations = self.ordered_relations().map(|(id, it)| {
-            object(id, Kind::of(it), it.name(), dependencies::of(self, it), it.to_sql())
+        let relations = self.ordered_relations().map(|(id, relation)| {
+            let (definition, materialized) = match relation.kind() {
+                RelationKind::MaterializedView(view) if version_max > FIRST_VERSION => {
+                    let (table, record) = (view.plain_table(), serde_json::json!(view.record));
+                    (table.to_sql(), Some(Materialized { query: view.query, record }))
+                }
+                _ => (relation.to_sql(), None),
+            };
+            let (kind, dependencies) = (Kind::of(relation), dependencies::of(self, relation));
+            Object { materialized, ..object(id, kind, relation.name(), dependencies, definition) }
         });
         // The body of a function has those that it calls inlined.
         let functions = self
@@ -127,7 +169,9 @@ impl Catalog {
 impl Document {
     fn to_text(&self) -> String {
         let json = serde_json::to_string_pretty(self).expect("only a map can fail to serialize");
-        format!("{HEADER}{VERSION}\n{json}\n")
+        let has_views = self.objects.iter().any(|object| object.materialized.is_some());
+        let version = if has_views { VERSION } else { FIRST_VERSION };
+        format!("{HEADER}{version}\n{json}\n")
     }
 }
 
@@ -153,7 +197,10 @@ pub(super) fn read(functions: &Registry, json: &str) -> Result<Catalog, SqlError
 }
 
 fn add(functions: &Registry, session: &mut Session, object: Object) {
-    let Object { id, kind, name, owner, definition, .. } = object;
+    let Object { id, kind, name, owner, mut definition, materialized, .. } = object;
+    if let Some(Materialized { query, record }) = materialized {
+        definition = MaterializedView::join_sql(&definition, &query, &record);
+    }
     session.catalog.set_next_id(id);
     let defined = parse_script(&definition).and_then(|parsed| {
         let [only] = &parsed[..] else { return Err(invalid("it is not one statement".into())) };

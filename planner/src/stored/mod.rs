@@ -1,6 +1,6 @@
 //! The stored forms of a catalog.
 //!
-//! - `document`: version 3, the typed objects of the shared catalog
+//! - `document`: versions 3 and 4, the typed objects of the shared catalog
 //! - `script`: versions 1 and 2, which earlier releases stored, and which jobs and sessions keep
 //! - `load`: loads one definition, from either form
 
@@ -25,8 +25,8 @@ pub(crate) fn catalog(functions: &Registry, text: &str) -> Result<Catalog, SqlEr
     let (first_line, rest) = text.split_once('\n').unwrap_or((text, ""));
     let version = first_line.strip_prefix(HEADER).and_then(|it| it.trim().parse().ok());
     match version.unwrap_or(1) {
-        ..document::VERSION => script::read(functions, text),
-        document::VERSION => document::read(functions, rest),
+        ..document::FIRST_VERSION => script::read(functions, text),
+        document::FIRST_VERSION..=document::VERSION => document::read(functions, rest),
         found => Err(invalid(format!(
             "it has version {found} of the format 'catalog', and this release reads versions up \
              to {}; use a newer release",

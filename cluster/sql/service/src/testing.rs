@@ -14,10 +14,11 @@ use tokio::sync::mpsc;
 
 use crate::Master;
 
+/// A cluster without active members, which knows nodes of these versions.
 #[derive(Debug)]
-struct NoMembers;
+pub(crate) struct InactiveNodes(pub(crate) Vec<&'static str>);
 
-impl Membership for NoMembers {
+impl Membership for InactiveNodes {
     fn members(&self) -> Vec<(Member, Health)> {
         Vec::new()
     }
@@ -27,7 +28,9 @@ impl Membership for NoMembers {
     }
 
     fn list(&self) -> Vec<MemberStatus> {
-        Vec::new()
+        let node =
+            |version: &str| MemberStatus { version: version.into(), ..MemberStatus::default() };
+        self.0.iter().copied().map(node).collect()
     }
 
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>) {
@@ -42,7 +45,7 @@ pub(crate) async fn master(files: &Arc<dyn ObjectStore>) -> Master {
         address: "127.0.0.1:1".into(),
         writer: "m".into(),
         caller: Caller::default(),
-        members: Arc::new(NoMembers),
+        members: Arc::new(InactiveNodes(Vec::new())),
         clock: Arc::new(SystemClock),
         files: Arc::clone(files),
         records: None,

@@ -175,7 +175,8 @@ impl ScriptPlanner {
     pub(crate) fn new(node: &Context, workers: &Workers) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
+                .in_cluster(Arc::clone(&node.members)),
             sessions: Sessions::default(),
             users: Arc::new(Users::new(
                 Arc::clone(&files),

@@ -90,8 +90,7 @@ impl ScriptPlanner {
         request: &ExecuteRequest,
         started: Started,
     ) -> Planned {
-        let is_mixed = self.members.list().iter().any(|it| it.version.starts_with("0.2."));
-        if !is_mixed || current.durable_jobs().next().is_none() {
+        if !self.members.has_release("0.2") || current.durable_jobs().next().is_none() {
             return current;
         }
         let earlier = Started { version: SemanticsVersion::V2, ..started };

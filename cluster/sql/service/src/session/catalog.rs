@@ -3,7 +3,7 @@
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
 //! committed only if that snapshot is still current. A catalog in an older format is upgraded in
-//! memory, and is stored in the current format by the first commit.
+//! memory. It is stored in the current format by the first commit after every node supports that.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,6 +11,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
+use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change};
 use rainstorm_sdfs::using_reserve;
@@ -48,6 +49,8 @@ impl Snapshot {
 pub(crate) struct SharedCatalog {
     store: Arc<dyn ObjectStore>,
     planner: Planner,
+    /// The nodes that may read the catalog. `None` if they are unknown.
+    members: Option<MembershipRef>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -55,7 +58,18 @@ pub(crate) struct SharedCatalog {
 
 impl SharedCatalog {
     pub(crate) fn new(store: Arc<dyn ObjectStore>, planner: Planner) -> Self {
-        Self { store, planner, cached: Mutex::default(), io: tokio::sync::Mutex::default() }
+        Self {
+            store,
+            planner,
+            members: None,
+            cached: Mutex::default(),
+            io: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Allows the newest format to be written, once all of these nodes support it.
+    pub(crate) fn in_cluster(self, members: MembershipRef) -> Self {
+        Self { members: Some(members), ..self }
     }
 
     /// Returns the current version.
@@ -81,7 +95,9 @@ impl SharedCatalog {
     /// `Storage` if the catalog cannot be written.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
         let stored = catalog.clone();
-        let body = planning_threads::on_thread(move || stored.to_document()).await?.into();
+        let is_upgraded = self.members.as_ref().is_some_and(|members| !members.has_release("0.2"));
+        let encode = if is_upgraded { Catalog::to_document } else { Catalog::to_document_for_0_2 };
+        let body = planning_threads::on_thread(move || encode(&stored)).await?.into();
         let _io = self.io.lock().await;
         if !self.cached().as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
@@ -163,8 +179,11 @@ fn unreadable(cause: Error) -> Error {
 mod tests {
     use object_store::memory::InMemory;
     use rainstorm_base::time::{ClockRef, SystemClock};
+    use rainstorm_planner::script::Script;
+    use rainstorm_planner::session::Session;
 
     use super::*;
+    use crate::testing::InactiveNodes;
 
     fn shared(store: &Arc<InMemory>) -> SharedCatalog {
         let clock: ClockRef = Arc::new(SystemClock);
@@ -182,6 +201,26 @@ mod tests {
         assert!(!catalog.commit(&base, &second).await.unwrap());
         let stored = shared(&store).snapshot().await.unwrap();
         assert_eq!(stored.catalog.to_script(), first.to_script());
+    }
+
+    #[tokio::test]
+    async fn views_get_the_new_format_once_no_node_of_0_2_is_known() {
+        let store = Arc::new(InMemory::new());
+        let mut session = Session::default();
+        let text = "CREATE MATERIALIZED VIEW v AS SELECT 'it''s' AS s".to_owned();
+        let script = Script { text, ..Script::default() };
+        shared(&store).planner.plan(&mut session, &script).unwrap();
+        for (release, version) in [("0.2.1", 3), ("0.3.0", 4)] {
+            let catalog =
+                shared(&store).in_cluster(Arc::new(InactiveNodes(vec!["0.3.0", release])));
+            let base = catalog.snapshot().await.unwrap();
+            assert!(catalog.commit(&base, &session.catalog).await.unwrap());
+            let text = store.get(&Path::from(PATH)).await.unwrap().bytes().await.unwrap();
+            assert!(text.starts_with(format!("-- rainstorm catalog {version}\n").as_bytes()));
+            let stored = shared(&store).snapshot().await.unwrap();
+            assert_eq!(stored.catalog.materialized_views().count(), 1);
+            assert_eq!(stored.catalog.to_script(), session.catalog.to_script());
+        }
     }
 
     #[test]
