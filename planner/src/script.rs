@@ -7,7 +7,7 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::connector::TableOptions;
-use rainstorm_engine::connector::filesystem::export::ExportSpec;
+use rainstorm_engine::connector::files::ExportSpec;
 use rainstorm_engine::connector::maintenance::Maintenance;
 use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
 use rainstorm_engine::semantics::Semantics;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::filesystem::overlap;
+use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_engine::connector::overlap;
 
 use super::{Catalog, Relation};
 
@@ -17,7 +18,7 @@ impl Catalog {
         let name = directory.rsplit('/').next().unwrap_or(directory);
         let uses = |relation: &&Relation| match relation {
             Relation::Table(table) => {
-                overlap(&table.options, &at)
+                overlap(DEFAULT_CONNECTOR, &table.options, &at)
                     || table.materialized_query().is_some_and(|query| query.contains(name))
             }
             Relation::View(view) => view.query_sql.contains(name),

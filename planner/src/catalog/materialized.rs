@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, MONITOR_INTERVAL};
-use rainstorm_engine::connector::{LAST_REMOVAL, TableOptions};
+use rainstorm_engine::connector::files::MONITOR_INTERVAL;
+use rainstorm_engine::connector::{CHANGELOG_MODE, TableOptions};
+use rainstorm_engine::graph::ScanRequest;
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};
@@ -141,8 +142,9 @@ impl Materialization {
             };
             let options = &mut Arc::make_mut(table).options;
             options.insert(MONITOR_INTERVAL.to_owned(), format!("{interval} ms"));
-            let removal = removals.get(name).map(u64::to_string);
-            options.extend(removal.map(|removal| (LAST_REMOVAL.to_owned(), removal)));
+            if let Some(&removal) = removals.get(name) {
+                ScanRequest::update(options, |scan| scan.last_removal = Some(removal));
+            }
         }
     }
 }

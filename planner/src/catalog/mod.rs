@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::Opaque;
-use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use rainstorm_engine::connector::{
-    Connector, DEAD_LETTER_TABLE, ErrorPolicy, NULLABLE_KEY, POSITIONS, SourceMode, TableOptions,
-    capabilities, dialect_of, supplies_positions,
+    CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, DEAD_LETTER_TABLE, ErrorPolicy, ORDER_COLUMNS,
+    SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
 };
+use rainstorm_engine::graph::ScanRequest;
 use rainstorm_engine::semantics::Dialect;
 use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use rainstorm_engine::time::{Zone, instant_type, without_instants};
@@ -173,10 +173,10 @@ impl TableDefinition {
         let columns = [kind].into_iter().chain(self.physical_columns().cloned()).collect();
         let mut lines = Self { columns, watermark: None, primary_key: Vec::new(), ..self.clone() };
         lines.options.remove(CHANGELOG_COLUMN);
+        let has_nullable_key = ScanRequest::of(&self.options).has_nullable_key;
         for column in lines.columns.iter_mut().filter(|_| self.has_upserts()) {
             // A deletion needs nothing but its key.
-            column.nullable =
-                !self.primary_key.contains(&column.name) || self.options.contains_key(NULLABLE_KEY);
+            column.nullable = !self.primary_key.contains(&column.name) || has_nullable_key;
         }
         Some(lines)
     }
@@ -210,7 +210,8 @@ impl TableDefinition {
             return None;
         }
         let mut table = self.clone();
-        if table.options.insert(POSITIONS.to_owned(), String::new()).is_none() {
+        if !ScanRequest::of(&table.options).wants_positions {
+            ScanRequest::update(&mut table.options, |scan| scan.wants_positions = true);
             table.append_order_columns();
         }
         Some(table)

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::{DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
+use rainstorm_engine::connector::{Connector, DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -16,9 +16,6 @@ use crate::parse::pin::Pin;
 use crate::query::view_schema;
 use crate::session::Session;
 use crate::statement::{Alteration, ColumnClause, ColumnClauseKind, CreateMode, CreateTable};
-
-/// The option of a table of files that lists the columns which older files lack.
-const ADDED_COLUMNS: &str = "added-columns";
 
 fn invalid(span: Span, message: String) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidStatement, span, message)
@@ -173,9 +170,9 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
         return Err(SqlError::at(SqlErrorCode::Exists, *span, message));
     }
     let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
-    if table.connector != "filesystem" {
+    let Some(option) = table.implementation().and_then(Connector::added_columns_option) else {
         return Ok(());
-    }
+    };
     if !nullable {
         let message = format!("column '{name}' cannot be NOT NULL: older files read it as NULL");
         return Err(invalid(*span, message));
@@ -183,7 +180,7 @@ fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), 
     if name.contains(';') {
         return Err(unsupported(*span, "adding a column with ';' in its name is not supported"));
     }
-    let added = table.options.entry(ADDED_COLUMNS.to_owned()).or_default();
+    let added = table.options.entry(option.to_owned()).or_default();
     if !added.is_empty() {
         added.push(';');
     }

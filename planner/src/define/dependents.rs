@@ -1,6 +1,6 @@
 //! Keeps the definitions that materialized views use from being dropped or changed.
 
-use rainstorm_engine::connector::http;
+use rainstorm_engine::connector::{Connector, connectors};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -57,7 +57,10 @@ impl Definer<'_> {
 
 /// Refuses to replace a definition that could not be loaded, if that would delete its rows.
 pub(crate) fn check_not_unreadable(catalog: &Catalog, name: &Ident) -> Result<(), SqlError> {
-    let has_rows = |it: &&Unreadable| it.is_materialized_view() || it.sql.contains(http::DIRECTORY);
+    let has_rows = |it: &&Unreadable| {
+        let mut logs = connectors().into_iter().filter_map(Connector::log_directory);
+        it.is_materialized_view() || logs.any(|directory| it.sql.contains(directory))
+    };
     let mut named = catalog.unreadable().filter(|it| it.is_named(ObjectKind::Table, &name.value));
     let Some(Unreadable { name: known, reason, .. }) = named.find(has_rows) else { return Ok(()) };
     let message = format!("'{known}' already exists, but its definition cannot be read: {reason}");

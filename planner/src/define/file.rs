@@ -1,6 +1,7 @@
 //! Describes the file that COPY writes as a table.
 
 use arrow::datatypes::Schema;
+use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_engine::format::Compression;
 use sqlparser::ast::Ident;
 
@@ -57,7 +58,7 @@ impl Definer<'_> {
             "json" | "jsonl" | "ndjson" => "json",
             _ => "csv",
         };
-        value_or("connector", "filesystem");
+        value_or("connector", DEFAULT_CONNECTOR);
         value_or("path", &path.value);
         value_or("compression", compression);
         let format = value_or("format", format);

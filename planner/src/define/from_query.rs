@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::filesystem::{ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE};
-use rainstorm_engine::connector::named;
+use rainstorm_engine::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
+use rainstorm_engine::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -27,7 +27,7 @@ const NAME_CHARACTERS_MAX: usize = 64;
 
 /// The options of such a table.
 pub(super) const PARQUET_FILES: [(&str, &str); 2] =
-    [("connector", "filesystem"), ("format", "parquet")];
+    [("connector", DEFAULT_CONNECTOR), ("format", "parquet")];
 /// The further options of one that keeps a row for each key.
 pub(super) const UPSERTS: [(&str, &str); 2] =
     [(CHANGELOG_COLUMN, "_change"), (CHANGELOG_MODE, "upsert")];
@@ -184,7 +184,7 @@ fn choose_place(
         return Ok(None);
     }
     if has("path") {
-        let (key, value) = ("connector".to_owned(), "filesystem".to_owned());
+        let (key, value) = ("connector".to_owned(), DEFAULT_CONNECTOR.to_owned());
         create.options.push(TableOption { key, value, key_span: *span, value_span: *span });
         return Ok(None);
     }
@@ -214,7 +214,10 @@ fn new_path(
 /// Returns the directory of a table of files, if it has the form that [`new_path`] gives it. Tables
 /// of earlier releases have no other sign of who chose it.
 pub(crate) fn chosen_directory(table: &TableDefinition) -> Option<&str> {
-    let path = table.options.get("path").filter(|_| table.connector == "filesystem")?;
+    let path = table
+        .options
+        .get("path")
+        .filter(|_| table.implementation().is_some_and(Connector::can_maintain))?;
     let parts: Vec<_> =
         path.strip_prefix(DEFAULT_DIRECTORY)?.strip_prefix('/')?.split('-').collect();
     let [name, run, line, column] = parts[..] else { return None };

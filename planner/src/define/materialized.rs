@@ -6,10 +6,10 @@ use std::time::Duration;
 use arrow::datatypes::{Field, Schema};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::filesystem::ALLOW_EMPTY;
-use rainstorm_engine::connector::{NULLABLE_KEY, SINK_PARALLELISM};
+use rainstorm_engine::connector::SINK_PARALLELISM;
+use rainstorm_engine::connector::files::ALLOW_EMPTY;
 use rainstorm_engine::function::holds_floats;
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_engine::graph::{ChangelogMode, ScanRequest};
 use sqlparser::ast::Query;
 
 use super::Definer;
@@ -78,8 +78,10 @@ impl Definer<'_> {
             record.has_row_id = true;
         }
         let unchecked = Definer { checked: false, ..*self };
-        let table =
+        let mut table =
             unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
+        let has_key = !matches!(key, Key::None);
+        ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
         Ok(MaterializedView::new(table, create.query_sql.clone(), record))
     }
 
@@ -193,7 +195,6 @@ fn table_of(view: &CreateView, schema: &Schema, key: &Key) -> Result<CreateTable
     add_missing(&mut create, &[(ALLOW_EMPTY, "true"), (SINK_PARALLELISM.key, "1")]);
     if !matches!(key, Key::None) {
         add_missing(&mut create, &UPSERTS);
-        add_missing(&mut create, &[(NULLABLE_KEY, "")]);
     }
     Ok(create)
 }

@@ -9,8 +9,10 @@ mod view;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
-use rainstorm_engine::connector::{DIALECT, OptionSubject, capabilities};
+use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_engine::connector::{
+    CHANGELOG_COLUMN, Connector, DIALECT, OptionSubject, capabilities,
+};
 use rainstorm_engine::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
@@ -25,8 +27,6 @@ use crate::session::{QueryContext, Session};
 use crate::statement::TableOption;
 use crate::table_options::{absolute_url, check_options, is_relative};
 
-/// The connector whose tables are inferred.
-const FILESYSTEM: &str = "filesystem";
 /// The option that names the files.
 const PATH: &str = "path";
 /// The column by which other tools order the rows in the files of an upsert table.
@@ -73,7 +73,7 @@ pub(crate) fn file_table(
         watermark: None,
         primary_key: Vec::new(),
         partitioned_by: Vec::new(),
-        connector: FILESYSTEM.to_owned(),
+        connector: DEFAULT_CONNECTOR.to_owned(),
         options: BTreeMap::from([(PATH.to_owned(), url)]),
         temporary: true,
         comment: None,
@@ -89,12 +89,13 @@ pub(crate) fn file_table(
 
 /// Returns whether a table without physical columns can get them from its files.
 pub(crate) fn can_infer(table: &TableDefinition) -> bool {
-    table.connector == FILESYSTEM && table.options.contains_key(PATH)
+    table.implementation().is_some_and(Connector::can_infer_columns)
+        && table.options.contains_key(PATH)
 }
 
 /// Returns the connector of a table that has these options and names none.
 pub(crate) fn implied_connector(options: &[TableOption]) -> Option<&'static str> {
-    options.iter().any(|option| option.key == PATH).then_some(FILESYSTEM)
+    options.iter().any(|option| option.key == PATH).then_some(DEFAULT_CONNECTOR)
 }
 
 /// Puts the columns of a table's files before its own, and adds the options that were detected.

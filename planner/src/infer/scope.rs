@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rainstorm_engine::connector::DEAD_LETTER_TABLE;
-use rainstorm_engine::connector::filesystem::infer::InferredTable;
+use rainstorm_engine::connector::files::InferredTable;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::TableDefinition;

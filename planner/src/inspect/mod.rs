@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use datafusion::common::Column;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::connector::{self, ConnectorContext, ConnectorInfo, PRIMARY_KEY, SourceMode};
-use rainstorm_engine::graph::{DATA_IDENTITY, EMITS_CHANGES, SinkSpec, SourceSpec};
+use rainstorm_engine::connector::{self, ConnectorContext, ConnectorInfo, SourceMode};
+use rainstorm_engine::graph::{ScanChanges, ScanRequest, SinkSpec, SourceSpec};
 use rainstorm_engine::option::{MetadataColumn, metadata_key};
 use sqlparser::tokenizer::Span;
 
@@ -107,25 +107,19 @@ pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
     by_place || (one == other && describe(one).is_ok_and(|info| info.bounded))
 }
 
-/// Returns a table's options with its [`DATA_IDENTITY`], if it has one.
-pub(crate) fn identified_options(table: &TableDefinition) -> BTreeMap<String, String> {
-    let mut options = table.options.clone();
-    let identity = connector::data_identity(&table.connector, &options);
-    options.extend(identity.map(|identity| (DATA_IDENTITY.to_owned(), identity)));
-    options
-}
-
-/// Returns the options for reading a table, with those that follow from declared column lengths.
+/// Returns the options for reading a table, with its request and with those that follow from declared
+/// column lengths.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
-    let mut options = identified_options(table);
-    if table.emits_changes() {
-        options.entry(EMITS_CHANGES.to_owned()).or_default();
-    }
-    if table.source_mode() == Some(SourceMode::Upsert) {
-        let key = table.connector_options().primary_key;
-        let key: Vec<String> = key.iter().map(ToString::to_string).collect();
-        options.insert(PRIMARY_KEY.to_owned(), key.join(";"));
-    }
+    let mut options = table.options.clone();
+    ScanRequest::update(&mut options, |scan| {
+        scan.data_identity = connector::data_identity(&table.connector, &table.options);
+        if table.emits_changes() {
+            scan.changes = scan.changes.or(Some(ScanChanges::WholeRows));
+        }
+        if table.source_mode() == Some(SourceMode::Upsert) {
+            scan.primary_key = table.connector_options().primary_key;
+        }
+    });
     let Some(connector) = table.implementation() else { return options };
     for column in table.physical_columns() {
         if let Some(length) = declared_length(&column.declared) {

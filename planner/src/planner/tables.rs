@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_engine::connector::Connector;
-use rainstorm_engine::connector::filesystem::export::ExportSpec;
+use rainstorm_engine::connector::files::ExportSpec;
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 

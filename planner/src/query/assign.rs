@@ -10,7 +10,6 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, ident, lit};
-use rainstorm_engine::connector::filesystem::partition_folder;
 use rainstorm_engine::function::{ASSIGN, renamed};
 use rainstorm_engine::time::Zone;
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
@@ -139,6 +138,8 @@ pub(super) fn overwritten_partition(
     insert: &Insert,
 ) -> Result<Vec<String>, SqlErrors> {
     let mut folders = Vec::new();
+    // Lowering reports a connector that does not exist.
+    let Some(connector) = table.implementation() else { return Ok(folders) };
     for column in table.physical_columns().filter(|_| insert.overwrite) {
         let given = insert.partition.iter().find(|(name, _)| name.value == column.name);
         let Some((name, written)) = given else { continue };
@@ -148,7 +149,8 @@ pub(super) fn overwritten_partition(
         let value = assigned(context, value, &from, column, table)
             .and_then(|value| evaluate(&value))
             .map_err(|error| from_datafusion(&error, name.span))?;
-        let folder = partition_folder(&column.name, &value)
+        let folder = connector
+            .partition_folder(&column.name, &value)
             .map_err(|error| SqlError::at(SqlErrorCode::Type, name.span, error.to_string()))?;
         folders.push(folder);
     }

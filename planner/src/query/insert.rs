@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
 use rainstorm_engine::connector::{Connector, is_read_once};
-use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
+use rainstorm_engine::graph::{ChangelogMode, LimitSpec, OverwriteClause, TargetRead};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
 use rainstorm_engine::time::Zone;
 use sqlparser::ast::Query;
@@ -202,8 +201,12 @@ impl BoundInsert {
     fn overwrite_clause(&self) -> Option<OverwriteClause> {
         let is_batch = matches!(self.rows, Planned::Batch(_));
         let sources = self.reads.iter().filter(|source| overlap(source, &self.table));
-        let reads =
-            sources.map(|source| TargetRead::of(&source.options, &self.table.options, is_batch));
+        let connector = self.table.implementation();
+        let reads = sources.map(|source| {
+            connector.map_or(TargetRead::Untracked, |connector| {
+                connector.target_read(&source.options, &self.table.options, is_batch)
+            })
+        });
         self.overwrite.then(|| OverwriteClause {
             partition: self.partition.clone(),
             read: reads.max().unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! Validation of METADATA columns against what the table's connector declares.
 
 use arrow::compute::can_cast_types;
-use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
+use rainstorm_engine::connector::CHANGELOG_COLUMN;
 use rainstorm_engine::option::metadata_key;
 use sqlparser::tokenizer::Span;
 

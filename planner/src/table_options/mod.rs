@@ -3,8 +3,9 @@
 mod metadata;
 mod path;
 
-use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
-use rainstorm_engine::connector::{DIALECT, OptionSubject, accepted_options, capabilities};
+use rainstorm_engine::connector::{
+    CHANGELOG_COLUMN, CHANGELOG_MODE, DIALECT, OptionSubject, accepted_options, capabilities,
+};
 use rainstorm_engine::option::OptionType;
 use rainstorm_engine::secret::MASK;
 use sqlparser::tokenizer::Span;

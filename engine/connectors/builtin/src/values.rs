@@ -12,7 +12,7 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 
-use super::{AS_UPSERTS, SourceMode};
+use super::SourceMode;
 use super::{
     Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
     TableOptions,
@@ -23,7 +23,7 @@ use crate::connector::options::{
     CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION, OptionResult, has_order_columns, keys_of,
 };
 use crate::format::{JsonDecoder, RowDecoder};
-use crate::graph::SourceSpec;
+use crate::graph::{ScanRequest, SourceSpec};
 use crate::option::{OptionSpec, OptionType, Options};
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
@@ -82,7 +82,8 @@ impl Connector for Values {
 
     fn describe(&self, table: &TableOptions) -> OptionResult<Capabilities> {
         let plain = Capabilities::of_source(self, table)?;
-        let upserts = table.options.contains_key(AS_UPSERTS).then_some(SourceMode::Upsert);
+        let upserts =
+            ScanRequest::of(&table.options).upsert_kind_column.map(|_| SourceMode::Upsert);
         Ok(Capabilities { source: upserts.or(plain.source), ..plain })
     }
 

@@ -3,23 +3,25 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
+use arrow::array::ArrayRef;
 use datafusion::logical_expr::Expr;
+use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, ExportSpec};
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
-use super::specs::{ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
+use super::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 use super::{FilesystemSink, FilesystemSource};
 use crate::connector::lookup::{LookupSource, ReloadedTable};
 use crate::connector::{
-    AS_UPSERTS, Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, Source,
-    SourceMode, SourceRef, TableOptions,
+    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, Source, SourceMode,
+    SourceRef, TableOptions,
 };
 use crate::format::message::MessageFormat;
 use crate::format::message_format;
-use crate::graph::{SinkSpec, SourceSpec};
+use crate::graph::{ScanRequest, SinkSpec, SourceSpec, TargetRead};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
 use crate::storage::s3;
 use crate::upserts::{Upserts, lines_of};
@@ -32,7 +34,7 @@ pub(crate) struct Filesystem;
 
 impl Connector for Filesystem {
     fn name(&self) -> &'static str {
-        "filesystem"
+        DEFAULT_CONNECTOR
     }
 
     fn options(&self) -> &'static [OptionSpec] {
@@ -97,7 +99,7 @@ impl Connector for Filesystem {
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
         let lines = lines_of(spec);
         let files = Arc::new(FilesystemSource::from_spec(lines.as_ref().unwrap_or(spec), context)?);
-        let is_ordered = files.has_changes() || lines.is_some() || spec.feeds_lookups();
+        let is_ordered = files.has_changes() || lines.is_some() || spec.request().feeds_lookups;
         // A pipe is one split already.
         let source: SourceRef =
             if is_ordered && !files.waits() { Arc::new(FileSequence::new(files)) } else { files };
@@ -131,7 +133,8 @@ impl Connector for Filesystem {
     }
 
     fn enforces(&self, table: &TableOptions, filter: &Expr) -> bool {
-        !table.options.contains_key(AS_UPSERTS) && super::enforces(table, filter)
+        ScanRequest::of(&table.options).upsert_kind_column.is_none()
+            && super::enforces(table, filter)
     }
 
     fn overlap(&self, one: &Values, other: &Values) -> bool {
@@ -162,6 +165,30 @@ impl Connector for Filesystem {
 
     fn can_overwrite(&self) -> bool {
         true
+    }
+
+    fn partition_folder(&self, column: &str, values: &ArrayRef) -> rainstorm_core::Result<String> {
+        super::partition_folder(column, values)
+    }
+
+    fn target_read(&self, source: &Values, target: &Values, is_batch: bool) -> TargetRead {
+        super::commit::overwrite::target_read(source, target, is_batch)
+    }
+
+    fn can_infer_columns(&self) -> bool {
+        true
+    }
+
+    fn can_maintain(&self) -> bool {
+        true
+    }
+
+    fn added_columns_option(&self) -> Option<&'static str> {
+        Some(ADDED_COLUMNS.key)
+    }
+
+    fn check_export(&self, file: &ExportSpec) -> rainstorm_core::Result<()> {
+        super::export::parse(file).map(drop)
     }
 
     fn awaits_watermark(&self, options: &Values) -> bool {

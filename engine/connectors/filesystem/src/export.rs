@@ -1,13 +1,12 @@
 //! Writes the rows of a query as one file, for COPY.
 
-use std::collections::BTreeMap;
-
 use arrow::array::RecordBatch;
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::SchemaRef;
 use futures::StreamExt as _;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
+pub use rainstorm_core::connector::files::ExportSpec;
 use tokio::io::AsyncWriteExt as _;
 
 use super::commit::packs::FOLDER;
@@ -23,42 +22,20 @@ const UPLOAD_BYTES: usize = 8 << 20;
 /// How many parts may be in flight.
 const UPLOADS_MAX: usize = 4;
 
-/// Describes the file to write.
-#[derive(Debug, Clone)]
-pub struct ExportSpec {
-    /// The options as given, which say how to reach the store.
-    given: BTreeMap<String, String>,
-    options: Options,
-    format: Format,
-    schema: SchemaRef,
-}
-
-impl ExportSpec {
-    /// Describes a file by the options of a `filesystem` table, and by its columns.
-    ///
-    /// # Errors
-    /// `Invalid` if an option is invalid, or the format does not support a column.
-    pub fn new(given: BTreeMap<String, String>, schema: SchemaRef) -> Result<Self> {
-        let options = Options::parse(&given)?;
-        let FileFormat::Native(format) = options.format else {
-            let name = options.format.name();
-            return Err(Error::Invalid(format!("COPY writes csv, json or parquet, not {name}")));
-        };
-        if options.is_input() || options.path.ends_with('/') {
-            return Err(refusal(&options.path, "it is not the name of a file"));
-        }
-        for field in schema.fields() {
-            options.format.check_column(field, options.values)?;
-        }
-        Ok(Self { given, options, format, schema })
+/// Parses the options of a file, and checks that its format supports its columns.
+pub(crate) fn parse(spec: &ExportSpec) -> Result<(Options, Format)> {
+    let options = Options::parse(&spec.options)?;
+    let FileFormat::Native(format) = options.format else {
+        let name = options.format.name();
+        return Err(Error::Invalid(format!("COPY writes csv, json or parquet, not {name}")));
+    };
+    if options.is_input() || options.path.ends_with('/') {
+        return Err(refusal(&options.path, "it is not the name of a file"));
     }
-
-    /// Returns the URL of the file.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn path(&self) -> &str {
-        &self.options.path
+    for field in spec.schema.fields() {
+        options.format.check_column(field, options.values)?;
     }
+    Ok((options, format))
 }
 
 /// A file that is being written. It appears, and replaces any file of its name, only when it is
@@ -77,11 +54,12 @@ impl Export {
     /// # Errors
     /// `Invalid` if the path is a pattern, a directory, system data or inside a table.
     pub async fn create(spec: &ExportSpec, context: &ConnectorContext) -> Result<Self> {
-        let ExportSpec { given, options, format, schema } = spec;
+        let ExportSpec { options: given, schema, .. } = spec;
+        let (options, format) = parse(spec)?;
         let file = TableRoot::resolve(&options.path, &context.for_table(given).storage)?;
         check_target(&file).await?;
         let compression = options.compression.unwrap_or(Compression::None);
-        let encoder = Encoder::new(*format, &options.csv, compression, schema)?;
+        let encoder = Encoder::new(format, &options.csv, compression, schema)?;
         let encoder = encoder.with_rules(options.values).with_json_values(options.json);
         let name = file.display(&file.path);
         let upload = BufWriter::with_capacity(file.store, file.path, UPLOAD_BYTES);

@@ -47,15 +47,14 @@ mod connector {
 #[cfg(test)]
 use rainstorm_runtime::task;
 
-pub use commit::overwrite::{OverwriteClause, TargetRead};
-pub use options::{
-    ALLOW_EMPTY, CHANGELOG_COLUMN, CHANGELOG_MODE, MONITOR_INTERVAL, OPTIONS, ORDER_COLUMNS,
-    is_read_once,
-};
+pub use options::{OPTIONS, is_read_once};
 pub use overlap::overlap;
 pub use partition::commit::{PREFIXES, awaits_watermark};
 pub use partition::partitioner::partition_folder;
 pub use pattern::Pattern;
+pub use rainstorm_core::connector::files::{ALLOW_EMPTY, MONITOR_INTERVAL};
+pub use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
+pub use rainstorm_core::graph::{OverwriteClause, TargetRead};
 pub use sink::FilesystemSink;
 pub use source::FilesystemSource;
 #[doc(hidden)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use rainstorm_base::units::parse_size;
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 
 use super::commit::overwrite;
 use super::file_format::FileFormat;
@@ -17,30 +18,16 @@ use super::specs::{
 };
 use super::table_root::{FILE, parts};
 use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
-use crate::connector::{ConnectorContext, ErrorPolicy, LAST_REMOVAL};
+use crate::connector::{ConnectorContext, ErrorPolicy};
 use crate::format::message::CodecSpec;
 use crate::format::{
     Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
     fails_on_missing_field, written_values,
 };
+use crate::graph::ScanRequest;
 use crate::option::{self, OptionSpec};
 use crate::semantics::Dialect;
 use crate::storage::Input;
-
-/// The option that makes a table a changelog and names the column with the row kinds. The planner
-/// interprets it. To the connector it is an ordinary column.
-pub const CHANGELOG_COLUMN: &str = "changelog.column";
-/// The option that selects the kind of changelog: `all` or `upsert`.
-pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
-/// Virtual columns that order all rows of a table: the file's rank (BIGINT), its name (STRING), and
-/// the position in the file (BIGINT). Files are ranked by commit. Without a commit log they are
-/// ranked by name, or by modification time and then name if the table is monitored.
-pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
-
-/// The option that makes a path without files an empty table.
-pub const ALLOW_EMPTY: &str = specs::ALLOW_EMPTY.key;
-/// The option that makes a table unbounded, and sets how often new files are looked for.
-pub const MONITOR_INTERVAL: &str = specs::MONITOR_INTERVAL.key;
 
 /// The options of release 0.1.0. [`accepted_options`](crate::connector::accepted_options) returns
 /// all of them.
@@ -122,9 +109,9 @@ pub(super) struct Options {
     /// `source.follow`: whether data that is appended to files is read too. The polling interval
     /// then defaults to one second.
     pub(super) follow: bool,
-    /// [`ALLOW_EMPTY`].
+    /// [`specs::ALLOW_EMPTY`].
     pub(super) allows_empty: bool,
-    /// [`LAST_REMOVAL`].
+    /// [`ScanRequest::last_removal`].
     pub(super) last_removal: Option<u64>,
     /// `sink.rolling-policy.file-size`: the size at which a new file is started, 128 MB by default.
     /// Smaller files are more numerous, but more tasks can read them at once.
@@ -237,7 +224,7 @@ impl Options {
             monitor: monitor.or(follow.then_some(FOLLOW_INTERVAL)),
             follow,
             allows_empty: all.boolean(&specs::ALLOW_EMPTY)?,
-            last_removal: options.get(LAST_REMOVAL).and_then(|number| number.parse().ok()),
+            last_removal: ScanRequest::of(options).last_removal,
             file_bytes: all.parsed(&FILE_SIZE, "a size such as 128MB", positive_size)?.unwrap_or(1),
             rollover: rolling::rollover(&all)?,
             commit: PartitionCommit::parse(&all)?,

@@ -1,7 +1,7 @@
 //! The declarations of the options of a `filesystem` table.
 
-use crate::connector::ON_ERROR;
 use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
+use crate::connector::{ON_ERROR, files};
 use crate::option::OptionSpec;
 use crate::option::OptionType::{self, Boolean, Choice, Duration, Path, Size};
 
@@ -88,13 +88,13 @@ pub(super) const STRICT: OptionSpec = OptionSpec::new(
 )
 .or("false");
 pub(super) const MONITOR_INTERVAL: OptionSpec = OptionSpec::new(
-    "source.monitor-interval",
+    files::MONITOR_INTERVAL,
     Duration,
     "How often to look for new files, which makes the table unbounded. It is 1 s if the files \
          are followed.",
 );
 pub(super) const ALLOW_EMPTY: OptionSpec = OptionSpec::new(
-    "source.allow-empty",
+    files::ALLOW_EMPTY,
     Boolean,
     "Whether a path without files is an empty table. Otherwise reading it is an error.",
 )

@@ -10,17 +10,18 @@ use async_trait::async_trait;
 use crate::batch::{RowKind, record_batch};
 use crate::connector::filesystem::ORDER_COLUMNS;
 use crate::connector::options::has_order_columns;
-use crate::connector::{AS_UPSERTS, Read, RowDetails, Source, SourceRef, Split, SplitReader};
+use crate::connector::{Read, RowDetails, Source, SourceRef, Split, SplitReader};
 use crate::format::notes::InputNotes;
-use crate::graph::SourceSpec;
+use crate::graph::{ScanRequest, SourceSpec};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Returns the source of the lines, if a table has [`AS_UPSERTS`]. Their first column is the kind.
+/// Returns the source of the lines, if they are to be read as upserts. Their first column is the kind.
 #[doc(hidden)]
 pub fn lines_of(spec: &SourceSpec) -> Option<SourceSpec> {
     let mut lines = spec.clone();
-    let kind = Arc::new(Field::new(lines.options.remove(AS_UPSERTS)?, DataType::Utf8View, true));
+    let kind = ScanRequest::update(&mut lines.options, |scan| scan.upsert_kind_column.take())?;
+    let kind = Arc::new(Field::new(kind, DataType::Utf8View, true));
     let with_kind = |schema: &SchemaRef| {
         let fields = [Arc::clone(&kind)].into_iter().chain(schema.fields().iter().cloned());
         Arc::new(Schema::new(fields.collect::<Vec<FieldRef>>()))

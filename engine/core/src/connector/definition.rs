@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use arrow::array::ArrayRef;
+use arrow::util::display::array_value_to_string;
 use datafusion::logical_expr::Expr;
 use futures::future::BoxFuture;
 
+use super::files::ExportSpec;
 use super::lookup::LookupSource;
 use super::{ConnectorContext, SinkMode, SinkRef, SourceRef, TableOptions};
-use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
+use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec, TargetRead};
 use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject};
 use crate::storage::Storage;
 use crate::time::SimulatedClock;
-use crate::{OperatorId, Result};
+use crate::{Error, OperatorId, Result};
 
 type Values = BTreeMap<String, String>;
 
@@ -209,7 +212,7 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
-    /// Returns whether the source accepts [`POSITIONS`](super::POSITIONS).
+    /// Returns whether the source accepts a [request](crate::graph::ScanRequest) for positions.
     fn supplies_positions(&self) -> bool {
         false
     }
@@ -243,6 +246,49 @@ pub trait Connector: Debug + Send + Sync {
     /// Returns whether the sink supports INSERT OVERWRITE.
     fn can_overwrite(&self) -> bool {
         false
+    }
+
+    /// Returns the name of the partition that has the first of `values` in a column, as an
+    /// [`OverwriteClause`](crate::graph::OverwriteClause) has it.
+    ///
+    /// # Errors
+    /// `Compute` if the value cannot be formatted.
+    fn partition_folder(&self, column: &str, values: &ArrayRef) -> Result<String> {
+        let value = array_value_to_string(values, 0)
+            .map_err(|error| Error::compute("name a partition", error))?;
+        Ok(format!("{column}={value}"))
+    }
+
+    /// Classifies a source that [overlaps](Self::overlap) the target of an INSERT OVERWRITE.
+    /// `is_batch` is true if the batch engine runs the query, which lists its input on the worker.
+    fn target_read(&self, _source: &Values, _target: &Values, _is_batch: bool) -> TargetRead {
+        TargetRead::Untracked
+    }
+
+    /// Returns whether the columns of a table can be inferred from the data at its `path`.
+    fn can_infer_columns(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the stored data of a table can be [maintained](super::Sink::maintain) and
+    /// purged.
+    fn can_maintain(&self) -> bool {
+        false
+    }
+
+    /// Returns the key of the option in which ALTER TABLE … ADD lists the columns that older data
+    /// lacks, separated by semicolons.
+    fn added_columns_option(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Checks that COPY can write a file.
+    ///
+    /// # Errors
+    /// `Invalid` if an option is invalid, or a column is not supported.
+    #[doc(hidden)]
+    fn check_export(&self, _file: &ExportSpec) -> Result<()> {
+        Err(Error::Invalid(format!("COPY cannot write with connector '{}'", self.name())))
     }
 
     /// Returns whether the sink needs the watermark of its input.

@@ -5,11 +5,8 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 
+use crate::graph::ScanRequest;
 use crate::option::metadata_key;
-
-/// The option with which the planner tells an upsert source its PRIMARY KEY: the indices of the
-/// columns in [`SourceSpec::table_schema`](crate::graph::SourceSpec), separated by semicolons.
-pub const PRIMARY_KEY: &str = "primary key columns";
 
 /// The parts of a schema that a connector reads or writes.
 ///
@@ -42,10 +39,9 @@ impl TableLayout {
         self.metadata.iter().find(|(known, _)| known == key).map(|(_, index)| *index)
     }
 
-    /// Returns the [`PRIMARY_KEY`] in the options of an upsert source.
+    /// Returns the [`ScanRequest::primary_key`] in the options of an upsert source.
     #[must_use]
     pub fn primary_key(options: &BTreeMap<String, String>) -> Vec<usize> {
-        let indices = options.get(PRIMARY_KEY).into_iter().flat_map(|list| list.split(';'));
-        indices.filter_map(|index| index.parse().ok()).collect()
+        ScanRequest::of(options).primary_key
     }
 }

@@ -40,6 +40,8 @@ mod details;
 mod divisible;
 mod enumerated;
 mod error_policy;
+#[doc(hidden)]
+pub mod files;
 mod layout;
 mod lease;
 pub mod lookup;
@@ -66,14 +68,14 @@ pub use details::{
 pub use divisible::{Divisible, PieceSize, Pieces, Watch};
 pub use enumerated::{Fetch, SourceReader, SplitEnumerator, enumerated};
 pub use error_policy::ErrorPolicy;
-pub use layout::{PRIMARY_KEY, TableLayout};
+pub use layout::TableLayout;
 pub use lease::{Lease, LeaseStore};
 #[doc(hidden)]
 pub use options::WatermarkOptions;
 pub use options::{
-    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, AS_UPSERTS, DIALECT,
-    EMIT_STRATEGY, IDLE_TIMEOUT, IS_TEMPORARY, LAST_REMOVAL, NULLABLE_KEY, POSITIONS,
-    SCAN_PARALLELISM, SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
+    ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, CHANGELOG_COLUMN,
+    CHANGELOG_MODE, DIALECT, EMIT_STRATEGY, IDLE_TIMEOUT, ORDER_COLUMNS, SCAN_PARALLELISM,
+    SINK_OPTIONS, SINK_PARALLELISM, SOURCE_OPTIONS, dialect_of, parallelism_of,
 };
 pub use positions::{JobPositions, PositionStore};
 #[doc(hidden)]
@@ -89,6 +91,10 @@ use self::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
 use crate::batch::Batch;
 use crate::format::notes::InputNotes;
 pub use crate::graph::CONTROL_COLUMNS;
+#[doc(hidden)]
+pub use crate::graph::request::keys::{
+    AS_UPSERTS, IS_TEMPORARY, LAST_REMOVAL, NULLABLE_KEY, POSITIONS, PRIMARY_KEY,
+};
 pub use crate::option::{OptionError, OptionSubject};
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};

@@ -7,14 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema, SchemaRef};
-use serde_json::{Value, json};
 
-use crate::graph::{CONTROL_COLUMNS, SourceSpec};
+use crate::graph::request::SharedEntry;
+use crate::graph::{CONTROL_COLUMNS, ScanRequest, SourceSpec};
 use crate::option::{OptionError, OptionResult, OptionSubject};
 use crate::time::TimestampMs;
-
-/// The option in which the planner lists the tables of a shared source.
-const SHARED_TABLES: &str = "shared tables";
 
 /// The first watermark of a shared source. It says that the tables of lookups have their existing
 /// rows, and it precedes the existing rows of all others. Later watermarks are commit times.
@@ -63,13 +60,13 @@ impl SharedTable {
 
     /// Makes a source read these tables.
     pub fn assign(tables: &[Self], source: &mut SourceSpec) {
-        let describe = |table: &Self| {
+        let entry = |table: &Self| -> SharedEntry {
             let columns =
-                table.schema.fields().iter().map(|it| json!([it.name(), it.is_nullable()]));
-            json!([table.name, table.options, columns.collect::<Vec<_>>(), table.is_lookup])
+                table.schema.fields().iter().map(|it| (it.name().clone(), it.is_nullable()));
+            (table.name.clone(), table.options.clone(), columns.collect(), table.is_lookup)
         };
-        let list = Value::Array(tables.iter().map(describe).collect());
-        source.options.insert(SHARED_TABLES.to_owned(), list.to_string());
+        let entries = tables.iter().map(entry).collect();
+        ScanRequest::update(&mut source.options, |scan| scan.shared_tables = Some(entries));
         let fields: Vec<_> = tables.iter().flat_map(Self::source_fields).collect();
         source.schema = Arc::new(Schema::new(fields));
         source.table_schema = Arc::clone(&source.schema);
@@ -80,14 +77,12 @@ impl SharedTable {
     /// # Errors
     /// If no tables were [assigned](Self::assign) to it.
     pub fn all_of(source: &SourceSpec) -> OptionResult<Vec<Self>> {
-        type Described = (String, BTreeMap<String, String>, Vec<(String, bool)>, bool);
-        let list = source.options.get(SHARED_TABLES).and_then(|it| serde_json::from_str(it).ok());
-        let list: Vec<Described> = list.ok_or_else(|| {
+        let list = source.request().shared_tables.ok_or_else(|| {
             let message = format!("table '{}' can be read only by a streaming job", source.table);
             OptionError::new(OptionSubject::Connector, message)
         })?;
         let mut fields = source.schema.fields().iter();
-        let table = |(name, options, columns, is_lookup): Described| {
+        let table = |(name, options, columns, is_lookup): SharedEntry| {
             let own = columns.into_iter().zip(fields.by_ref());
             let own =
                 own.map(|((name, nulls), it)| Field::new(name, it.data_type().clone(), nulls));

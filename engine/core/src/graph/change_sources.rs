@@ -4,18 +4,8 @@ use std::collections::BTreeSet;
 
 use arrow::datatypes::DataType;
 
-use super::{ChangelogMode, JobGraph, OperatorSpec, SourceSpec, Stage};
+use super::{ChangelogMode, JobGraph, OperatorSpec, ScanChanges, SourceSpec, Stage};
 use crate::OperatorId;
-
-/// The option with which the planner marks a source whose rows have weights.
-pub const EMITS_CHANGES: &str = "emits changes";
-
-/// The value of [`EMITS_CHANGES`] if the changes are applied by the table's primary key.
-pub const CHANGES_BY_KEY: &str = "by key";
-
-/// The option with which the planner marks a source whose existing rows a lookup join waits for. The
-/// source has no watermark until it has read those rows, and then has the final one.
-pub const FEEDS_LOOKUPS: &str = "feeds lookups";
 
 /// The columns that follow those of each table in a shared source: a `RowAction`; the key, unless
 /// the action is complete; and, if a `Put` lacks values, a byte for each column that is not 0 for
@@ -27,23 +17,17 @@ pub const CONTROL_COLUMNS: [(&str, DataType); 3] = [
 ];
 
 impl SourceSpec {
-    /// Returns whether the source has [`FEEDS_LOOKUPS`].
-    #[doc(hidden)]
-    pub fn feeds_lookups(&self) -> bool {
-        self.options.contains_key(FEEDS_LOOKUPS)
-    }
-
     /// Returns whether the source emits retractions or deletions. The rows of each split must then
     /// stay in order, in one subtask.
     #[must_use]
     pub fn emits_changes(&self) -> bool {
-        self.options.contains_key(EMITS_CHANGES)
+        self.request().changes.is_some()
     }
 
     /// Returns whether only the key of a retraction is used. Its other values may be NULL or stale.
     #[doc(hidden)]
     pub fn deletes_by_key(&self) -> bool {
-        self.options.get(EMITS_CHANGES).is_some_and(|value| value == CHANGES_BY_KEY)
+        self.request().changes == Some(ScanChanges::ByKey)
     }
 }
 

@@ -17,6 +17,7 @@ mod join;
 mod operator;
 mod order;
 mod rejects;
+pub(crate) mod request;
 mod restart;
 mod window;
 
@@ -29,7 +30,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::aggregate_call::AggregateCall;
-pub use self::change_sources::{CHANGES_BY_KEY, CONTROL_COLUMNS, EMITS_CHANGES, FEEDS_LOOKUPS};
+pub use self::change_sources::CONTROL_COLUMNS;
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};
 pub use self::facts::{ColumnOrigins, Facts, RequiredDistribution};
@@ -45,6 +46,9 @@ pub use self::order::SortKey;
 #[doc(hidden)]
 pub use self::order::is_order_sensitive;
 pub use self::rejects::{RowCheck, SideOutput};
+#[doc(hidden)]
+pub use self::request::keys::{CHANGES_BY_KEY, DATA_IDENTITY, EMITS_CHANGES, FEEDS_LOOKUPS};
+pub use self::request::{OverwriteClause, ScanChanges, ScanRequest, SinkRequest, TargetRead};
 pub use self::restart::RestartStrategy;
 pub use self::window::{Window, WindowSpec};
 use crate::{Opaque, OperatorId, StageId};
@@ -52,10 +56,6 @@ use crate::{Opaque, OperatorId, StageId};
 /// The table option that selects the kinds of changes in a changelog file: `all` or `upsert`.
 #[doc(hidden)]
 pub const CHANGELOG_MODE_OPTION: &str = "changelog.mode";
-
-/// The option in which the planner says which data a source or a sink has, such as a topic. The id
-/// of a source depends on it, so that its positions are never restored for other data.
-pub const DATA_IDENTITY: &str = "data identity";
 
 /// A DAG of stages. Stages are in topological order: every edge leads to a later stage.
 #[derive(Debug, Clone)]
@@ -188,7 +188,7 @@ pub struct SourceSpec {
     pub table: String,
     /// The connector's name, as in `'connector' = 'nexmark'`.
     pub connector: String,
-    /// The other WITH options, validated.
+    /// The other WITH options, validated, and the encoded [request](Self::request).
     pub options: BTreeMap<String, String>,
     /// All physical columns that the table declares.
     pub table_schema: SchemaRef,
@@ -262,7 +262,7 @@ pub enum SinkTarget {
     Connector {
         /// The connector's name.
         connector: String,
-        /// The other WITH options, validated.
+        /// The other WITH options, validated, and the encoded [`SinkRequest`].
         options: BTreeMap<String, String>,
         /// INSERT OVERWRITE: the job's rows replace the table's when it finishes.
         overwrite: bool,

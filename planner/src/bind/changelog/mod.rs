@@ -12,7 +12,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, ident, lit,
 };
-use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
+use rainstorm_engine::connector::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
 mod sessions;

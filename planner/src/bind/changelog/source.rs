@@ -13,9 +13,8 @@ use std::sync::Arc;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
-use rainstorm_engine::connector::{AS_UPSERTS, SourceMode};
-use rainstorm_engine::graph::{CHANGES_BY_KEY, EMITS_CHANGES};
+use rainstorm_engine::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SourceMode};
+use rainstorm_engine::graph::{ScanChanges, ScanRequest};
 use sqlparser::tokenizer::Span;
 
 use super::columns;
@@ -59,7 +58,7 @@ impl Binder<'_> {
             partitions.retain(|column| !table.primary_key.contains(column));
             table.primary_key.extend(partitions);
         } else {
-            table.options.insert(EMITS_CHANGES.to_owned(), CHANGES_BY_KEY.to_owned());
+            ScanRequest::update(&mut table.options, |scan| scan.changes = Some(ScanChanges::ByKey));
             for column in &mut table.columns {
                 column.nullable |= !table.primary_key.contains(&column.name);
             }
@@ -158,7 +157,7 @@ fn as_upserts(mut table: Arc<TableDefinition>) -> Arc<TableDefinition> {
     if table.lines().is_some() && !table.primary_key.is_empty() {
         let options = &mut Arc::make_mut(&mut table).options;
         let kind = options.remove(CHANGELOG_COLUMN);
-        options.extend(kind.map(|kind| (AS_UPSERTS.to_owned(), kind)));
+        ScanRequest::update(options, |scan| scan.upsert_kind_column = kind);
     }
     table
 }

@@ -11,7 +11,7 @@ use datafusion::logical_expr::utils::conjunction;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::TableLayout;
 use rainstorm_engine::graph::{
-    ChangelogMode, FEEDS_LOOKUPS, OperatorNode, OperatorSpec, SourceSpec, WatermarkSpec,
+    ChangelogMode, OperatorNode, OperatorSpec, ScanRequest, SourceSpec, WatermarkSpec,
 };
 
 use super::shared_source::{shared_log, watermark_rule};
@@ -75,7 +75,7 @@ impl Lowering<'_> {
         let steps = steps(&[], outputs(&site.columns), &schema)?;
         let mut spec = source_spec(site, Arc::clone(&schema))?;
         if site.lookups > 0 && !info.bounded {
-            spec.options.insert(FEEDS_LOOKUPS.to_owned(), String::new());
+            ScanRequest::update(&mut spec.options, |scan| scan.feeds_lookups = true);
         }
         check_source(&spec)?;
         let output = steps.last().map_or(&schema, |(_, output)| output).clone();

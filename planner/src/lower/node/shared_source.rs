@@ -16,10 +16,10 @@ use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
 use rainstorm_engine::connector::{
-    CONTROL_COLUMNS, Connector, IS_TEMPORARY, SharedTable, TableLayout, accepted_options,
+    CONTROL_COLUMNS, Connector, SharedTable, TableLayout, accepted_options,
 };
 use rainstorm_engine::graph::{
-    ChangelogCompleteSpec, ChangelogMode, DATA_IDENTITY, OperatorSpec, ReplaceWatermarkSpec,
+    ChangelogCompleteSpec, ChangelogMode, OperatorSpec, ReplaceWatermarkSpec, ScanRequest,
 };
 use rainstorm_engine::option::metadata_field_name;
 
@@ -89,7 +89,7 @@ impl Lowering<'_> {
             let declared = accepted_options(&site.table.connector, &options);
             options
                 .retain(|key, _| !declared.iter().any(|it| it.spec.is_secret && it.matches(key)));
-            identities.extend(options.get(DATA_IDENTITY).cloned());
+            identities.extend(ScanRequest::of(&options).data_identity);
             let is_taken = |name: &str| {
                 tables.iter().any(|(_, it)| it.name == name && it.is_lookup == is_lookup)
             };
@@ -110,10 +110,10 @@ impl Lowering<'_> {
         let shared: Vec<_> = tables.iter().map(|(_, table)| table.clone()).collect();
         SharedTable::assign(&shared, &mut spec);
         spec.table = shared.iter().map(|table| table.name.as_str()).collect::<Vec<_>>().join(", ");
-        spec.options.insert(DATA_IDENTITY.to_owned(), identities.join("; "));
-        if self.is_temporary {
-            spec.options.insert(IS_TEMPORARY.to_owned(), String::new());
-        }
+        ScanRequest::update(&mut spec.options, |scan| {
+            scan.data_identity = Some(identities.join("; "));
+            scan.is_temporary = self.is_temporary;
+        });
         check_source(&spec)?;
         let node = self.flow.add(FlowNode {
             schema: Arc::clone(&spec.schema),

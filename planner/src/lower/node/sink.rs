@@ -7,16 +7,16 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::OperatorId;
-use rainstorm_engine::connector::filesystem::OverwriteClause;
-use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode, named};
+use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode, data_identity, named};
 use rainstorm_engine::graph::{
-    BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
+    BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, OverwriteClause, SinkRequest, SinkSpec,
+    SinkTarget, SourceSpec,
 };
 use rainstorm_engine::semantics::SemanticsVersion;
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
-use crate::inspect::{check_sink, describe, identified_options};
+use crate::inspect::{check_sink, describe};
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::node::upsert::is_in_key_order;
@@ -288,10 +288,10 @@ pub(in crate::lower) fn sink_of(
     overwrite: Option<&OverwriteClause>,
 ) -> SinkSpec {
     let mut options = table.connector_options();
-    options.options = identified_options(table);
-    if let Some(clause) = overwrite {
-        clause.add_to(&mut options.options);
-    }
+    SinkRequest::update(&mut options.options, |sink| {
+        sink.data_identity = data_identity(&table.connector, &table.options);
+        sink.overwrite = overwrite.cloned().unwrap_or_default();
+    });
     SinkSpec {
         id: OperatorId(0),
         table: table.name.clone(),

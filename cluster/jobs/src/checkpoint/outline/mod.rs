@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use datafusion::physical_expr::expressions::Column;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::{
-    ChangelogMode, DATA_IDENTITY, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec,
+    ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkRequest,
     SinkTarget, Term, canonical_type, hash_of, lineages, structural_ids,
 };
 use rainstorm_engine::migration::release_0_1_0;
@@ -149,7 +149,7 @@ impl Part {
                     ("name", source.table.clone()),
                     ("WHERE condition", filters.join(" AND ")),
                 ];
-                clauses.extend(source.options.get(DATA_IDENTITY).map(|it| ("data", it.clone())));
+                clauses.extend(source.request().data_identity.map(|it| ("data", it)));
                 (Role::Source, table_title(&source.table), clauses)
             }
             NodeKind::Operator(operator) => {
@@ -159,9 +159,9 @@ impl Part {
             }
             NodeKind::Sink(sink) => {
                 let path = match &sink.target {
-                    SinkTarget::Connector { options, .. } => {
-                        options.get(DATA_IDENTITY).or_else(|| options.get("path"))
-                    }
+                    SinkTarget::Connector { options, .. } => SinkRequest::of(options)
+                        .data_identity
+                        .or_else(|| options.get("path").cloned()),
                     SinkTarget::Client => None,
                 };
                 let path = path.map(|path| path.trim_end_matches('/').to_owned());
@@ -180,7 +180,7 @@ impl Part {
 
 /// Returns whether a node is a source whose name alone does not say which data it reads.
 fn has_data_identity(node: &Node<'_>) -> bool {
-    matches!(node.kind, NodeKind::Source(source) if source.options.contains_key(DATA_IDENTITY))
+    matches!(node.kind, NodeKind::Source(source) if source.request().data_identity.is_some())
 }
 
 pub(crate) fn table_title(table: &str) -> String {

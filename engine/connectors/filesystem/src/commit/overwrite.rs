@@ -16,81 +16,26 @@ use crate::connector::filesystem::partition::partitioner::partition_folder;
 use crate::connector::filesystem::specs::OVERWRITE_MODE;
 use crate::connector::filesystem::table_root::parts;
 use crate::format::parse_value;
+use crate::graph::{OverwriteClause, SinkRequest, TargetRead};
 use crate::option::{OptionResult, Options, dialect_of};
 use crate::semantics::Dialect;
 use crate::{Error, Result};
 
-/// The sink option with the folders of a PARTITION clause, joined by `/`. Only the planner sets it.
-const STATIC_PARTITION: &str = "sink.overwrite.partition";
-/// The sink option that holds [`TargetRead`]. Only the planner sets it.
-const TARGET_READ: &str = "sink.overwrite.reads";
-
-/// How the query of an overwrite reads the table that it replaces.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum TargetRead {
-    /// The query does not read the table.
-    #[default]
-    None,
-    /// It reads the committed files that are listed when the job starts.
-    Snapshot,
-    /// It lists files at some later time, or not through the table's commit log.
-    Untracked,
-}
-
-impl TargetRead {
-    /// Classifies a source that overlaps the target, given the options of both. `is_batch` is true
-    /// if the batch engine runs the query, which lists files on the worker.
-    #[must_use]
-    pub fn of(
-        source: &BTreeMap<String, String>,
-        target: &BTreeMap<String, String>,
-        is_batch: bool,
-    ) -> Self {
-        let directory = |options: &BTreeMap<String, String>| {
-            let (_, path, pattern) = parts(options.get("path")?);
-            pattern.is_none().then(|| path.trim_matches('/').to_owned())
-        };
-        let lists_once = crate::connector::filesystem::options::Options::parse(source)
-            .is_ok_and(|it| it.monitor.is_none());
-        if !is_batch && lists_once && directory(source) == directory(target) {
-            Self::Snapshot
-        } else {
-            Self::Untracked
-        }
-    }
-}
-
-/// The parts of an INSERT OVERWRITE statement that its sink needs, beyond the table's options.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct OverwriteClause {
-    /// The values of the PARTITION clause, each formatted by [`partition_folder`].
-    pub partition: Vec<String>,
-    /// How the query reads the table.
-    pub read: TargetRead,
-}
-
-impl OverwriteClause {
-    /// Adds the clause to the options of a sink.
-    pub fn add_to(&self, options: &mut BTreeMap<String, String>) {
-        if !self.partition.is_empty() {
-            options.insert(STATIC_PARTITION.to_owned(), self.partition.join("/"));
-        }
-        let read = match self.read {
-            TargetRead::None => return,
-            TargetRead::Snapshot => "snapshot",
-            TargetRead::Untracked => "untracked",
-        };
-        options.insert(TARGET_READ.to_owned(), read.to_owned());
-    }
-
-    fn parse(options: &BTreeMap<String, String>) -> Self {
-        let folders = options.get(STATIC_PARTITION).into_iter().flat_map(|all| all.split('/'));
-        let read = match options.get(TARGET_READ).map(String::as_str) {
-            None => TargetRead::None,
-            Some("snapshot") => TargetRead::Snapshot,
-            Some(_) => TargetRead::Untracked,
-        };
-        Self { partition: folders.map(str::to_owned).collect(), read }
+/// Classifies a source that overlaps the target of an overwrite, given the options of both.
+pub(crate) fn target_read(
+    source: &BTreeMap<String, String>,
+    target: &BTreeMap<String, String>,
+    is_batch: bool,
+) -> TargetRead {
+    let directory = |options: &BTreeMap<String, String>| {
+        let (_, path, pattern) = parts(options.get("path")?);
+        pattern.is_none().then(|| path.trim_matches('/').to_owned())
+    };
+    let lists_once = crate::options::Options::parse(source).is_ok_and(|it| it.monitor.is_none());
+    if !is_batch && lists_once && directory(source) == directory(target) {
+        TargetRead::Snapshot
+    } else {
+        TargetRead::Untracked
     }
 }
 
@@ -143,7 +88,7 @@ impl Overwrite {
         partition_by: &[usize],
         options: &BTreeMap<String, String>,
     ) -> Result<Self> {
-        let clause = OverwriteClause::parse(options);
+        let clause = SinkRequest::of(options).overwrite;
         // A fully specified partition is replaced even if the query returns no rows.
         let is_dynamic =
             is_dynamic(&Options::new(options))? && clause.partition.len() < partition_by.len();

@@ -20,7 +20,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use object_store::ObjectMeta;
-use serde::{Deserialize, Serialize};
+pub use rainstorm_core::connector::files::InferredTable;
 
 pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
@@ -38,18 +38,6 @@ const COLUMNS_MAX: usize = 10_000;
 
 /// The column that orders the rows in the files of an upsert table. The table does not have it.
 pub(super) const SEQUENCE: &str = "_sequence";
-
-/// What the files of a table say about its definition.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct InferredTable {
-    /// The name and the SQL type of each column. Those that only directories supply come last.
-    pub columns: Vec<(String, String)>,
-    /// The columns of the `column=value` directories below the table's path.
-    pub partitioned_by: Vec<String>,
-    /// The options that were detected. It has none that was given.
-    pub options: BTreeMap<String, String>,
-}
 
 /// Infers a table from a sample of its files. `options` has at least the `path`, as a URL.
 ///
@@ -109,7 +97,11 @@ async fn of_files(root: &TableRoot, files: &[ObjectMeta], given: &Values) -> Res
     let mut options = sampler.options;
     options.insert(STRICT.key.to_owned(), true.to_string());
     options.retain(|key, _| !given.contains_key(key));
-    Ok(InferredTable { columns, partitioned_by: partitioned_by(root, files), options })
+    let mut table = InferredTable::default();
+    table.columns = columns;
+    table.partitioned_by = partitioned_by(root, files);
+    table.options = options;
+    Ok(table)
 }
 
 /// Returns the columns that directories supply, with the kinds of all their values.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_engine::connector::{
-    ConnectorContext, SourceReader, SourceRef, Split, SplitEnumerator, TableLayout, enumerated,
+    ConnectorContext, SourceReader, SourceRef, Split, SplitEnumerator, enumerated,
 };
 use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::option::OptionResult;
@@ -28,7 +28,7 @@ pub(crate) fn create(
     spec: &SourceSpec,
     context: &ConnectorContext,
 ) -> OptionResult<SourceRef> {
-    let primary_key = TableLayout::primary_key(&spec.options);
+    let primary_key = spec.request().primary_key;
     let table = KafkaTable::parse(kind, &spec.options, &spec.table_schema, &primary_key)?;
     let scan = Scan::parse(&table)?;
     scan.check_group(&table)?;

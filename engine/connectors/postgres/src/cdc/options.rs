@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::connector::{ConnectorContext, IS_TEMPORARY, SharedTable};
+use rainstorm_engine::connector::{ConnectorContext, SharedTable};
 use rainstorm_engine::graph::SourceSpec;
 use rainstorm_engine::option::OptionType::{self, Choice, Integer};
 use rainstorm_engine::option::{OptionResult, OptionSpec, Options};
@@ -178,7 +178,7 @@ impl Database {
             action: format!("read the changes of table '{}'", spec.table),
             schema: Arc::clone(&spec.schema),
             tables: tables.collect::<OptionResult<_>>()?,
-            is_temporary: spec.options.contains_key(IS_TEMPORARY),
+            is_temporary: spec.request().is_temporary,
         })
     }
 }

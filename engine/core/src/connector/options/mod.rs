@@ -1,4 +1,4 @@
-//! The options that the planner sets, and parsing of table options.
+//! The options that several connectors share, and parsing of table options.
 
 mod generic;
 mod watermark;
@@ -16,7 +16,7 @@ pub use self::watermark::WatermarkOptions;
 pub use self::watermark::{
     ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
 };
-use super::layout::PRIMARY_KEY;
+use crate::graph::ScanRequest;
 pub use crate::option::{DIALECT, dialect_of};
 pub use crate::option::{OptionError, OptionResult, OptionSubject, suggest};
 use crate::option::{OptionSpec, OptionType};
@@ -27,46 +27,36 @@ pub fn parse_millis(text: &str) -> Option<Duration> {
     parse_duration(text).filter(|duration| duration.subsec_nanos().is_multiple_of(1_000_000))
 }
 
-/// The option with which the planner asks for the position of each row, in the table's last three
-/// columns. See [`ORDER_COLUMNS`](super::filesystem::ORDER_COLUMNS).
-pub const POSITIONS: &str = "order columns";
-
-/// The option with which a materialized view follows a table. Its value is the table's
-/// [last removal](super::filesystem::feed::History::last_removal). The source fails after another.
-pub const LAST_REMOVAL: &str = "last removal";
-
-/// The option that allows NULL in the primary key of a materialized view's table.
-pub const NULLABLE_KEY: &str = "nullable key";
-
-/// The option with which the planner reads the lines of a changelog table as upserts, in their
-/// order. It replaces `changelog.column`, and has the same value.
-pub const AS_UPSERTS: &str = "lines as upserts";
-
-/// The option with which the planner marks the sources of a SELECT, which is never resumed.
-pub const IS_TEMPORARY: &str = "is temporary";
+/// The option that makes a table a changelog and names the column with the row kinds. The planner
+/// interprets it. To the connector it is an ordinary column.
+pub const CHANGELOG_COLUMN: &str = "changelog.column";
+/// The option that selects the kind of changelog: `all` or `upsert`.
+pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
+/// Virtual columns that order all rows of a table: the file's rank (BIGINT), its name (STRING), and
+/// the position in the file (BIGINT). Files are ranked by commit. Without a commit log they are
+/// ranked by name, or by modification time and then name if the table is monitored.
+pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
 
 /// Returns whether the planner adds an option to a table's definition.
 pub(super) fn is_set_by_planner(key: &str) -> bool {
-    [DIALECT, POSITIONS, PRIMARY_KEY, crate::graph::EMITS_CHANGES].contains(&key)
-        || [LAST_REMOVAL, NULLABLE_KEY, AS_UPSERTS].contains(&key)
+    key == DIALECT || ScanRequest::is_in_definitions(key)
 }
 
 /// Returns whether an option is for the planner or the task, so that a connector may ignore it.
 pub fn is_for_others(key: &str) -> bool {
-    // Only the planner's own keys have spaces.
-    is_set_by_planner(key) || is_generic(key) || key.contains(' ')
+    key == DIALECT || is_generic(key) || ScanRequest::may_have(key)
 }
 
 /// The option that makes a table a changelog. To the connector, the column is an ordinary one.
 pub const CHANGELOG_COLUMN_OPTION: OptionSpec = OptionSpec::new(
-    "changelog.column",
+    CHANGELOG_COLUMN,
     OptionType::String,
     "The field that holds the kind of change, which makes the table a changelog.",
 );
 
 /// The option that selects the kind of changelog.
 pub const CHANGELOG_MODE_OPTION: OptionSpec = OptionSpec::new(
-    crate::graph::CHANGELOG_MODE_OPTION,
+    CHANGELOG_MODE,
     OptionType::Choice(&["all", "upsert"]),
     "With `upsert`, a row of the changelog replaces the row that has its PRIMARY KEY.",
 )
@@ -84,8 +74,9 @@ pub const fn keys_of<const N: usize>(options: &[OptionSpec]) -> [&'static str; N
 
 /// Returns whether a table ends with the columns that order its rows, as upsert tables do.
 pub fn has_order_columns(options: &BTreeMap<String, String>) -> bool {
-    let mode = options.get(crate::graph::CHANGELOG_MODE_OPTION);
-    options.contains_key(POSITIONS) || mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
+    let mode = options.get(CHANGELOG_MODE);
+    ScanRequest::of(options).wants_positions
+        || mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
 }
 
 /// Rejects the first option that is not among `known`.

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::connector::options::{SINK_OPTIONS, SOURCE_OPTIONS, is_generic, is_set_by_planner};
-use crate::connector::{Capabilities, Connector, FormatSlot, POSITIONS, TableOptions, dialect_of};
+use crate::connector::{Capabilities, Connector, FormatSlot, TableOptions, dialect_of};
 use crate::format::message::MessageFormat;
 use crate::format::message_formats;
+use crate::graph::ScanRequest;
 use crate::option::{OptionError, OptionResult, OptionSpec, suggest};
 use crate::semantics::Dialect;
 
@@ -68,7 +69,7 @@ pub(super) fn affecting_rows<'a>(
     options.iter().filter(move |(key, value)| {
         let is_default =
             defaults.iter().any(|it| it.matches(key) && it.spec.default == Some(value.as_str()));
-        let is_for_others = *key == POSITIONS
+        let is_for_others = ScanRequest::only_adds_columns(key)
             || is_generic(key)
             || key.starts_with("sink.")
             || key.ends_with(".ignore-parse-errors");

@@ -58,7 +58,7 @@ pub fn named(connector: &str) -> Option<&'static dyn Connector> {
     CONNECTORS.read().unwrap_or_else(PoisonError::into_inner).get(connector).copied()
 }
 
-fn find(connector: &str) -> OptionResult<&'static dyn Connector> {
+pub(super) fn find(connector: &str) -> OptionResult<&'static dyn Connector> {
     named(connector).ok_or_else(|| {
         let suggestion = suggest(connector, names());
         let known = format!(", only {}", names().collect::<Vec<_>>().join(", "));
@@ -156,7 +156,7 @@ pub fn enforces(connector: &str, table: &TableOptions, filter: &Expr) -> bool {
     named(connector).is_some_and(|connector| connector.enforces(table, filter))
 }
 
-/// Returns whether a connector accepts [`POSITIONS`](super::POSITIONS).
+/// Returns whether a connector accepts a [request](crate::graph::ScanRequest) for positions.
 #[must_use]
 pub fn supplies_positions(connector: &str) -> bool {
     named(connector).is_some_and(Connector::supplies_positions)

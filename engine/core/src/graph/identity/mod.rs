@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use self::lineage::{canonical_inputs, lineages};
+use super::JobGraph;
 use super::dataflow::{Node, NodeKind};
-use super::{DATA_IDENTITY, JobGraph};
 use crate::OperatorId;
 
 /// Computes the id of each node from the structure of the dataflow alone.
@@ -24,7 +24,7 @@ pub fn structural_ids(nodes: &[Node<'_>]) -> Vec<OperatorId> {
         NodeKind::Source(source) => {
             let filters =
                 canonical::expressions(&source.filters, &[Arc::clone(&source.table_schema)]);
-            match source.options.get(DATA_IDENTITY) {
+            match source.request().data_identity {
                 Some(data) => format!("source {} of {data} {filters}", source.table),
                 None => format!("source {} {filters}", source.table),
             }

@@ -71,7 +71,7 @@ pub(crate) struct SourceDriver {
     epoch: Epoch,
     preparer: Preparer,
     watermark: Option<WatermarkSpec>,
-    /// See [`FEEDS_LOOKUPS`](crate::graph::FEEDS_LOOKUPS).
+    /// See [`ScanRequest`](crate::graph::ScanRequest).
     feeds_lookups: bool,
     /// Whether it reads stored files, whose present end is known, unlike that of a pipe or generator.
     reads_files: bool,
@@ -160,7 +160,7 @@ impl SourceDriver {
             epoch: Epoch::default(),
             preparer,
             watermark: spec.watermark.clone(),
-            feeds_lookups: spec.feeds_lookups(),
+            feeds_lookups: spec.request().feeds_lookups,
             idle_timeout,
             stays_open: None,
             limit: spec.limit,

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::feed::History;
-use rainstorm_engine::connector::{ConnectorContext, LAST_REMOVAL};
+use rainstorm_engine::graph::ScanRequest;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::Manifest;
 use rainstorm_planner::catalog::{Catalog, Materialization, TableDefinition};
@@ -60,7 +61,7 @@ impl Inputs {
         for table in &self.tables {
             let history = History::read(&table.options, context).await?;
             let mut sources = latest.into_iter().flat_map(|manifest| manifest.sources.values());
-            if table.options.get(LAST_REMOVAL) != Some(&history.last_removal.to_string())
+            if ScanRequest::of(&table.options).last_removal != Some(history.last_removal)
                 || sources.any(|it| it.table == table.name && history.is_ahead_of(&it.splits))
             {
                 return Ok(Some(&table.name));

@@ -49,7 +49,7 @@ pub(crate) struct EnumeratedDriver {
     commits: watch::Receiver<Epoch>,
     pub(super) preparer: Preparer,
     watermark: Option<WatermarkSpec>,
-    /// See [`FEEDS_LOOKUPS`](crate::graph::FEEDS_LOOKUPS).
+    /// See [`ScanRequest`](crate::graph::ScanRequest).
     feeds_lookups: bool,
     emitted_watermark: Watermark,
     said_idle: bool,
@@ -105,7 +105,7 @@ impl EnumeratedDriver {
             commits: sources.commits(),
             preparer,
             watermark: spec.watermark.clone(),
-            feeds_lookups: spec.feeds_lookups(),
+            feeds_lookups: spec.request().feeds_lookups,
             emitted_watermark: Watermark::MIN,
             said_idle: false,
             finished_at: None,
