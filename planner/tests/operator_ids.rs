@@ -9,7 +9,7 @@ use rainstorm_engine::graph::{JobGraph, Node, hash_of, structural_ids};
 use rainstorm_engine::migration::{release_0_1_0, single_node};
 use rainstorm_engine::semantics::SemanticsVersion;
 use rainstorm_engine::time::{ClockRef, SystemClock};
-use rainstorm_engine::{OperatorId, connector};
+use rainstorm_engine::{OperatorId, connector, operator};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
@@ -61,7 +61,12 @@ impl Scripts {
         let script = Script { text: text.into(), base_directory: "/".into(), variables: [].into() };
         let steps = self.planner.plan(session, &script).map_err(|error| error.to_string())?;
         let graph = |step| if let Step::Job(job) = step { Some(job.graph) } else { None };
-        Ok(steps.into_iter().filter_map(graph).collect())
+        let graphs: Vec<_> = steps.into_iter().filter_map(graph).collect();
+        // These queries have every kind of operator, so they also check what EXPLAIN says of spilling.
+        for node in graphs.iter().flat_map(|graph| &graph.stages).flat_map(|stage| &stage.chain) {
+            assert_eq!(node.spec.can_spill(), operator::can_spill(node), "{text}: {:?}", node.spec);
+        }
+        Ok(graphs)
     }
 }
 

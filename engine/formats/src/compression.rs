@@ -2,45 +2,13 @@
 
 use std::io::{ErrorKind, Write};
 
+pub use rainstorm_core::format::Compression;
 use zstd::stream::raw::Operation;
 
 use crate::{Error, Result};
 
 /// The maximum output of one decompression step. A few compressed bytes can expand to gigabytes.
 const STEP_BYTES: usize = 1 << 20;
-
-/// The compression of a whole file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Compression {
-    /// No compression.
-    None,
-    /// RFC 1952, `.gz`; a file may have several members.
-    Gzip,
-    /// RFC 8878, `.zst`; a file may have several frames.
-    Zstd,
-}
-
-impl Compression {
-    /// Infers the compression from a file's extension.
-    #[must_use]
-    pub fn of_file_name(name: &str) -> Self {
-        match name.rsplit_once('.').map(|(_, extension)| extension) {
-            Some("gz" | "gzip") => Self::Gzip,
-            Some("zst" | "zstd") => Self::Zstd,
-            _ => Self::None,
-        }
-    }
-
-    /// Returns the suffix of file names, including the dot.
-    #[must_use]
-    pub fn extension(self) -> &'static str {
-        match self {
-            Self::None => "",
-            Self::Gzip => ".gz",
-            Self::Zstd => ".zst",
-        }
-    }
-}
 
 /// Decompresses a file block by block.
 pub enum Decompressor {

@@ -10,7 +10,6 @@ use rainstorm_engine::connector::ErrorPolicy;
 use rainstorm_engine::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
-use rainstorm_engine::operator::can_spill;
 use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
@@ -210,7 +209,7 @@ fn operator_text(node: &OperatorNode) -> String {
     let Facts { name, state, .. } = node.spec.facts();
     let state = match state {
         None => String::new(),
-        Some(state) if can_spill(node) || state == COUNT => {
+        Some(state) if node.spec.can_spill() || state == COUNT => {
             format!("; state: {state}")
         }
         Some(state) => format!("; state: {state}; cannot spill"),

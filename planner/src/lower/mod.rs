@@ -22,8 +22,9 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Distinct, Expr, Filter, LogicalPlan, Projection, Union};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
-use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, LimitSpec, OperatorSpec};
-use rainstorm_engine::operator::split_window_aggregates;
+use rainstorm_engine::graph::{
+    ChangelogMode, JobGraph, JobSettings, LimitSpec, OperatorSpec, split_window_aggregates,
+};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::dead_letters::add_checks;

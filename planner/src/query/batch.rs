@@ -13,9 +13,8 @@ use datafusion::logical_expr::{
     EmptyRelation, Expr, Filter, LogicalPlan, LogicalPlanBuilder, TableScan, lit,
 };
 use rainstorm_engine::OperatorId;
-use rainstorm_engine::batch_query::QueryTable;
 use rainstorm_engine::connector::is_read_once;
-use rainstorm_engine::graph::{BatchQuery, SourceSpec};
+use rainstorm_engine::graph::{BatchQuery, QueryTable, SourceSpec};
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};

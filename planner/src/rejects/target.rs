@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_engine::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
-use rainstorm_engine::reject::check_column;
+use rainstorm_engine::graph::LetterColumn;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::TableDefinition;
@@ -88,7 +88,7 @@ fn check(table: &TableDefinition) -> Result<(), String> {
     if table.options.contains_key(SINK_DEAD_LETTER_TABLE.key) {
         return Err(format!("it has a '{}' itself", SINK_DEAD_LETTER_TABLE.key));
     }
-    table.physical_schema().fields().iter().try_for_each(|field| check_column(field))
+    table.physical_schema().fields().iter().try_for_each(|field| LetterColumn::of(field).map(drop))
 }
 
 fn invalid(message: String) -> SqlError {

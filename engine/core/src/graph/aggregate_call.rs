@@ -6,14 +6,17 @@ use std::sync::Arc;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::logical_expr::AggregateUDF;
-use datafusion::physical_expr::expressions::CaseExpr;
+use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
+use datafusion::physical_expr::expressions::{CaseExpr, Literal, lit};
 use datafusion::physical_expr::{PhysicalExprRef, PhysicalSortExpr};
 
 use super::explain::{list, names, terse};
 use super::fields::fields;
 use super::identity::canonical;
+use crate::memory::generated::is_wide_literal;
 use crate::wording::expression_sql;
 use crate::wording::function_names::{WIDE_SUM, aggregate_name};
+use crate::{Error, Result};
 
 /// A call of an aggregate function.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,7 +41,51 @@ fields!(AggregateCall { function, args, filter, distinct, order_by, ignore_nulls
 fields!(PhysicalSortExpr { expr, options });
 fields!(SortOptions { descending, nulls_first });
 
+/// An aggregate call over rows of a known schema.
+#[derive(Debug)]
+pub struct PreparedCall {
+    /// Creates its accumulators.
+    pub function: AggregateFunctionExpr,
+    /// The arguments followed by the ORDER BY expressions, as accumulators expect them.
+    pub args: Vec<PhysicalExprRef>,
+    /// The columns of its state.
+    pub state: Vec<FieldRef>,
+    /// Whether it is `COUNT(*)`, whose state is the row count.
+    pub counts_rows: bool,
+}
+
 impl AggregateCall {
+    /// Prepares the call for rows of `input`.
+    ///
+    /// # Errors
+    /// `Compute` if the function does not take these arguments.
+    #[doc(hidden)]
+    pub fn prepare(&self, input: &SchemaRef) -> Result<PreparedCall> {
+        let failed = |error| Error::compute(format!("prepare {}", self.output.name()), error);
+        // COUNT without arguments counts rows, but DataFusion's builder requires an argument.
+        let args = if self.args.is_empty() { vec![lit(1_i64)] } else { self.args.clone() };
+        let function = AggregateExprBuilder::new(Arc::clone(&self.function), args)
+            .schema(Arc::clone(input))
+            .alias(self.output.name())
+            .with_distinct(self.distinct)
+            .with_ignore_nulls(self.ignore_nulls)
+            .order_by(self.order_by.clone())
+            .build()
+            .map_err(failed)?;
+        let mut args = function.expressions();
+        args.extend(function.order_bys().iter().map(|order| Arc::clone(&order.expr)));
+        let state = function.state_fields().map_err(failed)?;
+        let is_present = |arg: &PhysicalExprRef| {
+            let literal = arg.downcast_ref::<Literal>();
+            literal.is_some_and(|literal| !literal.value().is_null()) && !is_wide_literal(arg)
+        };
+        let counts_rows = self.function.name() == "count"
+            && !self.distinct
+            && self.filter.is_none()
+            && args.iter().all(is_present);
+        Ok(PreparedCall { function, args, state, counts_rows })
+    }
+
     pub(super) fn explain(&self) -> String {
         let distinct = if self.distinct { "DISTINCT " } else { "" };
         let args =

@@ -80,7 +80,7 @@ impl JobGraph {
     }
 }
 
-/// Undoes [`split_window_aggregates`](crate::operator::split_window_aggregates) for one operator.
+/// Undoes [`split_window_aggregates`](super::split_window_aggregates) for one operator.
 fn unsplit(node: &OperatorNode) -> Option<Cow<'_, OperatorNode>> {
     match &node.spec {
         OperatorSpec::LocalWindowAggregate(_) => None,

@@ -14,11 +14,14 @@ mod facts;
 mod fields;
 mod identity;
 mod join;
+mod letter_column;
 mod operator;
 mod order;
+mod query_table;
 mod rejects;
 pub(crate) mod request;
 mod restart;
+mod two_phase;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +33,8 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::aggregate_call::AggregateCall;
+#[doc(hidden)]
+pub use self::aggregate_call::PreparedCall;
 pub use self::change_sources::CONTROL_COLUMNS;
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};
@@ -41,15 +46,19 @@ pub use self::identity::clauses::Clauses;
 pub use self::identity::ids_of;
 pub use self::identity::lineage::{Lineage, Term, lineages};
 pub use self::identity::{hash_of, structural_ids};
+#[doc(hidden)]
+pub use self::letter_column::LetterColumn;
 pub use self::operator::*;
 pub use self::order::SortKey;
 #[doc(hidden)]
 pub use self::order::is_order_sensitive;
+pub use self::query_table::QueryTable;
 pub use self::rejects::{RowCheck, SideOutput};
 #[doc(hidden)]
 pub use self::request::keys::{CHANGES_BY_KEY, DATA_IDENTITY, EMITS_CHANGES, FEEDS_LOOKUPS};
 pub use self::request::{OverwriteClause, ScanChanges, ScanRequest, SinkRequest, TargetRead};
 pub use self::restart::RestartStrategy;
+pub use self::two_phase::split_window_aggregates;
 pub use self::window::{Window, WindowSpec};
 use crate::{Opaque, OperatorId, StageId};
 
@@ -212,7 +221,7 @@ pub struct SourceSpec {
 /// A query over bounded tables, run by DataFusion's batch engine.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchQuery {
-    /// The optimised plan. Each scan reads a [`QueryTable`](crate::batch_query::QueryTable).
+    /// The optimised plan. Each scan reads a [`QueryTable`].
     pub plan: Opaque<LogicalPlan>,
     /// The number of partitions that are processed in parallel.
     pub parallelism: usize,

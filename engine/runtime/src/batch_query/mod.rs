@@ -26,26 +26,23 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
-use arrow::datatypes::{Field, SchemaRef};
-use async_trait::async_trait;
-use datafusion::catalog::{Session, TableProvider};
+use arrow::datatypes::Field;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{ScalarValue, internal_err};
-use datafusion::datasource::{DefaultTableSource, provider_as_source};
+use datafusion::datasource::provider_as_source;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{
-    Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, TableSource, TableType,
-};
+use datafusion::logical_expr::{Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::{StreamExt as _, TryStreamExt as _};
+pub use rainstorm_core::graph::QueryTable;
 use tokio_util::sync::CancellationToken;
 
 use self::memory::BudgetPool;
@@ -64,58 +61,6 @@ use crate::graph::{BatchQuery, SourceSpec};
 use crate::memory::MemoryBudget;
 
 type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
-
-/// The serializable placeholder for a table in the plan of a [`BatchQuery`]. A [`BatchTable`]
-/// replaces it when the query runs.
-#[derive(Debug)]
-pub struct QueryTable(SourceSpec);
-
-impl QueryTable {
-    /// Creates the table source for a scan of `spec`.
-    #[must_use]
-    pub fn source(spec: SourceSpec) -> Arc<dyn TableSource> {
-        provider_as_source(Arc::new(Self::new(spec)))
-    }
-
-    /// Creates the placeholder for a source.
-    #[must_use]
-    pub fn new(spec: SourceSpec) -> Self {
-        Self(spec)
-    }
-
-    /// Returns the source that is read.
-    #[must_use]
-    pub fn spec(&self) -> &SourceSpec {
-        &self.0
-    }
-
-    fn spec_of(source: &Arc<dyn TableSource>) -> Option<&SourceSpec> {
-        let source: &dyn std::any::Any = source.as_ref();
-        let table = &source.downcast_ref::<DefaultTableSource>()?.table_provider;
-        table.downcast_ref::<Self>().map(Self::spec)
-    }
-}
-
-#[async_trait]
-impl TableProvider for QueryTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.0.schema)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    async fn scan(
-        &self,
-        _: &dyn Session,
-        _: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        internal_err!("table '{}' was scanned before its placeholder was replaced", self.0.table)
-    }
-}
 
 /// Returns whether a query scans the table of this name.
 #[must_use]

@@ -46,8 +46,8 @@ pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
 pub(crate) use join::probe::match_counts::MatchCounts;
+pub use rainstorm_core::graph::split_window_aggregates;
 pub(crate) use spilling::Spilling;
-pub use window::two_phase::split_window_aggregates;
 
 /// The [timer](Operator::next_timer) of an operator that has deferred work.
 ///

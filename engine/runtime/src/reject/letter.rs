@@ -1,4 +1,4 @@
-//! The columns of dead-letter tables.
+//! The rows of dead-letter tables.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use arrow::array::{
     Array, ArrayRef, BinaryArray, RecordBatch, StringArray, TimestampMillisecondArray,
 };
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Field, SchemaRef};
+use arrow::datatypes::{Field, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use crate::connector::RejectedRow;
 use crate::format::json_text;
-use crate::graph::SideOutput;
+use crate::graph::{LetterColumn, SideOutput};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
@@ -38,62 +38,12 @@ impl From<RejectedRow> for DeadLetter {
     }
 }
 
-/// A column that a dead-letter table may have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Column {
-    Source,
-    Position,
-    Reason,
-    Payload,
-    Kind,
-    Operator,
-    RejectedAt,
-}
-
-const COLUMNS: [(&str, Column); 7] = [
-    ("source", Column::Source),
-    ("position", Column::Position),
-    ("reason", Column::Reason),
-    ("payload", Column::Payload),
-    ("kind", Column::Kind),
-    ("operator", Column::Operator),
-    ("rejected_at", Column::RejectedAt),
-];
-
-impl Column {
-    fn of(field: &Field) -> Result<Self, String> {
-        let name = field.name();
-        let Some((_, column)) = COLUMNS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name))
-        else {
-            let names = COLUMNS.map(|(name, _)| name).join(", ");
-            return Err(format!("column '{name}' is not one of {names}"));
-        };
-        let found = field.data_type();
-        let is_bytes = matches!(found, DataType::Binary | DataType::BinaryView);
-        let (fits, expected) = match column {
-            Self::Payload => (found.is_string() || is_bytes, "BYTES or STRING"),
-            Self::RejectedAt => {
-                (matches!(found, DataType::Timestamp(..)), "TIMESTAMP_LTZ or TIMESTAMP")
-            }
-            _ => (found.is_string(), "STRING"),
-        };
-        if !fits {
-            return Err(format!("column '{name}' must have the type {expected}"));
-        }
-        if !field.is_nullable() && matches!(column, Self::Position | Self::Payload | Self::Operator)
-        {
-            return Err(format!("column '{name}' must not be NOT NULL"));
-        }
-        Ok(*column)
-    }
-}
-
 /// Checks that a dead-letter table can have this column.
 ///
 /// # Errors
 /// A description of what is wrong with its name or its type.
 pub fn check_column(field: &Field) -> Result<(), String> {
-    Column::of(field).map(drop)
+    LetterColumn::of(field).map(drop)
 }
 
 /// Makes rows of a dead-letter table with this schema. `source` names the table that the letters
@@ -115,18 +65,18 @@ pub(crate) fn letter_rows(
     };
     let payloads = || letters.iter().map(|letter| letter.payload.as_deref());
     let column = |field: &Arc<Field>| {
-        let values: ArrayRef = match Column::of(field).map_err(Error::Invalid)? {
-            Column::Source => repeated(source),
-            Column::Kind => repeated(kind.name()),
-            Column::Position => strings(|letter| letter.position.as_deref()),
-            Column::Reason => strings(|letter| Some(&letter.reason)),
-            Column::Operator => strings(|letter| letter.operator),
-            Column::Payload if field.data_type().is_string() => {
+        let values: ArrayRef = match LetterColumn::of(field).map_err(Error::Invalid)? {
+            LetterColumn::Source => repeated(source),
+            LetterColumn::Kind => repeated(kind.name()),
+            LetterColumn::Position => strings(|letter| letter.position.as_deref()),
+            LetterColumn::Reason => strings(|letter| Some(&letter.reason)),
+            LetterColumn::Operator => strings(|letter| letter.operator),
+            LetterColumn::Payload if field.data_type().is_string() => {
                 let texts = payloads().map(|bytes| bytes.map(String::from_utf8_lossy));
                 Arc::new(texts.collect::<StringArray>())
             }
-            Column::Payload => Arc::new(payloads().collect::<BinaryArray>()),
-            Column::RejectedAt => {
+            LetterColumn::Payload => Arc::new(payloads().collect::<BinaryArray>()),
+            LetterColumn::RejectedAt => {
                 let times = TimestampMillisecondArray::from_value(now, letters.len());
                 Arc::new(times.with_timezone("+00:00"))
             }

@@ -55,7 +55,7 @@ pub use self::window::local_window_aggregate::LocalWindowAggregateSpec;
 pub use self::window::session_assign::SessionAssignSpec;
 pub use self::window::window_aggregate::WindowAggregateSpec;
 use super::fields::{Fields, Reader, Value, unknown};
-use super::{Facts, OperatorNode, WindowSpec};
+use super::{ChangelogMode, Facts, OperatorNode, RequiredDistribution, WindowSpec};
 use crate::Result;
 
 /// The plan-time description of an operator: its properties, validation, EXPLAIN text and identity.
@@ -82,6 +82,36 @@ pub trait Spec {
     /// types, never the wording of EXPLAIN. Columns are referred to by their names in `inputs`,
     /// which are digests of their lineage.
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String>;
+}
+
+impl OperatorSpec {
+    /// Returns whether the operator can spill its state to disk. State is spilled by key.
+    #[must_use]
+    pub fn can_spill(&self) -> bool {
+        let has_keys = match self.facts().needs {
+            RequiredDistribution::Keys(keys) => !keys.is_empty(),
+            RequiredDistribution::Partners(keys) => !keys.is_empty(),
+            RequiredDistribution::Nothing | RequiredDistribution::WholeTable => false,
+        };
+        match self {
+            Self::ChangelogNormalize(spec) => !spec.keys.is_empty(),
+            Self::Materialize(spec) => has_keys && spec.input == ChangelogMode::Retract,
+            Self::MatchRecognize(spec) => {
+                has_keys && (spec.time != PatternTime::Processing || spec.within_ms.is_none())
+            }
+            Self::ChangelogJoin(_)
+            | Self::FinalWindowAggregate(_)
+            | Self::GroupAggregate(_)
+            | Self::IntervalJoin(_)
+            | Self::OverAggregate(_)
+            | Self::SessionAssign(_)
+            | Self::TemporalJoin(_)
+            | Self::TopN(_)
+            | Self::WindowAggregate(_)
+            | Self::WindowJoin(_) => has_keys,
+            _ => false,
+        }
+    }
 }
 
 macro_rules! operators {

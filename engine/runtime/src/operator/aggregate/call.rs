@@ -5,13 +5,13 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use datafusion::logical_expr::{Accumulator, GroupsAccumulator};
-use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
-use datafusion::physical_expr::expressions::{Literal, lit};
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
 
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::function::is_counted;
-use crate::graph::AggregateCall;
+use crate::graph::{AggregateCall, PreparedCall};
 use crate::memory::generated;
 use crate::operator::window::slicing::RowSelection;
 use crate::wording::aggregate_sql;
@@ -27,6 +27,7 @@ pub(crate) struct Aggregate {
     filter: Option<Arc<dyn PhysicalExpr>>,
     /// The columns of its state.
     state: Vec<FieldRef>,
+    counts_rows: bool,
 }
 
 /// The arguments of an aggregate, computed for the rows of a batch.
@@ -58,22 +59,10 @@ impl Aggregate {
     /// `Compute` if the function does not take these arguments.
     pub(crate) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
         let failed = |error| Error::compute(format!("prepare {}", call.output.name()), error);
-        // COUNT without arguments counts rows, but DataFusion's builder requires an argument.
-        let args = if call.args.is_empty() { vec![lit(1_i64)] } else { call.args.clone() };
-        let function = AggregateExprBuilder::new(Arc::clone(&call.function), args)
-            .schema(Arc::clone(input))
-            .alias(call.output.name())
-            .with_distinct(call.distinct)
-            .with_ignore_nulls(call.ignore_nulls)
-            .order_by(call.order_by.clone())
-            .build()
-            .map_err(failed)?;
-        let mut args = function.expressions();
-        args.extend(function.order_bys().iter().map(|order| Arc::clone(&order.expr)));
-        let state = function.state_fields().map_err(failed)?;
+        let PreparedCall { function, args, state, counts_rows } = call.prepare(input)?;
         let constants = args.iter().map(constant).collect::<Result<_, _>>().map_err(failed)?;
         let filter = call.filter.clone();
-        Ok(Self { function: Arc::new(function), args, constants, filter, state })
+        Ok(Self { function: Arc::new(function), args, constants, filter, state, counts_rows })
     }
 
     /// Computes the arguments for all rows of a batch.
@@ -105,13 +94,7 @@ impl Aggregate {
 
     /// Returns whether this is `COUNT(*)`, whose state is the row count.
     pub(crate) fn counts_rows(&self) -> bool {
-        let is_present = |value: &Option<ArrayRef>| {
-            value.as_ref().is_some_and(|values| values.logical_null_count() == 0)
-        };
-        self.function.fun().name() == "count"
-            && !self.function.is_distinct()
-            && self.filter.is_none()
-            && self.constants.iter().all(is_present)
+        self.counts_rows
     }
 
     /// Returns whether its accumulators are cheap to evaluate repeatedly, are not consumed when

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::sum;
-use arrow::datatypes::{DataType, Field, FieldRef, Int64Type, Schema, SchemaRef, TimeUnit};
-use datafusion::functions_aggregate::count::count_udaf;
+use arrow::datatypes::{Int64Type, SchemaRef};
 
 use super::partial_groups::Grouping;
 use super::slice_store::Slices;
@@ -13,7 +12,7 @@ use super::slicing::{RowSelection, Span, divide_batch};
 use super::window_aggregate::insertions;
 use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{AggregateCall, OperatorNode, WindowAggregateSpec, WindowSpec};
+use crate::graph::{OperatorNode, WindowAggregateSpec, WindowSpec};
 use crate::operator::{Operator, Output};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -38,37 +37,9 @@ pub(crate) struct LocalWindowAggregate {
     schema: SchemaRef,
 }
 
-/// Returns the output schema of the local phase.
-///
-/// # Errors
-/// `Compute` if a function rejects its arguments.
-pub(crate) fn local_schema(spec: &WindowAggregateSpec, input: &SchemaRef) -> Result<SchemaRef> {
-    let grouping = counting(spec, input)?;
-    let time = DataType::Timestamp(TimeUnit::Millisecond, None);
-    let mut fields = grouping.part_fields();
-    let slice = ["slice_start", "slice_end"];
-    fields.extend(slice.map(|name| FieldRef::new(Field::new(name, time.clone(), false))));
-    Ok(Arc::new(Schema::new(fields)))
-}
-
-/// Prepares the aggregates of the local phase: those of the query, plus `COUNT(*)` if missing.
+/// Prepares the aggregates of the local phase.
 fn counting(spec: &WindowAggregateSpec, input: &SchemaRef) -> Result<Grouping> {
-    let grouping = Grouping::new(&spec.keys, &spec.aggregates, input)?;
-    if grouping.count_column().is_some() {
-        return Ok(grouping);
-    }
-    let count = AggregateCall {
-        function: count_udaf(),
-        args: Vec::new(),
-        filter: None,
-        distinct: false,
-        order_by: Vec::new(),
-        ignore_nulls: false,
-        output: FieldRef::new(Field::new("rows", DataType::Int64, false)),
-    };
-    let mut calls = spec.aggregates.clone();
-    calls.push(count);
-    Grouping::new(&spec.keys, &calls, input)
+    Grouping::new(&spec.keys, &spec.local_calls(input)?, input)
 }
 
 /// The columns of a batch from the local phase.
@@ -246,7 +217,7 @@ mod tests {
 
     /// Returns the local and final phases.
     fn halves(whole: WindowAggregateSpec, output: &str) -> [Harness; 2] {
-        let (rows, partial) = (schema(INPUT), local_schema(&whole, &schema(INPUT)).unwrap());
+        let (rows, partial) = (schema(INPUT), whole.local_schema(&schema(INPUT)).unwrap());
         let local = LocalWindowAggregateSpec { whole: whole.clone() };
         let last = FinalWindowAggregateSpec { rows: rows.clone(), whole };
         [

@@ -8,6 +8,7 @@ pub(super) mod session_assign;
 mod session_keys;
 mod slice_store;
 pub(super) mod slicing;
-pub(super) mod two_phase;
+#[cfg(test)]
+mod tests;
 pub(super) mod window_aggregate;
 pub(super) mod window_assign;

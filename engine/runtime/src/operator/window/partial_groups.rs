@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
-use arrow::datatypes::{Field, FieldRef, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
@@ -72,14 +72,10 @@ impl Grouping {
         Some(self.keys.len() + before.sum::<usize>())
     }
 
-    /// Returns the columns of sealed groups: the keys and the aggregates' states.
-    pub(crate) fn part_fields(&self) -> Vec<FieldRef> {
-        let states = self.aggregates.iter().flat_map(|aggregate| aggregate.state_fields());
-        let names = states.enumerate().map(|(index, field)| {
-            let name = format!("state{index}");
-            Arc::new(Field::new(name, field.data_type().clone(), true))
-        });
-        self.key_schema.fields().iter().cloned().chain(names).collect()
+    /// Returns the number of columns of sealed groups: the keys and the aggregates' states.
+    pub(crate) fn num_columns(&self) -> usize {
+        let states = self.aggregates.iter().map(|aggregate| aggregate.state_columns());
+        self.keys.len() + states.sum::<usize>()
     }
 
     /// Returns the key columns of a batch.

@@ -112,7 +112,7 @@ impl Slices {
     /// Creates an instance without slices.
     pub(crate) fn new(grouping: Grouping) -> Self {
         let lists = AppendLists::new("slices", VERSION);
-        let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.part_fields().len();
+        let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.num_columns();
         let by_span = BTreeMap::new();
         Self { grouping, by_span, lists, held_bytes: 0, bytes_per_slice, fired_bytes: 0 }
     }

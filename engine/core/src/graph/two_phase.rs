@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use super::local_window_aggregate::local_schema;
-use crate::graph::{
-    ChangelogMode, FinalWindowAggregateSpec, JobGraph, LocalWindowAggregateSpec, OperatorNode,
-    OperatorSpec, Partitioning, SideOutput, Stage, WindowAggregateSpec, WindowSpec,
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
+use datafusion::functions_aggregate::count::count_udaf;
+
+use super::{
+    AggregateCall, ChangelogMode, FinalWindowAggregateSpec, JobGraph, LocalWindowAggregateSpec,
+    OperatorNode, OperatorSpec, Partitioning, SideOutput, Stage, WindowAggregateSpec, WindowSpec,
 };
-use crate::{OperatorId, Result, StageId};
+use crate::{Error, OperatorId, Result, StageId};
 
 /// Converts window aggregates to two phases, so that rows are pre-aggregated before they cross the
 /// exchange. An aggregate is split only if its input stages feed nothing else.
@@ -23,7 +25,7 @@ pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
         let id = graph.stages[index].id;
         let Some(spec) = splittable(graph, id) else { continue };
         let input = Arc::clone(&graph.stages[index].chain[0].inputs[0]);
-        let partial = local_schema(&spec, &input)?;
+        let partial = spec.local_schema(&input)?;
 
         let node = &mut graph.stages[index].chain[0];
         let last = FinalWindowAggregateSpec { rows: Arc::clone(&input), whole: spec.clone() };
@@ -48,6 +50,54 @@ pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
     Ok(())
 }
 
+impl WindowAggregateSpec {
+    /// Returns the aggregates of the local phase: those of the query, plus `COUNT(*)` if missing.
+    ///
+    /// # Errors
+    /// `Compute` if a function rejects its arguments.
+    #[doc(hidden)]
+    pub fn local_calls(&self, input: &SchemaRef) -> Result<Vec<AggregateCall>> {
+        let mut calls = self.aggregates.clone();
+        for call in &self.aggregates {
+            if call.prepare(input)?.counts_rows {
+                return Ok(calls);
+            }
+        }
+        calls.push(AggregateCall {
+            function: count_udaf(),
+            args: Vec::new(),
+            filter: None,
+            distinct: false,
+            order_by: Vec::new(),
+            ignore_nulls: false,
+            output: FieldRef::new(Field::new("rows", DataType::Int64, false)),
+        });
+        Ok(calls)
+    }
+
+    /// Returns the output schema of the local phase.
+    ///
+    /// # Errors
+    /// `Compute` if a function rejects its arguments.
+    #[doc(hidden)]
+    pub fn local_schema(&self, input: &SchemaRef) -> Result<SchemaRef> {
+        let keys = input
+            .project(&self.keys)
+            .map_err(|error| Error::compute("find the columns to group by", error))?;
+        let mut states = Vec::new();
+        for call in self.local_calls(input)? {
+            states.extend(call.prepare(input)?.state);
+        }
+        let states = states.iter().enumerate().map(|(index, state)| {
+            Field::new(format!("state{index}"), state.data_type().clone(), true)
+        });
+        let time = DataType::Timestamp(TimeUnit::Millisecond, None);
+        let slice = ["slice_start", "slice_end"].map(|name| Field::new(name, time.clone(), false));
+        let fields = keys.fields().iter().cloned().chain(states.chain(slice).map(Arc::new));
+        Ok(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
+    }
+}
+
 /// Returns the aggregate that a stage begins with, if it can be split.
 fn splittable(graph: &JobGraph, id: StageId) -> Option<WindowAggregateSpec> {
     let stage = graph.stage(id);
@@ -56,7 +106,7 @@ fn splittable(graph: &JobGraph, id: StageId) -> Option<WindowAggregateSpec> {
         return None;
     };
     let by_event_time = !matches!(spec.window, WindowSpec::ProcessingTime { .. });
-    let plain = |call: &crate::graph::AggregateCall| !call.distinct && call.order_by.is_empty();
+    let plain = |call: &AggregateCall| !call.distinct && call.order_by.is_empty();
     let splits = by_event_time
         && !graph.has_side_output(id, SideOutput::Late)
         && spec.aggregates.iter().all(plain)
@@ -88,6 +138,3 @@ fn positions(columns: &[usize], keys: &[usize]) -> Option<Vec<usize>> {
 fn local_id(operator: OperatorId, number: usize) -> OperatorId {
     OperatorId(operator.0.rotate_left(17) ^ (0x6c6f_6361_6c00_0000 + number as u64))
 }
-
-#[cfg(test)]
-mod tests;

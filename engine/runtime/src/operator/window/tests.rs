@@ -1,6 +1,7 @@
 //! Tests of which window aggregates are split into two phases.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::common::config::ConfigOptions;
@@ -12,15 +13,18 @@ use datafusion::logical_expr::Operator::Eq;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
-use super::*;
-use crate::JobId;
 use crate::batch::Batch;
 use crate::connector::ConnectorContext;
-use crate::graph::{Edge, JobSettings, SinkSpec, SinkTarget, SourceSpec, WatermarkSpec, Window};
+use crate::graph::{
+    ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, SinkSpec,
+    SinkTarget, SourceSpec, Stage, WatermarkSpec, Window, WindowAggregateSpec, WindowSpec,
+    split_window_aggregates,
+};
 use crate::operator::testing::{call, schema, text};
 use crate::storage::Storage;
 use crate::task::run_local;
 use crate::time::SimulatedClock;
+use crate::{JobId, OperatorId, StageId};
 
 fn stage(id: u32, parallelism: usize, chain: Vec<OperatorNode>) -> Stage {
     let source = chain.is_empty().then(|| SourceSpec {
