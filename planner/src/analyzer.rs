@@ -23,8 +23,8 @@ use datafusion::logical_expr::{
     EmptyRelation, Expr, LogicalPlan, Projection, UserDefinedLogicalNode,
 };
 use datafusion::optimizer::analyzer::Analyzer;
-use rainstorm_engine::function::TO_COARSER;
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::TO_COARSER;
 
 use crate::bind::{PinnedExpression, StagedExpression};
 use crate::check::types::{check_constants, check_types};

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use rainstorm_engine::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName, ObjectNamePart, Query,
     TableFactor, Visitor,

@@ -11,10 +11,13 @@
 //! | `bind` | builds a logical plan with DataFusion |
 //! | `analyzer` | runs the rules of `coerce`, `normalize`, `subquery` and `check` |
 //! | `rewrite` | optimizes the plan |
-//! | `lower` | builds the [`JobGraph`](rainstorm_engine::graph::JobGraph) |
+//! | `lower` | builds the [`JobGraph`](rainstorm_core::graph::JobGraph) |
 //!
 //! `query` drives these phases and chooses between streaming and batch. `stream` derives the
 //! changelog modes, keys and watermarks that they read, and `diagnose` converts DataFusion's errors.
+//!
+//! The planner finds connectors in the registry of `rainstorm-core`. A program gets the built-in ones
+//! by using `rainstorm-engine`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -80,6 +83,9 @@ mod walk;
 
 pub use explain::annotated_graph;
 pub use planner::Planner;
+// Linking the engine registers the built-in connectors and formats.
+#[cfg(test)]
+use rainstorm_engine as _;
 
 /// The stack size for a thread that plans queries or runs plans.
 ///

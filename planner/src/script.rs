@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::connector::TableOptions;
-use rainstorm_engine::connector::files::ExportSpec;
-use rainstorm_engine::connector::maintenance::Maintenance;
-use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::connector::TableOptions;
+use rainstorm_core::connector::files::ExportSpec;
+use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
+use rainstorm_core::semantics::Semantics;
 
 use crate::catalog::{Catalog, Relation, TableDefinition};
 use crate::statement::SecretCommand;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_functions::Registry;
 
 use crate::catalog::{
     Catalog, FunctionDefinition, Relation, TableDefinition, ViewDefinition, system_tables,

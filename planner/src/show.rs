@@ -9,9 +9,9 @@ use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::comparison;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use rainstorm_engine::connector::DIALECT;
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::connector::DIALECT;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_functions::Registry;
 
 use crate::catalog::{
     Column, ColumnKind, FunctionDefinition, MaterializedView, Relation, RelationKind,

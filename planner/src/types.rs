@@ -4,9 +4,9 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, lit};
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 
-pub use rainstorm_engine::wording::{identifier_sql, type_sql};
+pub use rainstorm_core::wording::{identifier_sql, type_sql};
 
 /// Returns the length in `VARCHAR(n)` or `CHAR(n)`, and the function that enforces it.
 pub(crate) fn character_limit(text: &str) -> Option<(&'static str, u64)> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::secret::MASK;
 
 /// The variable of a script that holds the [identity](User::identity) of its user. SQL cannot name
 /// it. A script without it has the rights of an admin.

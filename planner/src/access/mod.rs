@@ -15,7 +15,7 @@ mod options;
 mod queries;
 mod statements;
 
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::changes::record_owners;

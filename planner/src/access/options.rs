@@ -1,11 +1,11 @@
 //! The options and settings that reach beyond a user's own data, and so are for admins.
 
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     Connector, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE, connectors, named,
 };
-use rainstorm_engine::format::message_formats;
-use rainstorm_engine::option::{OptionSpec, OptionType};
-use rainstorm_engine::secret::has_reference;
+use rainstorm_core::format::message_formats;
+use rainstorm_core::option::{OptionSpec, OptionType};
+use rainstorm_core::secret::has_reference;
 use sqlparser::tokenizer::Span;
 
 use super::{Checked, only_admins};

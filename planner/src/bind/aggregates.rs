@@ -6,8 +6,8 @@ use datafusion::logical_expr::lit;
 use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawAggregateExpr, RawWindowExpr,
 };
-use rainstorm_engine::function::is_counted;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_functions::is_counted;
 
 /// Adds the dialect's treatment of NULLs, and passes the direction of WITHIN GROUP to the functions
 /// that sort their values themselves.

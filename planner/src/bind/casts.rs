@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use rainstorm_engine::function::{AS_WRITTEN, Registry};
+use rainstorm_functions::{AS_WRITTEN, Registry};
 use sqlparser::ast::{Expr, GroupByExpr, Query, Select, Spanned, Value, Visitor};
 
 use crate::parse::call;

@@ -9,10 +9,10 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, Operator, ScalarUDF, binary_expr, when};
-use rainstorm_engine::function::{
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_functions::{
     CorrectedCall, EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits,
 };
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
 use sqlparser::ast::{
     BinaryOperator, CastKind, Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, ObjectNamePart, Spanned, Value, VisitMut,

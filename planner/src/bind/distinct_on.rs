@@ -19,7 +19,7 @@ use datafusion::logical_expr::{
     Distinct, DistinctOn, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder, Sort,
     WindowFunctionDefinition, lit,
 };
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::ast::{
     self, Expr as SqlExpr, OrderByKind, Query, SelectItem, SetExpr, Spanned, Value, VisitorMut,
 };

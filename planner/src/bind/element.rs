@@ -8,8 +8,8 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawFieldAccessExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable, GetFieldAccess, ScalarUDF, lit};
-use rainstorm_engine::function::{Registry, function_for};
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_functions::{Registry, function_for};
 
 /// Plans subscripts with the registry's functions, which accept any expression as the index.
 /// DataFusion looks up a map key like a field name, which must be a literal. It also turns

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::Aggregate;
-use rainstorm_engine::function::AS_WRITTEN;
+use rainstorm_functions::AS_WRITTEN;
 use sqlparser::ast::{
     Expr, Function, GroupByExpr, Ident, NamedWindowExpr, Query, Select, SelectItem, Spanned,
     TableFactor, Value, VisitorMut, WindowType,

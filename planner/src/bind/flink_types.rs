@@ -3,7 +3,7 @@
 //! `TIME` is `TIME(0)`, binary types keep their lengths, and a TIMESTAMP literal has as many
 //! fractional digits as it is written with.
 
-use rainstorm_engine::function::BINARY_LENGTH;
+use rainstorm_functions::BINARY_LENGTH;
 use sqlparser::ast::{DataType, Expr, Interval, Spanned, TypedString, Value, VisitMut};
 
 use crate::parse::call;

@@ -9,7 +9,7 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::TableFactor;
 
 use crate::catalog::CatalogTable;

@@ -3,7 +3,7 @@
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
-use rainstorm_engine::option::metadata_field_name;
+use rainstorm_core::option::metadata_field_name;
 
 use super::{Binder, physical};
 use crate::catalog::Column;

@@ -49,9 +49,9 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
-use rainstorm_engine::function::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::Zone;
+use rainstorm_functions::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};

@@ -21,8 +21,8 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
-use rainstorm_engine::function::{Registry, argument_column, call_number, is_non_deterministic};
-use rainstorm_engine::graph::hash_of;
+use rainstorm_core::graph::hash_of;
+use rainstorm_functions::{Registry, argument_column, call_number, is_non_deterministic};
 use sqlparser::ast::{Expr as SqlExpr, FunctionArguments, Ident, VisitMut, VisitorMut};
 use sqlparser::tokenizer::Span;
 

@@ -3,7 +3,7 @@
 //!
 //! The steps of a staged expression pass through here twice, so every rewrite is idempotent.
 
-use rainstorm_engine::function::{
+use rainstorm_functions::{
     DECODE_CHARSET, ENCODE_CHARSET, FLINK_ARRAY_SLICE, FLINK_LOCATE, INSTR_FROM, LIKE_PATTERN,
     SIMILAR_TO, is_charset,
 };

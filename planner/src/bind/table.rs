@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::common::TableReference;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
 
 use super::relation::PlannedRelation;
 use super::{Binder, changelog, physical};

@@ -2,9 +2,9 @@
 
 use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, TimeUnit};
 use datafusion::error::Result;
-use rainstorm_engine::function::{AS_INSTANT, AT_TIME_ZONE, WITH_TIME_ZONE};
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
-use rainstorm_engine::time::{Zone, instant_type};
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::time::{Zone, instant_type};
+use rainstorm_functions::{AS_INSTANT, AT_TIME_ZONE, WITH_TIME_ZONE};
 use sqlparser::ast::{
     CastKind, Expr, Function, FunctionArguments, Spanned, TypedString, Value, VisitMut,
 };

@@ -12,7 +12,7 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident};
-use rainstorm_engine::function::WITH_ORDINALITY;
+use rainstorm_functions::WITH_ORDINALITY;
 use sqlparser::ast::{Ident, TableAlias, TableAliasColumnDef, TableFactor};
 
 use crate::session::QueryContext;

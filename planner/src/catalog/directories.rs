@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
-use rainstorm_engine::connector::overlap;
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::connector::overlap;
 
 use super::{Catalog, Relation};
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::connector::files::MONITOR_INTERVAL;
-use rainstorm_engine::connector::{CHANGELOG_MODE, TableOptions};
-use rainstorm_engine::graph::ScanRequest;
+use rainstorm_core::connector::files::MONITOR_INTERVAL;
+use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions};
+use rainstorm_core::graph::ScanRequest;
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};

@@ -3,8 +3,8 @@
 //! A connector sees each key once, as a field after the physical columns that has the connector's
 //! type. The binder and INSERT cast between those fields and the declared columns.
 
-use rainstorm_engine::connector::{self, Connector};
-use rainstorm_engine::option::{MetadataColumn, metadata_field_name};
+use rainstorm_core::connector::{self, Connector};
+use rainstorm_core::option::{MetadataColumn, metadata_field_name};
 use sqlparser::tokenizer::Span;
 
 use super::{Column, ColumnKind, TableDefinition, undeclared};

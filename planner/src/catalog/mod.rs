@@ -13,15 +13,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use rainstorm_engine::Opaque;
-use rainstorm_engine::connector::{
+use rainstorm_core::Opaque;
+use rainstorm_core::connector::{
     CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, DEAD_LETTER_TABLE, ErrorPolicy, ORDER_COLUMNS,
     SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
 };
-use rainstorm_engine::graph::ScanRequest;
-use rainstorm_engine::semantics::Dialect;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
-use rainstorm_engine::time::{Zone, instant_type, without_instants};
+use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::materialized::Materialization;

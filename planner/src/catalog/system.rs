@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::IntervalMonthDayNano;
-use rainstorm_engine::Opaque;
+use rainstorm_core::Opaque;
 use sqlparser::ast::{BinaryOperator, Expr, Ident};
 use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;

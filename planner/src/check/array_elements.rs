@@ -5,7 +5,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable};
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::wording::type_sql;
 
 use super::types::span_of;
 use crate::error::{SqlError, SqlErrorCode, fail};

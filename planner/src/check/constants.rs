@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::aggregate::LoweredAggregateBuilder;
 use datafusion::physical_expr::create_physical_expr;
-use rainstorm_engine::function::{MAX_LENGTH, SIMILAR_TO};
+use rainstorm_functions::{MAX_LENGTH, SIMILAR_TO};
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode, fail};

@@ -5,7 +5,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::{Expr, ExprSchemable};
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::wording::type_sql;
 use sqlparser::tokenizer::Span;
 
 use super::constants::constant_value;

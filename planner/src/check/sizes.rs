@@ -10,10 +10,10 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator};
-use rainstorm_engine::function::{
+use rainstorm_core::memory::generated::reserve_constants;
+use rainstorm_functions::{
     CHECKED_CONCAT, checked_concat, has_size_limit, sql_name, with_size_limit,
 };
-use rainstorm_engine::memory::generated::reserve_constants;
 
 use super::constants::constant_value;
 use super::over_limit::over_limit;

@@ -15,9 +15,9 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{Optimizer, OptimizerContext};
-use rainstorm_engine::function::is_own_cast;
-use rainstorm_engine::function::sql_name;
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::wording::type_sql;
+use rainstorm_functions::is_own_cast;
+use rainstorm_functions::sql_name;
 use sqlparser::tokenizer::Span;
 
 use super::constants::{

@@ -20,7 +20,7 @@ use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, when,
 };
-use rainstorm_engine::function::{
+use rainstorm_functions::{
     Arithmetic, CHECKED_CHAIN, Conversion, DecimalRules, EQUAL_NANS, LINK, Registry,
     chain_operators, operators_of_chain,
 };

@@ -24,8 +24,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator,
     Projection, Subquery, Values,
 };
-use rainstorm_engine::function::{Registry, renamed};
-use rainstorm_engine::time::{instant_type, is_instant};
+use rainstorm_core::time::{instant_type, is_instant};
+use rainstorm_functions::{Registry, renamed};
 
 use super::row_casts::cast_by_position;
 use super::time_zones::converts_instants;

@@ -6,8 +6,8 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, TryCast};
-use rainstorm_engine::function::{CAST_IN_ZONE, Conversion, is_own_cast};
-use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_functions::{CAST_IN_ZONE, Conversion, is_own_cast};
 
 use crate::check::constants::constant_value;
 use crate::inspect::{Lineage, Measure, TimestampDigits};

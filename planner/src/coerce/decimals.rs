@@ -14,8 +14,8 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, binary_expr, lit};
-use rainstorm_engine::function::DecimalRules;
-use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_functions::DecimalRules;
 use sqlparser::ast::BinaryOperator;
 
 use super::type_hints::is_link;

@@ -4,8 +4,8 @@ use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast};
-use rainstorm_engine::function::aggregate_name;
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_functions::aggregate_name;
 
 use crate::normalize::composite_calls::SUMMED_PRECISION;
 

@@ -21,8 +21,8 @@ use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
 use datafusion::logical_expr::{
     BinaryExpr, Distinct, Expr, ExprSchemable, LogicalPlan, Operator, Projection, cast,
 };
-use rainstorm_engine::function::{DecimalRules, LINK, aggregate_name, sql_name};
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::{DecimalRules, LINK, aggregate_name, sql_name};
 
 use super::common_type::{digits, unify_operand_types};
 use super::decimals::type_decimal_operations;

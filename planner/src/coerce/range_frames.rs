@@ -20,9 +20,9 @@ use datafusion::logical_expr::{
     Cast, Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame,
     WindowFrameBound, WindowFrameUnits,
 };
-use rainstorm_engine::function::interval_length;
-use rainstorm_engine::time::nanos_of_unit;
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::time::nanos_of_unit;
+use rainstorm_core::wording::type_sql;
+use rainstorm_functions::interval_length;
 
 use super::common_type::digits;
 use crate::check::types::span_of;

@@ -7,8 +7,8 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::utils::list_ndims;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::function::{ZONE_FUNCTIONS, renamed, sql_name};
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::{ZONE_FUNCTIONS, renamed, sql_name};
 
 use super::common_type::{Common, unified_types, unify};
 use crate::check::array_elements::check_array_elements;

@@ -6,9 +6,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
-use rainstorm_engine::function::{
-    RENAME_FIELDS, Registry, TO_COARSER, loses_time_precision, renamed,
-};
+use rainstorm_functions::{RENAME_FIELDS, Registry, TO_COARSER, loses_time_precision, renamed};
 
 /// Renames the fields of a cast's operand to those of the target type.
 ///

@@ -20,7 +20,7 @@ use datafusion::logical_expr::{
     WindowFunctionDefinition,
 };
 use datafusion::optimizer::analyzer::type_coercion::coerce_union_schema;
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 use super::common_type::{converted, unified_types};

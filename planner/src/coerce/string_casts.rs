@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, ScalarUDF, TryCast};
-use rainstorm_engine::function::{INTERVAL_IN_DAYS, Registry, TIMESTAMP_TEXT};
+use rainstorm_functions::{INTERVAL_IN_DAYS, Registry, TIMESTAMP_TEXT};
 use std::sync::Arc;
 
 /// The functions that format timestamps and durations.

@@ -11,7 +11,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, ScalarUDF, TryCast};
-use rainstorm_engine::function::loses_time_precision;
+use rainstorm_functions::loses_time_precision;
 
 use crate::check::constants::constant_value;
 use crate::inspect::comparison::compared;

@@ -6,7 +6,7 @@
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{BinaryExpr, Cast, Expr, ExprSchemable, Operator};
-use rainstorm_engine::function::LINK;
+use rainstorm_functions::LINK;
 
 /// The depth at which an operation is cast to its own type.
 const DEPTH_MAX: usize = 32;

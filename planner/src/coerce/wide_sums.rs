@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Aggregate, Expr, Filter, LogicalPlan, Projection, cast};
-use rainstorm_engine::function::{Registry, WIDE_SUM, sql_name};
+use rainstorm_functions::{Registry, WIDE_SUM, sql_name};
 
 use crate::visit::Rewrite;
 

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::{Connector, DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::connector::{Connector, DEAD_LETTER_TABLE, DIALECT, SINK_DEAD_LETTER_TABLE};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

@@ -1,6 +1,6 @@
 //! Keeps the definitions that materialized views use from being dropped or changed.
 
-use rainstorm_engine::connector::{Connector, connectors};
+use rainstorm_core::connector::{Connector, connectors};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

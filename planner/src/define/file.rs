@@ -1,8 +1,8 @@
 //! Describes the file that COPY writes as a table.
 
 use arrow::datatypes::Schema;
-use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
-use rainstorm_engine::format::Compression;
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::format::Compression;
 use sqlparser::ast::Ident;
 
 use super::Definer;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
-use rainstorm_engine::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
+use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

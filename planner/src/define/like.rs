@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::DIALECT;
+use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::Ident;
 
 use crate::catalog::{Column, ColumnKind, TableDefinition};

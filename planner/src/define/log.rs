@@ -1,7 +1,7 @@
 //! The rules for a table that takes over the log of another definition, and so its stored rows.
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::connector::Connector;
+use rainstorm_core::connector::Connector;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::{Column, TableDefinition};

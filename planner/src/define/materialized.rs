@@ -6,10 +6,10 @@ use std::time::Duration;
 use arrow::datatypes::{Field, Schema};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::SINK_PARALLELISM;
-use rainstorm_engine::connector::files::ALLOW_EMPTY;
-use rainstorm_engine::function::holds_floats;
-use rainstorm_engine::graph::{ChangelogMode, ScanRequest};
+use rainstorm_core::connector::SINK_PARALLELISM;
+use rainstorm_core::connector::files::ALLOW_EMPTY;
+use rainstorm_core::graph::{ChangelogMode, ScanRequest};
+use rainstorm_functions::holds_floats;
 use sqlparser::ast::Query;
 
 use super::Definer;

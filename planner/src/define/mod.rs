@@ -12,7 +12,7 @@ mod table;
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::DIALECT;
+use rainstorm_core::connector::DIALECT;
 use sqlparser::ast::{Ident, Query};
 
 pub(crate) use self::dependents::{Dependency, check_views_intact};
@@ -26,7 +26,7 @@ use crate::query;
 use crate::resolve::{is_built_in, resolve_query};
 use crate::session::{QueryContext, Session};
 use crate::statement::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 
 /// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {

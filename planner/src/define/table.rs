@@ -1,8 +1,8 @@
 //! Validates CREATE TABLE and builds its definition.
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use rainstorm_engine::connector::DIALECT;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::connector::DIALECT;
+use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::{Expr, Ident, Spanned};
 
 use super::Definer;

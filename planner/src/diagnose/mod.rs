@@ -7,7 +7,7 @@ mod words;
 
 use datafusion::common::Diagnostic;
 use datafusion::error::DataFusionError;
-use rainstorm_engine::wording::tidy;
+use rainstorm_core::wording::tidy;
 use sqlparser::ast::{Query, Spanned, Visit};
 use sqlparser::tokenizer::Span;
 

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use rainstorm_engine::time::{ClockRef, SimulatedClock};
-use rainstorm_engine::wording::has_jargon;
+use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_core::wording::has_jargon;
 
 use super::translations;
 use crate::Planner;

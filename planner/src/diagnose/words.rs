@@ -2,7 +2,7 @@
 
 use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
-use rainstorm_engine::wording::{reason, tidy, unless_jargon};
+use rainstorm_core::wording::{reason, tidy, unless_jargon};
 
 use super::translations::{Place, known};
 use crate::error::{SqlError, SqlErrorCode, suggest};

@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::logical_expr::ExprSchemable;
-use rainstorm_engine::semantics::{Dialect, Semantics};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::semantics::{Dialect, Semantics};
+use rainstorm_core::time::Zone;
 use sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, Function, Ident, Spanned, TableFactor, VisitMut, VisitorMut,
     WindowSpec, WindowType,

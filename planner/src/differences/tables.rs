@@ -5,7 +5,7 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, Window, WindowFrameUnits, WindowFunctionDefinition,
 };
-use rainstorm_engine::function::sql_name;
+use rainstorm_functions::sql_name;
 use sqlparser::tokenizer::Span;
 
 use super::wording::contrast;

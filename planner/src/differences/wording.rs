@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use arrow::datatypes::{DataType, Schema};
-use rainstorm_engine::function::{Applies, Variant, variants};
+use rainstorm_functions::{Applies, Variant, variants};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 
 use super::outcome::Outcome;

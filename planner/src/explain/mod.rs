@@ -6,11 +6,11 @@ use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::conjunction;
-use rainstorm_engine::connector::ErrorPolicy;
-use rainstorm_engine::graph::{
+use rainstorm_core::connector::ErrorPolicy;
+use rainstorm_core::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
-use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
+use rainstorm_core::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
 use crate::catalog::{CatalogTable, has_upserts};

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::util::display::array_value_to_string;
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::{OperatorNode, OperatorSpec, Stage};
-use rainstorm_engine::time::{ClockRef, SimulatedClock};
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{OperatorNode, OperatorSpec, Stage};
+use rainstorm_core::time::{ClockRef, SimulatedClock};
 
 use super::{graph_text, written};
 use crate::Planner;

@@ -7,8 +7,8 @@ use arrow::util::display::array_value_to_string;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::prelude::SessionContext;
-use rainstorm_engine::function::registry;
-use rainstorm_engine::time::{ClockRef, SimulatedClock};
+use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_functions::registry;
 
 use super::*;
 use crate::parse::parse_script;

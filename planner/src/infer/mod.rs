@@ -9,11 +9,11 @@ mod view;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::files::DEFAULT_CONNECTOR;
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
+use rainstorm_core::connector::{
     CHANGELOG_COLUMN, Connector, DIALECT, OptionSubject, capabilities,
 };
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

@@ -9,8 +9,8 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rainstorm_engine::connector::DEAD_LETTER_TABLE;
-use rainstorm_engine::connector::files::InferredTable;
+use rainstorm_core::connector::DEAD_LETTER_TABLE;
+use rainstorm_core::connector::files::InferredTable;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::TableDefinition;
@@ -26,7 +26,7 @@ pub trait Inference {
     ///
     /// # Errors
     /// If the files are missing, unreadable or ambiguous.
-    fn infer(&self, options: &BTreeMap<String, String>) -> rainstorm_engine::Result<InferredTable>;
+    fn infer(&self, options: &BTreeMap<String, String>) -> rainstorm_core::Result<InferredTable>;
 
     /// Returns whether jobs write the table of files with these options, so that a materialized view
     /// can follow its commits. It may block.
@@ -36,7 +36,7 @@ pub trait Inference {
     fn is_written_by_jobs(
         &self,
         _options: &BTreeMap<String, String>,
-    ) -> rainstorm_engine::Result<bool> {
+    ) -> rainstorm_core::Result<bool> {
         Ok(true)
     }
 }
@@ -102,7 +102,7 @@ pub(crate) fn is_written_by_jobs(options: &BTreeMap<String, String>) -> Result<b
     inference.map_or(Ok(true), |inference| answer(inference.is_written_by_jobs(options)))
 }
 
-fn answer<T>(result: rainstorm_engine::Result<T>) -> Result<T, SqlError> {
+fn answer<T>(result: rainstorm_core::Result<T>) -> Result<T, SqlError> {
     check_cancelled()?;
     result.map_err(|error| {
         let message = [vec![error.to_string()], error.causes()].concat().join(": ");

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use datafusion::common::Column;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::connector::{self, ConnectorContext, ConnectorInfo, SourceMode};
-use rainstorm_engine::graph::{ScanChanges, ScanRequest, SinkSpec, SourceSpec};
-use rainstorm_engine::option::{MetadataColumn, metadata_key};
+use rainstorm_core::connector::{self, ConnectorContext, ConnectorInfo, SourceMode};
+use rainstorm_core::graph::{ScanChanges, ScanRequest, SinkSpec, SourceSpec};
+use rainstorm_core::option::{MetadataColumn, metadata_key};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
@@ -76,7 +76,7 @@ pub(crate) fn check_sink(spec: &SinkSpec, span: Span) -> Result<()> {
     sink.map(drop).map_err(|error| refusal(&spec.table, &error, span))
 }
 
-fn refusal(table: &str, error: &rainstorm_engine::Error, span: Span) -> DataFusionError {
+fn refusal(table: &str, error: &rainstorm_core::Error, span: Span) -> DataFusionError {
     let (title, reason) = (format!("table '{table}'"), error.to_string());
     let message = if reason.contains(&title) { reason } else { format!("{title}: {reason}") };
     fail(SqlError::at(SqlErrorCode::InvalidOption, span, message))

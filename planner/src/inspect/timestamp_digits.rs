@@ -5,7 +5,7 @@
 
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
-use rainstorm_engine::function::{AS_WRITTEN, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, sql_name};
+use rainstorm_functions::{AS_WRITTEN, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, sql_name};
 
 use super::Measure;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
-use rainstorm_engine::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
-use rainstorm_engine::graph::{JobGraph, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage};
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::connector::{self, DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::graph::{JobGraph, RowCheck, SideOutput, SinkTarget, SourceSpec, Stage};
+use rainstorm_core::{OperatorId, StageId};
 
 use super::expr::physical;
 use super::node::sink::sink_of;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use datafusion::common::internal_err;
 use datafusion::error::Result;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, ColumnOrigins, Facts, JobGraph, OperatorNode, Partitioning,
     RequiredDistribution, SinkSpec, SinkTarget, Stage,
 };
@@ -149,7 +149,7 @@ fn takes(sink: &SinkSpec, rows: &Colocation) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use rainstorm_engine::time::{ClockRef, SimulatedClock};
+    use rainstorm_core::time::{ClockRef, SimulatedClock};
 
     use super::*;
     use crate::Planner;

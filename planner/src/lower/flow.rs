@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, ConvertWatermarkSpec, OperatorSpec, SinkSpec, SourceSpec,
 };
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
 
 /// The index of a node in its [`Flow`]. Inputs have lower indices than their consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

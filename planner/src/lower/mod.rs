@@ -22,7 +22,7 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Distinct, Expr, Filter, LogicalPlan, Projection, Union};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, JobGraph, JobSettings, LimitSpec, OperatorSpec, split_window_aggregates,
 };
 use sqlparser::tokenizer::Span;

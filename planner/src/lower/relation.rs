@@ -10,9 +10,9 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Operator, ident};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, binary, lit};
-use rainstorm_engine::function::at_time_zone;
-use rainstorm_engine::graph::{OperatorSpec, Window, WindowSpec};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{OperatorSpec, Window, WindowSpec};
+use rainstorm_core::time::Zone;
+use rainstorm_functions::at_time_zone;
 
 use super::expr::{condition, physical, renumber};
 use super::flow::{Flow, FlowId, schema_of};

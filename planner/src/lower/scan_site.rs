@@ -11,7 +11,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
-use rainstorm_engine::connector::reads_same_rows;
+use rainstorm_core::connector::reads_same_rows;
 
 use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;

@@ -8,10 +8,10 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, Stage,
 };
-use rainstorm_engine::{OperatorId, StageId};
+use rainstorm_core::{OperatorId, StageId};
 
 use super::flow::{Distribution, FlowId, FlowKind, FlowNode, Port};
 

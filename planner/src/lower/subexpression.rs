@@ -12,7 +12,7 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Case, Expr, Operator};
 
-use rainstorm_engine::wording::{expression_sql, operand_sql, written_sql};
+use rainstorm_core::wording::{expression_sql, operand_sql, written_sql};
 
 use super::expr::physical;
 use super::scan_site::is_cheap;

@@ -19,8 +19,8 @@ use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
     Expr, ExprFunctionExt, Join, LogicalPlan, LogicalPlanBuilder, WindowFrame, ident, lit,
 };
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::graph::Nearest;
+use rainstorm_core::graph::Nearest;
+use rainstorm_functions::Registry;
 
 use crate::inspect::internal_name;
 use crate::stream::{AsOf, AsOfCondition, TemporalTable, node_of};

@@ -14,7 +14,7 @@ use datafusion::error::Result;
 use datafusion::functions::core::coalesce;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
-use rainstorm_engine::function::interval_times;
+use rainstorm_functions::interval_times;
 
 use crate::visit::Rewrite;
 

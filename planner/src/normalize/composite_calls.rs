@@ -18,8 +18,8 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
     UserDefinedLogicalNodeCore, Window, WindowFunctionDefinition, cast, ident, lit, when,
 };
-use rainstorm_engine::function::{Composite, DecimalRules, Registry};
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_functions::{Composite, DecimalRules, Registry};
 
 use crate::check::constants::constant_value;
 use crate::inspect::internal_name;

@@ -16,7 +16,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
-use rainstorm_engine::function::call_number;
+use rainstorm_functions::call_number;
 
 use crate::inspect::internal_name;
 use crate::stream::unaliased;

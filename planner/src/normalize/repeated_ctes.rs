@@ -9,7 +9,7 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, SubqueryAlias};
-use rainstorm_engine::function::{call_number, renumbered};
+use rainstorm_functions::{call_number, renumbered};
 
 /// Gives new numbers to the calls in the second and later uses of a query.
 pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> {

@@ -6,7 +6,7 @@
 use arrow::compute::kernels::cast_utils::parse_interval_month_day_nano;
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::ScalarValue;
-use rainstorm_engine::function::interval_times;
+use rainstorm_functions::interval_times;
 use sqlparser::ast::{
     BinaryOperator, CastKind, DateTimeField, Expr, Interval, UnaryOperator, Value,
 };

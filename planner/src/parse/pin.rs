@@ -11,9 +11,9 @@
 
 use std::ops::ControlFlow;
 
-use rainstorm_engine::connector::DIALECT;
-use rainstorm_engine::semantics::{Dialect, Semantics};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::connector::DIALECT;
+use rainstorm_core::semantics::{Dialect, Semantics};
+use rainstorm_core::time::Zone;
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, ObjectNamePart,
     Query, Setting, Value,

@@ -1,6 +1,6 @@
 //! Parsing of CREATE SECRET and DROP SECRET.
 
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::secret::MASK;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, TimeUnit};
 use datafusion::logical_expr::planner::TypePlanner;
-use rainstorm_engine::semantics::SemanticsVersion;
-use rainstorm_engine::time::{instant_type, is_instant, without_instants};
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::time::{instant_type, is_instant, without_instants};
+use rainstorm_core::wording::type_sql;
 use sqlparser::ast::TimezoneInfo;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};

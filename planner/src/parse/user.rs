@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rainstorm_base::units::parse_duration;
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::secret::MASK;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Span, Token};
 

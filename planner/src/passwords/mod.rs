@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use rainstorm_engine::connector::{Connector, connectors};
-use rainstorm_engine::format::message_formats;
-use rainstorm_engine::secret::{MASK, without_references};
+use rainstorm_core::connector::{Connector, connectors};
+use rainstorm_core::format::message_formats;
+use rainstorm_core::secret::{MASK, without_references};
 use regex::Regex;
 
 use crate::error::SqlError;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
 use sqlparser::ast::{Expr, Select, SelectItem, Visit, Visitor};
 
 use crate::bind::{corrected_call, name_of};

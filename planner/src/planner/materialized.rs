@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use rainstorm_engine::wording::describe_ms;
+use rainstorm_core::wording::describe_ms;
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rainstorm_engine::function::{Registry, registry};
-use rainstorm_engine::time::ClockRef;
+use rainstorm_core::time::ClockRef;
+use rainstorm_functions::{Registry, registry};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 

@@ -6,7 +6,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
-use rainstorm_engine::function::any_function;
+use rainstorm_functions::any_function;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
 use super::{Planner, ScriptPlanner};

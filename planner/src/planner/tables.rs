@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::Connector;
-use rainstorm_engine::connector::files::ExportSpec;
+use rainstorm_core::connector::Connector;
+use rainstorm_core::connector::files::ExportSpec;
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 

@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, WindowFrame,
     ident, lit,
 };
-use rainstorm_engine::connector::CHANGELOG_MODE;
+use rainstorm_core::connector::CHANGELOG_MODE;
 
 use crate::bind::{Found, Position, counts_copies, schemas_of};
 use crate::catalog::{CatalogTable, TableDefinition};

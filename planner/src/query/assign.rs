@@ -10,8 +10,8 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, ident, lit};
-use rainstorm_engine::function::{ASSIGN, renamed};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
+use rainstorm_functions::{ASSIGN, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 

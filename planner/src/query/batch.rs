@@ -12,9 +12,9 @@ use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjuncti
 use datafusion::logical_expr::{
     EmptyRelation, Expr, Filter, LogicalPlan, LogicalPlanBuilder, TableScan, lit,
 };
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::connector::is_read_once;
-use rainstorm_engine::graph::{BatchQuery, QueryTable, SourceSpec};
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::is_read_once;
+use rainstorm_core::graph::{BatchQuery, QueryTable, SourceSpec};
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};

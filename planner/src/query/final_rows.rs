@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 

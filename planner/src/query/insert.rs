@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::connector::{Connector, is_read_once};
-use rainstorm_engine::graph::{ChangelogMode, LimitSpec, OverwriteClause, TargetRead};
-use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::connector::{Connector, is_read_once};
+use rainstorm_core::graph::{ChangelogMode, LimitSpec, OverwriteClause, TargetRead};
+use rainstorm_core::graph::{RestartStrategy, SourceSpec};
+use rainstorm_core::time::Zone;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 

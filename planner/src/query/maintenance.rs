@@ -1,7 +1,7 @@
 //! Plans the statements that maintain the stored data of a table.
 
-use rainstorm_engine::connector::Connector;
-use rainstorm_engine::connector::maintenance::{Maintenance, PartitionSpec};
+use rainstorm_core::connector::Connector;
+use rainstorm_core::connector::maintenance::{Maintenance, PartitionSpec};
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::tokenizer::Span;
 

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::connector::is_read_once;
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::connector::is_read_once;
+use rainstorm_core::graph::ChangelogMode;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 

@@ -3,7 +3,7 @@
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
-use rainstorm_engine::connector::{Connector, is_read_once};
+use rainstorm_core::connector::{Connector, is_read_once};
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;

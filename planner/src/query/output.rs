@@ -6,7 +6,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, FetchType, Limit, LogicalPlan, LogicalPlanBuilder, SkipType, Sort, SortExpr,
 };
-use rainstorm_engine::graph::LimitSpec;
+use rainstorm_core::graph::LimitSpec;
 use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, unsupported};

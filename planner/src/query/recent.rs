@@ -12,7 +12,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::Operator::{Gt, GtEq, Minus};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{ColumnarValue, Expr, Filter, LogicalPlan, lit};
-use rainstorm_engine::function::sql_name;
+use rainstorm_functions::sql_name;
 
 use crate::catalog::CatalogTable;
 use crate::lower::physical;

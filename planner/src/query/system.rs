@@ -7,7 +7,7 @@ use arrow::datatypes::Field;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use serde_json::{Map, Value, json};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;

@@ -20,7 +20,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Expr, ExprSchemable as _, Filter, LogicalPlan, Operator, binary_expr,
 };
-use rainstorm_engine::function::{is_current_time, sql_name};
+use rainstorm_functions::{is_current_time, sql_name};
 use sqlparser::tokenizer::Span;
 
 use super::recent::reads_system;

@@ -8,7 +8,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan};
-use rainstorm_engine::function::sql_name;
+use rainstorm_functions::sql_name;
 
 use super::assign::fits;
 use crate::stream::{Sealed, node_of, unaliased};

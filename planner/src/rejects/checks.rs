@@ -11,9 +11,9 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident, lit, when};
-use rainstorm_engine::connector::{CHANGELOG_COLUMN, ErrorPolicy};
-use rainstorm_engine::function::CHANGE_WEIGHT;
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::connector::{CHANGELOG_COLUMN, ErrorPolicy};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_functions::CHANGE_WEIGHT;
 use sqlparser::tokenizer::Span;
 
 use super::{Check, has_watermark};

@@ -12,7 +12,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
-use rainstorm_engine::connector::{DEAD_LETTER_TABLE, ErrorPolicy, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::connector::{DEAD_LETTER_TABLE, ErrorPolicy, SINK_DEAD_LETTER_TABLE};
 
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::error::{SqlError, fail};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
-use rainstorm_engine::graph::LetterColumn;
+use rainstorm_core::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::graph::LetterColumn;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::TableDefinition;

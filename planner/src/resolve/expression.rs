@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use rainstorm_engine::function::{
+use rainstorm_functions::{
     Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, Registry, STAGED, WIDE_SUM, WRAPPING_SUM,
     is_non_deterministic,
 };

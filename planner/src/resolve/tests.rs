@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::function::{Registry, registry};
-use rainstorm_engine::time::{ClockRef, SimulatedClock};
+use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_functions::{Registry, registry};
 
 use super::*;
 use crate::session::Session;

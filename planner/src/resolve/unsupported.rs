@@ -4,7 +4,7 @@
 
 use std::ops::ControlFlow;
 
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::ast::{
     Expr, Fetch, LimitClause, Query, Select, SelectItem, Spanned, TableFactor, TopQuantity, Value,
     ValueWithSpan, Visit, Visitor,

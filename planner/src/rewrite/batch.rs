@@ -8,7 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
 use datafusion::optimizer::Optimizer;
-use rainstorm_engine::function::aggregate_name;
+use rainstorm_functions::aggregate_name;
 
 use super::expression::fallible::can_fail;
 use super::overrides::eliminate_empty::EliminateEmpty;

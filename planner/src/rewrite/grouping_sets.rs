@@ -17,7 +17,7 @@ use datafusion::logical_expr::utils::{grouping_set_to_exprlist, powerset};
 use datafusion::logical_expr::{
     Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, ident, lit, when,
 };
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::graph::ChangelogMode;
 
 use crate::inspect::internal_name;
 use crate::stream::{Results, derive};

@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
     Expr, FetchType, Filter, Limit, LogicalPlan, Projection, SkipType, SortExpr, Window,
     WindowFunctionDefinition,
 };
-use rainstorm_engine::graph::{ChangelogMode, Ranking};
+use rainstorm_core::graph::{ChangelogMode, Ranking};
 
 use crate::stream::{
     Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, rank_bound,

@@ -10,7 +10,7 @@ use datafusion::common::{DFSchema, DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::graph::ChangelogMode;
 
 use crate::inspect::internal_name;
 use crate::stream::{Results, derive};

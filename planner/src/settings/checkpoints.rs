@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::storage::s3;
+use rainstorm_core::storage::s3;
 
 use super::keys::CHECKPOINT_DIRECTORY;
 use super::{InvalidSetting, SetOutcome, Settings};

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use rainstorm_base::units;
 pub use rainstorm_base::units::parse_size as parse_memory;
-use rainstorm_engine::graph::{JobSettings, RestartStrategy};
-use rainstorm_engine::memory::NO_JOB_LIMIT;
-use rainstorm_engine::secret::without_references;
-use rainstorm_engine::semantics::{Dialect, Semantics, SemanticsVersion};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{JobSettings, RestartStrategy};
+use rainstorm_core::memory::NO_JOB_LIMIT;
+use rainstorm_core::secret::without_references;
+use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_core::time::Zone;
 use sqlparser::tokenizer::Span;
 
 use self::keys::{

@@ -196,7 +196,7 @@ pub struct SecretValue(pub String);
 
 impl std::fmt::Debug for SecretValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(rainstorm_engine::secret::MASK)
+        f.write_str(rainstorm_core::secret::MASK)
     }
 }
 

@@ -17,7 +17,7 @@
 //! Version 4 has the query and the record of a materialized view as fields of its object. Version 3
 //! has them as options in its definition. A catalog without such views is written as version 3.
 
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::{HEADER, invalid, load};

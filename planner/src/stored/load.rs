@@ -3,8 +3,8 @@
 //! The objects that a definition refers to may have changed since it was stored. Such a definition
 //! is kept as text, because it must neither prevent a start nor be lost.
 
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::Registry;
 
 use super::invalid;
 use crate::catalog::{Namespace, check_record};

@@ -8,7 +8,7 @@ mod document;
 mod load;
 mod script;
 
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::Catalog;

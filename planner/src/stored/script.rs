@@ -2,8 +2,8 @@
 //!
 //! Version 2 adds dialects and time zones. The lowest version that suffices is written.
 
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::{HEADER, load};

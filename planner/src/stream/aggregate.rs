@@ -4,7 +4,7 @@
 //! group.
 
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet};
-use rainstorm_engine::graph::{ChangelogMode, Emit};
+use rainstorm_core::graph::{ChangelogMode, Emit};
 
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowPart,

@@ -3,7 +3,7 @@
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, Join, LogicalPlan, Operator};
-use rainstorm_engine::graph::Nearest;
+use rainstorm_core::graph::Nearest;
 use sqlparser::tokenizer::Span;
 
 use super::join::conditions;

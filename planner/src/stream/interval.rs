@@ -3,9 +3,9 @@
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Column, JoinSide};
 use datafusion::logical_expr::{Between, BinaryExpr, Cast, Expr, Operator};
-use rainstorm_engine::function::{ADD_IN_ZONE, TO_COARSER};
-use rainstorm_engine::graph::OneSidedBound;
-use rainstorm_engine::time::is_instant;
+use rainstorm_core::graph::OneSidedBound;
+use rainstorm_core::time::is_instant;
+use rainstorm_functions::{ADD_IN_ZONE, TO_COARSER};
 
 use super::rules::unaliased;
 use crate::interval::floor_ms;

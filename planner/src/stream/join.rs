@@ -4,8 +4,8 @@ use datafusion::common::{JoinSide, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Join, Operator};
-use rainstorm_engine::graph::{ChangelogMode, OneSidedBound};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, OneSidedBound};
+use rainstorm_core::time::Zone;
 
 use super::aggregate::times_of_window;
 use super::as_of::as_of;

@@ -30,7 +30,7 @@ mod top_n;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::graph::ChangelogMode;
 
 pub(crate) use aggregate::{GroupWindow, emission};
 pub(crate) use as_of::{AsOf, PROCTIME, TemporalTable, as_of, version_time};

@@ -15,9 +15,9 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
-use rainstorm_engine::graph::Window;
-use rainstorm_engine::time::{Zone, instant_type};
-use rainstorm_engine::wording::describe_ms;
+use rainstorm_core::graph::Window;
+use rainstorm_core::time::{Zone, instant_type};
+use rainstorm_core::wording::describe_ms;
 
 use super::changes::{ChangelogLines, ChangelogNormalize};
 use super::pinned::{Pinned, Sealed};

@@ -12,9 +12,9 @@ use datafusion::logical_expr::{
     Expr, ExprSchemable, SortExpr, Window, WindowFrameBound, WindowFrameUnits,
     WindowFunctionDefinition, lit,
 };
-use rainstorm_engine::function::interval_length;
-use rainstorm_engine::graph::{ChangelogMode, Distance, RunningFrame};
-use rainstorm_engine::time::nanos_of_unit;
+use rainstorm_core::graph::{ChangelogMode, Distance, RunningFrame};
+use rainstorm_core::time::nanos_of_unit;
+use rainstorm_functions::interval_length;
 
 use super::property::{OutputWatermark, Properties, State, TimeColumn};
 use super::rules::{column_of, is_processing_time, unaliased};

@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, SortExpr, UserDefinedLogicalNodeCore,
 };
-use rainstorm_engine::graph::{AfterMatch, PatternTime, RowOfMatch, RowPattern};
+use rainstorm_core::graph::{AfterMatch, PatternTime, RowOfMatch, RowPattern};
 
 use super::nodes::{Node, one};
 use super::property::{OutputWatermark, Properties, Results, State, TimeColumn};

@@ -8,7 +8,7 @@ use std::fmt;
 use datafusion::common::DFSchemaRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
-use rainstorm_engine::semantics::Semantics;
+use rainstorm_core::semantics::Semantics;
 
 use super::nodes::{Node, one};
 use super::property::{Properties, Results};

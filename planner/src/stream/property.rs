@@ -1,7 +1,7 @@
 //! The types that describe the stream properties of a plan node.
 
-use rainstorm_engine::graph::{ChangelogMode, Window};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, Window};
+use rainstorm_core::time::Zone;
 
 /// One of the three columns of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use datafusion::common::{DFSchemaRef, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
-use rainstorm_engine::graph::Window;
-use rainstorm_engine::time::Zone;
-use rainstorm_engine::wording::describe_ms;
+use rainstorm_core::graph::Window;
+use rainstorm_core::time::Zone;
+use rainstorm_core::wording::describe_ms;
 
 use super::nodes::{Node, with_window_columns, write_zone, zone_of_windows};
 use super::over::recomputed;

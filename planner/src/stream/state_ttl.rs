@@ -7,7 +7,7 @@ use std::time::Duration;
 use datafusion::common::{DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
-use rainstorm_engine::wording::describe_ms;
+use rainstorm_core::wording::describe_ms;
 
 use super::nodes::{Node, node_of, one};
 use super::property::{Properties, Results};

@@ -11,8 +11,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, SortExpr, UserDefinedLogicalNodeCore, build_join_schema,
 };
-use rainstorm_engine::graph::{ChangelogMode, Nearest};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, Nearest};
+use rainstorm_core::time::Zone;
 
 use super::nodes::Node;
 use super::property::{OutputWatermark, Properties, Results, State, TimeColumn};
@@ -31,7 +31,7 @@ pub(crate) struct TemporalJoin {
 }
 
 /// How a [`TemporalJoin`] finds the version for a row. The fields are those of
-/// [`TemporalJoinSpec`](rainstorm_engine::graph::TemporalJoinSpec).
+/// [`TemporalJoinSpec`](rainstorm_core::graph::TemporalJoinSpec).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct VersionChoice {
     pub(crate) join_type: JoinType,

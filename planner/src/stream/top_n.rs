@@ -11,8 +11,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     BinaryExpr, Expr, LogicalPlan, Operator, SortExpr, UserDefinedLogicalNodeCore,
 };
-use rainstorm_engine::graph::{ChangelogMode, Ranking};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, Ranking};
+use rainstorm_core::time::Zone;
 
 use super::nodes::Node;
 use super::property::{

@@ -8,8 +8,8 @@ use datafusion::common::{JoinType, TableReference};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::Registry;
 
 use super::correlation::{Decorrelated, correlated_nodes, count_of, decorrelate};
 use super::scalar::{ROWS, is_global_aggregate};

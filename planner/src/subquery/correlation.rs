@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, Limit, LogicalPlan, LogicalPlanBuilder,
     Operator, SortExpr, binary_expr, ident, lit,
 };
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 use super::references::{has_independent_subqueries, is_dependent};

@@ -23,8 +23,8 @@ use datafusion::logical_expr::{
     Distinct, Expr, Filter, Join, Limit, LogicalPlan, LogicalPlanBuilder, Sort, Subquery, Window,
     ident, lit,
 };
-use rainstorm_engine::function::Registry;
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::Registry;
 
 use super::by_key;
 use super::correlation::{Decorrelated, is_chain, is_same, refusal};

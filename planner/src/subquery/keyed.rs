@@ -13,7 +13,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Aggregate, Expr, Join, LogicalPlan, LogicalPlanBuilder, Window, ident, lit,
 };
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 
 use super::correlation::{Rebuilder, is_rebuilt, is_same, refusal};
 use super::references::{is_dependent, is_lateral};

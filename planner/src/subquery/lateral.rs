@@ -22,7 +22,7 @@ use datafusion::logical_expr::{
     Expr, ExprSchemable, Filter, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Projection,
     Unnest, lit, when,
 };
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 
 /// Applies the rewrite to one node. Other lateral joins are kept, and are rejected later if they
 /// are not supported.

@@ -27,7 +27,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Case, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder,
     Operator, Projection, SkipType, Subquery, binary_expr, lit, when,
 };
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
 use crate::coerce::common_type;

@@ -15,7 +15,7 @@ use datafusion::common::{Column, JoinType};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, lit};
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 
 use crate::execution::Engine;
 use crate::inspect::internal_name;

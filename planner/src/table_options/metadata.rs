@@ -1,8 +1,8 @@
 //! Validation of METADATA columns against what the table's connector declares.
 
 use arrow::compute::can_cast_types;
-use rainstorm_engine::connector::CHANGELOG_COLUMN;
-use rainstorm_engine::option::metadata_key;
+use rainstorm_core::connector::CHANGELOG_COLUMN;
+use rainstorm_core::option::metadata_key;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::{Column, TableDefinition};

@@ -3,11 +3,11 @@
 mod metadata;
 mod path;
 
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     CHANGELOG_COLUMN, CHANGELOG_MODE, DIALECT, OptionSubject, accepted_options, capabilities,
 };
-use rainstorm_engine::option::OptionType;
-use rainstorm_engine::secret::MASK;
+use rainstorm_core::option::OptionType;
+use rainstorm_core::secret::MASK;
 use sqlparser::tokenizer::Span;
 
 use self::metadata::check_metadata;

@@ -1,6 +1,6 @@
 //! Conversion of an option that is a path to an absolute URL.
 
-use rainstorm_engine::storage::s3;
+use rainstorm_core::storage::s3;
 
 /// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
 /// other path is a local file, relative to `base`.

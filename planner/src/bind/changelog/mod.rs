@@ -12,8 +12,8 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, ident, lit,
 };
-use rainstorm_engine::connector::ORDER_COLUMNS;
-use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
+use rainstorm_core::connector::ORDER_COLUMNS;
+use rainstorm_functions::{CHANGE_WEIGHT, Registry};
 
 mod sessions;
 mod source;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SourceMode};
-use rainstorm_engine::graph::{ScanChanges, ScanRequest};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, SourceMode};
+use rainstorm_core::graph::{ScanChanges, ScanRequest};
 use sqlparser::tokenizer::Span;
 
 use super::columns;

@@ -7,7 +7,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
+use rainstorm_functions::{CHANGE_WEIGHT, Registry};
 
 use super::source::has_source_changes;
 use super::{columns, counts_copies, sessions, standing};

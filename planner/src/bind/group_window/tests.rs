@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_engine::time::{ClockRef, SimulatedClock};
+use rainstorm_core::time::{ClockRef, SimulatedClock};
 
 use crate::Planner;
 use crate::error::SqlErrors;

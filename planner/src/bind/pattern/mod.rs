@@ -20,7 +20,7 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, SortExpr, lit};
-use rainstorm_engine::graph::RowOfMatch;
+use rainstorm_core::graph::RowOfMatch;
 use sqlparser::ast::{
     Expr as SqlExpr, Measure, OrderByExpr, RowsPerMatch, Spanned, SymbolDefinition, TableFactor,
 };

@@ -6,7 +6,7 @@ use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::planner::RelationPlannerContext;
-use rainstorm_engine::graph::RowOfMatch;
+use rainstorm_core::graph::RowOfMatch;
 use sqlparser::ast::{
     Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
     ObjectNamePart, Query, Spanned, Value, VisitorMut,

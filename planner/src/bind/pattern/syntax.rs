@@ -1,7 +1,7 @@
 //! Converts the PATTERN and AFTER MATCH clauses.
 
 use datafusion::error::Result;
-use rainstorm_engine::graph::{AfterMatch, RowPattern};
+use rainstorm_core::graph::{AfterMatch, RowPattern};
 use sqlparser::ast::{
     AfterMatchSkip, Ident, MatchRecognizePattern, MatchRecognizeSymbol, RepetitionQuantifier,
 };

@@ -25,7 +25,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
-use rainstorm_engine::function::{Registry, STAGED, argument_column, step_column};
+use rainstorm_functions::{Registry, STAGED, argument_column, step_column};
 use sqlparser::ast::VisitMut;
 use sqlparser::tokenizer::Span;
 

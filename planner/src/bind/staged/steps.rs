@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::Volatility;
-use rainstorm_engine::function::{argument_column, is_non_deterministic, step_column};
+use rainstorm_functions::{argument_column, is_non_deterministic, step_column};
 use sqlparser::ast::{Expr, FunctionArguments, Ident, Value, VisitorMut};
 
 use crate::bind::probe::Probes;

@@ -21,7 +21,7 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, LogicalPlanBuilder, Window, WindowFrame, WindowFrameUnits, ident, lit,
 };
-use rainstorm_engine::function::{Registry, sql_name};
+use rainstorm_functions::{Registry, sql_name};
 
 pub(crate) use self::position::{Found, Position, schemas_of};
 use crate::catalog::CatalogTable;

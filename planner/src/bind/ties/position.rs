@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Union, ident};
-use rainstorm_engine::connector::ORDER_COLUMNS;
+use rainstorm_core::connector::ORDER_COLUMNS;
 
 use crate::inspect::internal_name;
 

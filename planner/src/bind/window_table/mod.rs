@@ -11,9 +11,9 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use rainstorm_engine::graph::Window;
-use rainstorm_engine::semantics::{Semantics, SemanticsVersion};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::Window;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::time::Zone;
 use sqlparser::ast::{
     Expr as SqlExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Spanned,
     TableAlias, TableFactor,

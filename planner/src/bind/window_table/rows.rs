@@ -6,8 +6,8 @@ use datafusion::common::{Column, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::builder::project;
 use datafusion::logical_expr::{Expr, LogicalPlan, ident};
-use rainstorm_engine::graph::Window;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::Window;
+use rainstorm_core::time::Zone;
 
 use super::time::Time;
 use crate::inspect::internal_name;

@@ -6,7 +6,7 @@ use datafusion::common::{Column, ExprSchema};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::planner::RelationPlannerContext;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
-use rainstorm_engine::time::is_instant;
+use rainstorm_core::time::is_instant;
 use sqlparser::ast::{
     Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
     Spanned,

@@ -8,9 +8,9 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, ExprSchemable, TryCast, lit};
-use rainstorm_engine::function::{DEFAULT_PATTERN, sql_name};
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::instant_type;
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::instant_type;
+use rainstorm_functions::{DEFAULT_PATTERN, sql_name};
 
 /// Rewrites a call that does not name a zone.
 pub(super) fn pass_zone(expr: Expr, schema: &DFSchema, semantics: Semantics) -> Transformed<Expr> {

@@ -15,12 +15,12 @@ use datafusion::logical_expr::expr::{ScalarFunction, WindowFunction};
 use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Operator, WindowFrameBound, WindowFrameUnits, lit,
 };
-use rainstorm_engine::function::{
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::{Zone, instant_type, is_instant, without_instants};
+use rainstorm_functions::{
     ADD_IN_ZONE, INSTANT_NEAR, INTERVAL_IN_DAYS, Registry, TO_TIMESTAMP_IN_ZONE,
     TO_TIMESTAMP_IN_ZONE_V3, is_of_days, sql_name,
 };
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::{Zone, instant_type, is_instant, without_instants};
 use sqlparser::tokenizer::Span;
 
 use super::cast_in_zone;

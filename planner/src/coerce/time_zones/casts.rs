@@ -10,11 +10,11 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, TryCast, lit};
-use rainstorm_engine::function::{
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::time::{Zone, is_instant, without_instants};
+use rainstorm_functions::{
     CAST_IN_ZONE, Registry, TO_COARSER, TRY_CAST_IN_ZONE, at_time_zone, sql_name,
 };
-use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::time::{Zone, is_instant, without_instants};
 
 /// Rewrites a cast whose result depends on the zone.
 pub(super) fn rewrite(

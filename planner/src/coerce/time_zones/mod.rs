@@ -15,8 +15,8 @@ mod casts;
 
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::semantics::SemanticsVersion;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::time::Zone;
 
 pub(crate) use self::casts::{cast_in_zone, converts_instants};
 use crate::session::QueryContext;

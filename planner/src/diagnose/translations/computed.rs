@@ -1,8 +1,8 @@
 //! Translations that need code, because they depend on the values in DataFusion's message.
 #![expect(clippy::unnecessary_wraps, reason = "entries of a table are of one type")]
 
-use rainstorm_engine::function::operator_of;
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::wording::with_sql_types;
+use rainstorm_functions::operator_of;
 
 use super::CAST;
 use super::Place::Clause;
@@ -47,7 +47,7 @@ fn has_several(types: &str) -> bool {
 
 /// Returns the SQL spelling of a function that has special syntax.
 fn sql_name(function: &str) -> String {
-    match rainstorm_engine::function::sql_name(function) {
+    match rainstorm_functions::sql_name(function) {
         "similar_to" => "SIMILAR TO".to_owned(),
         "array_slice" if function != "array_slice" => "ARRAY_SLICE".to_owned(),
         "array_element" => "[…]".to_owned(),

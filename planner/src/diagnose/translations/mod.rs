@@ -2,8 +2,8 @@
 
 mod computed;
 
-use rainstorm_engine::wording::sentence::Rewrite::{self, Made, Words};
-use rainstorm_engine::wording::sentence::{filled, holes};
+use rainstorm_core::wording::sentence::Rewrite::{self, Made, Words};
+use rainstorm_core::wording::sentence::{filled, holes};
 
 use self::Place::{Clause, Expression};
 use self::computed::{

@@ -11,13 +11,13 @@ use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
 use datafusion::logical_expr::{Aggregate, Expr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
-use rainstorm_engine::function::{CHANGE_WEIGHT, aggregate_name};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec,
     WindowSpec,
 };
-use rainstorm_engine::time::{Zone, is_instant};
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::time::{Zone, is_instant};
+use rainstorm_core::wording::with_sql_types;
+use rainstorm_functions::{CHANGE_WEIGHT, aggregate_name};
 
 use crate::lower::expr::{columns_of, renumber};
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};

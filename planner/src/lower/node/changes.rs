@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::graph::{ChangelogMode, ChangelogNormalizeSpec, OperatorSpec};
+use rainstorm_core::graph::{ChangelogMode, ChangelogNormalizeSpec, OperatorSpec};
 
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};

@@ -8,11 +8,11 @@ use datafusion::error::Result;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::physical_expr::PhysicalExpr;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogJoinSpec, ChangelogMode, IntervalJoinSpec, OneSidedBound, OperatorSpec, WindowJoinSpec,
 };
-use rainstorm_engine::time::Zone;
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::time::Zone;
+use rainstorm_core::wording::with_sql_types;
 
 use super::join_names::join_sql;
 use crate::lower::expr::renumber;

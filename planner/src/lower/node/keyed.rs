@@ -3,8 +3,8 @@
 use arrow::datatypes::FieldRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, SortExpr};
-use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SortKey};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, OperatorSpec, SortKey};
+use rainstorm_core::time::Zone;
 
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};

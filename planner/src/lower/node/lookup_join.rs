@@ -8,8 +8,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::Join;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{CastExpr, Column};
-use rainstorm_engine::connector::{self, ConnectorContext};
-use rainstorm_engine::graph::{
+use rainstorm_core::connector::{self, ConnectorContext};
+use rainstorm_core::graph::{
     ChangelogMode, Emit, ExternalLookupSpec, LookupJoinSpec, LookupTable, OperatorSpec, Ranking,
     SourceSpec, TopNSpec,
 };

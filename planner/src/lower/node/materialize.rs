@@ -9,8 +9,8 @@ use datafusion::common::{DFSchema, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
 use datafusion::physical_expr::PhysicalExpr;
-use rainstorm_engine::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
-use rainstorm_engine::time::Zone;
+use rainstorm_core::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
+use rainstorm_core::time::Zone;
 
 use crate::inspect::internal_name;
 use crate::lower::Lowering;

@@ -7,12 +7,12 @@ use datafusion::common::internal_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::{Expr, Window};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, RunningAggregateSpec,
     RunningCall,
 };
-use rainstorm_engine::time::Zone;
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::time::Zone;
+use rainstorm_core::wording::with_sql_types;
 
 use super::keyed::Ordered;
 use crate::lower::relation::Relation;

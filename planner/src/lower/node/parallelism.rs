@@ -1,8 +1,8 @@
 //! Applies `scan.parallelism` and `sink.parallelism`.
 
 use datafusion::error::Result;
-use rainstorm_engine::connector::{SCAN_PARALLELISM, SINK_PARALLELISM, parallelism_of};
-use rainstorm_engine::option::OptionSpec;
+use rainstorm_core::connector::{SCAN_PARALLELISM, SINK_PARALLELISM, parallelism_of};
+use rainstorm_core::option::OptionSpec;
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};

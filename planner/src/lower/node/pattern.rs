@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::common::internal_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, lit};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, MatchRecognizeSpec, OperatorSpec, PatternTime, Reference,
 };
 

@@ -8,9 +8,9 @@ use datafusion::common::{Column, DFSchema, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::utils::conjunction;
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::connector::TableLayout;
-use rainstorm_engine::graph::{
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::TableLayout;
+use rainstorm_core::graph::{
     ChangelogMode, OperatorNode, OperatorSpec, ScanRequest, SourceSpec, WatermarkSpec,
 };
 

@@ -6,12 +6,12 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, UserDefinedLogicalNodeCore, WindowFrame};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null, lit};
-use rainstorm_engine::function::session_parts;
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, ChangelogSessionSpec, Emit, OperatorSpec, OverAggregateSpec, OverCall,
     SessionAssignSpec,
 };
-use rainstorm_engine::time::Zone;
+use rainstorm_core::time::Zone;
+use rainstorm_functions::session_parts;
 
 use super::keyed::Ordered;
 use crate::lower::Lowering;

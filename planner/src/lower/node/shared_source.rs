@@ -15,13 +15,13 @@ use datafusion::common::{DFSchema, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null};
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     CONTROL_COLUMNS, Connector, SharedTable, TableLayout, accepted_options,
 };
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogCompleteSpec, ChangelogMode, OperatorSpec, ReplaceWatermarkSpec, ScanRequest,
 };
-use rainstorm_engine::option::metadata_field_name;
+use rainstorm_core::option::metadata_field_name;
 
 use super::scan::{read_schema, source_spec, watermark};
 use crate::catalog::TableDefinition;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::connector::{Connector, SINK_PARALLELISM, SinkMode, data_identity, named};
-use rainstorm_engine::graph::{
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::{Connector, SINK_PARALLELISM, SinkMode, data_identity, named};
+use rainstorm_core::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, OverwriteClause, SinkRequest, SinkSpec,
     SinkTarget, SourceSpec,
 };
-use rainstorm_engine::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::error::Result;
 use datafusion::logical_expr::{FetchType, Limit, LogicalPlan, SkipType, Sort};
-use rainstorm_engine::graph::{
+use rainstorm_core::graph::{
     ChangelogMode, LimitSpec, OperatorSpec, SortKey, SortSpec, TemporalSortSpec,
 };
 

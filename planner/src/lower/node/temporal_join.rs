@@ -6,13 +6,13 @@ use datafusion::common::JoinType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_expr::expressions::{Column, is_not_null};
-use rainstorm_engine::connector::SourceMode;
-use rainstorm_engine::graph::{
+use rainstorm_core::connector::SourceMode;
+use rainstorm_core::graph::{
     ChangelogMode, ChangelogNormalizeSpec, OperatorSpec, ReplaceWatermarkSpec, SortKey,
     TemporalJoinSpec,
 };
-use rainstorm_engine::option::metadata_key;
-use rainstorm_engine::time::Zone;
+use rainstorm_core::option::metadata_key;
+use rainstorm_core::time::Zone;
 
 use super::join::Sides;
 use crate::lower::Lowering;

@@ -2,7 +2,7 @@
 
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator};
-use rainstorm_engine::graph::{OperatorSpec, TimeFilterSpec};
+use rainstorm_core::graph::{OperatorSpec, TimeFilterSpec};
 
 use crate::lower::Lowering;
 use crate::lower::relation::Relation;

@@ -7,8 +7,8 @@ use datafusion::common::DFSchemaRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
-use rainstorm_engine::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
-use rainstorm_engine::wording::with_sql_types;
+use rainstorm_core::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
+use rainstorm_core::wording::with_sql_types;
 
 use super::keyed::Ordered;
 use crate::lower::relation::{Relation, field_of};

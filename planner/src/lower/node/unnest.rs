@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::common::NullHandling;
 use datafusion::error::Result;
 use datafusion::logical_expr::Unnest;
-use rainstorm_engine::graph::{OperatorSpec, UnnestSpec};
+use rainstorm_core::graph::{OperatorSpec, UnnestSpec};
 
 use crate::lower::Lowering;
 use crate::lower::flow::schema_of;

@@ -6,11 +6,9 @@ use datafusion::common::{DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlan, Operator};
 use datafusion::physical_expr::expressions::{Column, binary, lit};
-use rainstorm_engine::RowKind;
-use rainstorm_engine::graph::ChangelogMode::Retract;
-use rainstorm_engine::graph::{
-    DropUpdateBeforeSpec, Emit, OperatorSpec, Ranking, SortKey, TopNSpec,
-};
+use rainstorm_core::RowKind;
+use rainstorm_core::graph::ChangelogMode::Retract;
+use rainstorm_core::graph::{DropUpdateBeforeSpec, Emit, OperatorSpec, Ranking, SortKey, TopNSpec};
 
 use crate::lower::Lowering;
 use crate::lower::flow::FlowId;

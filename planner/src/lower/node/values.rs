@@ -12,8 +12,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, Operator, Values};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{self, Column, Literal};
-use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::{ChangelogMode, SourceSpec};
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{ChangelogMode, SourceSpec};
 
 use crate::lower::flow::{FlowKind, FlowNode};
 use crate::lower::relation::Relation;

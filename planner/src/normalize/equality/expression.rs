@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
     Projection, Subquery, lit, when,
 };
-use rainstorm_engine::function::{interval_length, sql_name};
+use rainstorm_functions::{interval_length, sql_name};
 
 use super::{Equality, call, equivalence, is_interval, is_interval_type, refuse_holding};
 use crate::inspect::comparison::compared;

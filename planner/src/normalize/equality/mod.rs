@@ -24,7 +24,7 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr, lit,
 };
-use rainstorm_engine::function::{
+use rainstorm_functions::{
     EQUAL_FLOATS, EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH,
     INTERVAL_OF_KEY, Registry, SORT_KEY, holds_floats,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::graph::{OperatorSpec, SinkTarget};
+use rainstorm_core::graph::{OperatorSpec, SinkTarget};
 
 use super::*;
 

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 use arrow::array::AsArray;
 use arrow::util::pretty::pretty_format_batches;
-use rainstorm_engine::graph::{JobSettings, SinkTarget};
-use rainstorm_engine::time::SimulatedClock;
+use rainstorm_core::graph::{JobSettings, SinkTarget};
+use rainstorm_core::time::SimulatedClock;
 
 use super::*;
 

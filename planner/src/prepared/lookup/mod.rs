@@ -12,7 +12,7 @@ mod parse;
 
 use std::sync::Arc;
 
-use rainstorm_engine::connector::TableOptions;
+use rainstorm_core::connector::TableOptions;
 
 use super::{StatementText, Value};
 use crate::catalog::TableDefinition;

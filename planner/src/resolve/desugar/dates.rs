@@ -5,8 +5,8 @@
 
 use std::ops::ControlFlow;
 
-use rainstorm_engine::function::{EXACT_INTERVAL, FLINK_CEIL, FLINK_FLOOR};
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_functions::{EXACT_INTERVAL, FLINK_CEIL, FLINK_FLOOR};
 use sqlparser::ast::{
     BinaryOperator, CeilFloorKind, DateTimeField, Expr, Spanned, UnaryOperator, Value,
     ValueWithSpan,

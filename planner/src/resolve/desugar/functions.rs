@@ -1,8 +1,8 @@
 //! Rewrites functions that are shorthand for another expression, such as `IF(p, a, b)` for a CASE.
 
 use datafusion::logical_expr::Operator;
-use rainstorm_engine::function::any_function;
-use rainstorm_engine::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_functions::any_function;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     BinaryOperator, CaseWhen, DateTimeField, Expr, ExtractSyntax, Function, FunctionArg,

@@ -4,7 +4,7 @@
 //! until it is bound, because it may be stored.
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::wording::json::{
+use rainstorm_core::wording::json::{
     ABSENT_ON_NULL, IS_JSON, JSON_ARRAY_TEXT, JSON_ARRAYAGG_TEXT, JSON_GET, JSON_GET_TEXT,
     JSON_OBJECT_TEXT, JSON_OBJECTAGG_TEXT, JSON_QUERY_ARRAY, NULL_ON_NULL,
 };

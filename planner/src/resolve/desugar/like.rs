@@ -1,6 +1,6 @@
 //! Rewrites `LIKE … ESCAPE`, because DataFusion supports only the backslash as an escape character.
 
-use rainstorm_engine::function::{LIKE_PATTERN, like_pattern};
+use rainstorm_functions::{LIKE_PATTERN, like_pattern};
 use sqlparser::ast::{Expr, Spanned, Value};
 
 use crate::error::{SqlError, SqlErrorCode};

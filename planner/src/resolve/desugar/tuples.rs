@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::Volatility;
-use rainstorm_engine::function::Registry;
+use rainstorm_functions::Registry;
 use sqlparser::ast::BinaryOperator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
 use sqlparser::ast::{
     BinaryOperator, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,

@@ -11,9 +11,9 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Case, Cast, Expr, ExprSchemable};
-use rainstorm_engine::function::{Arithmetic, CHECKED_CHAIN};
+use rainstorm_functions::{Arithmetic, CHECKED_CHAIN};
 
-use rainstorm_engine::function::ASSIGN;
+use rainstorm_functions::ASSIGN;
 
 use crate::inspect::comparison::compares;
 

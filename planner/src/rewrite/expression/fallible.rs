@@ -6,7 +6,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
-use rainstorm_engine::function::{TO_COARSER, loses_time_precision, sql_name};
+use rainstorm_functions::{TO_COARSER, loses_time_precision, sql_name};
 
 /// Returns whether evaluating an expression can fail on some row.
 pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {

@@ -7,7 +7,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, ExprSchemable, LogicalPlan, Projection};
-use rainstorm_engine::function::staged_call;
+use rainstorm_functions::staged_call;
 
 use crate::bind::{StagedExpression, TypedStep};
 use crate::check::sizes::with_checked_columns;

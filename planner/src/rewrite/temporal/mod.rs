@@ -11,7 +11,7 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator,
 };
-use rainstorm_engine::graph::Nearest;
+use rainstorm_core::graph::Nearest;
 use sqlparser::tokenizer::Span;
 
 use self::versions::{Role, Versions, unversioned};

@@ -10,7 +10,7 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Expr, Filter, LogicalPlan, LogicalPlanBuilder, SortExpr, TableScan, Window, lit,
 };
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_core::graph::ChangelogMode;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::CatalogTable;
