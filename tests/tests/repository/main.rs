@@ -1,5 +1,6 @@
 //! Checks the layout and style rules of the repository.
 
+mod features;
 mod imports;
 
 use std::fs;
