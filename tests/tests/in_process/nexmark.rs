@@ -18,7 +18,7 @@ use rainstorm_planner::Planner;
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
 
-const SOURCE: &str = include_str!("../../sql-examples/nexmark/source.sql");
+const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 
 fn job(text: &str, parallelism: usize) -> JobPlan {
     let clock: ClockRef = Arc::new(SystemClock);
@@ -122,8 +122,8 @@ macro_rules! queries {
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
             check(
-                include_str!(concat!("../../sql-examples/nexmark/", stringify!($name), ".sql")),
-                include_str!(concat!("../../tests/oracle/", stringify!($name), ".sql")),
+                include_str!(concat!("../../../sql-examples/nexmark/", stringify!($name), ".sql")),
+                include_str!(concat!("../../oracle/", stringify!($name), ".sql")),
             )
             .await;
         }

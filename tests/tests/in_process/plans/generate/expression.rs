@@ -1,9 +1,9 @@
 //! Generates scalar expressions of a given type.
 
 use super::Generator;
-use crate::expression::Expr;
-use crate::tree::{Column, Role};
-use crate::value::{START_MS, Type, Value};
+use crate::plans::expression::Expr;
+use crate::plans::tree::{Column, Role};
+use crate::plans::value::{START_MS, Type, Value};
 
 const COMPARISONS: [&str; 6] = ["=", "<>", "<", "<=", ">", ">="];
 

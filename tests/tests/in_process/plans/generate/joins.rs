@@ -1,10 +1,10 @@
 //! Generates joins.
 
 use super::Generator;
-use crate::expression::Expr;
-use crate::table::{LOOKUP, Table};
-use crate::tree::{Bound, Column, Interval, Join, JoinKind, Node, Op, Role};
-use crate::value::Type;
+use crate::plans::expression::Expr;
+use crate::plans::table::{LOOKUP, Table};
+use crate::plans::tree::{Bound, Column, Interval, Join, JoinKind, Node, Op, Role};
+use crate::plans::value::Type;
 
 impl Generator<'_> {
     /// Finds a column on either side that may equal the other.

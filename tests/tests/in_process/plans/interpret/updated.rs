@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use super::aggregate::result;
 use super::{Interpreter, Row};
-use crate::expression::is_in;
-use crate::table::{CHANGELOG, UPSERTS};
-use crate::tree::{Node, Over, OverCall, Question, Role, Set, Subquery};
-use crate::value::Value;
+use crate::plans::expression::is_in;
+use crate::plans::table::{CHANGELOG, UPSERTS};
+use crate::plans::tree::{Node, Over, OverCall, Question, Role, Set, Subquery};
+use crate::plans::value::Value;
 
 impl Interpreter<'_> {
     /// Returns rows of which each may change what becomes of the others.

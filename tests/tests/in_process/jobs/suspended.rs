@@ -13,7 +13,7 @@ use rainstorm_proto::client::{CancelJobRequest, ExecuteRequest, Job, ListJobsReq
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
-use crate::testbed::{numbers, script, with};
+use super::testbed::{numbers, script, with};
 
 const RECORD: &str = "jobs/copy/_record";
 const STOPPED: &str = r#""desired_state": "stopped""#;

@@ -1,13 +1,13 @@
 //! Generates queries without a time bound, which emit retractions.
 
 use super::Generator;
-use crate::expression::Expr;
-use crate::table::{CHANGELOG, Table, UPSERTS};
-use crate::tree::{
+use crate::plans::expression::Expr;
+use crate::plans::table::{CHANGELOG, Table, UPSERTS};
+use crate::plans::tree::{
     Aggregate, Bound, Call, Column, Function, Join, JoinKind, Node, Op, Over, OverCall, Question,
     Role, Semi, Set, Subquery,
 };
-use crate::value::Type;
+use crate::plans::value::Type;
 
 /// The event time of a stream.
 const TIME: usize = 4;

@@ -2,7 +2,7 @@
 
 use rainstorm_proto::client::ExecuteRequest;
 
-use crate::testbed::{Testbed, script, with};
+use super::testbed::{Testbed, script, with};
 
 const SUMS: &str =
     "CREATE TABLE numbers (n BIGINT, k AS n % 7, ts AS TIMESTAMP '2024-01-01 00:00:00'

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rainstorm_proto::client::{ExecuteRequest, Progress, Restore};
 
-use crate::testbed::{Answer, Testbed, script, with};
+use super::testbed::{Answer, Testbed, script, with};
 
 /// Copies the numbers of a watched directory.
 fn copy(directory: &Path) -> ExecuteRequest {

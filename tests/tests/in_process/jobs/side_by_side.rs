@@ -2,7 +2,7 @@
 
 use rainstorm_proto::client::{CancelJobRequest, ExecuteRequest, Progress, Restore};
 
-use crate::testbed::{Answer, Testbed, script, with};
+use super::testbed::{Answer, Testbed, script, with};
 
 const TABLES: &str = "
     CREATE TABLE nexmark (event_type INT, auction ROW<id BIGINT>)

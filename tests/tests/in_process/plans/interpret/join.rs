@@ -1,9 +1,9 @@
 //! Joins, EXISTS and IN.
 
 use super::{Interpreter, Row};
-use crate::expression::{holds, is_in};
-use crate::tree::{Bound, Interval, Join, Node, Op, Semi};
-use crate::value::Value;
+use crate::plans::expression::{holds, is_in};
+use crate::plans::tree::{Bound, Interval, Join, Node, Op, Semi};
+use crate::plans::value::Value;
 
 impl Interpreter<'_> {
     pub(super) fn join(&self, join: &Join) -> Vec<Row> {

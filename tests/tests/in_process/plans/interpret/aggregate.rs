@@ -1,8 +1,8 @@
 //! GROUP BY and DISTINCT.
 
 use super::{Interpreter, Row};
-use crate::tree::{Aggregate, Call, Function, Node};
-use crate::value::Value;
+use crate::plans::tree::{Aggregate, Call, Function, Node};
+use crate::plans::value::Value;
 
 /// Rows of equal keys.
 pub(super) struct Group {

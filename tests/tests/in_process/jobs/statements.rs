@@ -4,7 +4,7 @@ use futures::future::join_all;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
 
-use crate::testbed::{Testbed, numbers, script, with};
+use super::testbed::{Testbed, numbers, script, with};
 
 const SLOW: &str = "CREATE TEMPORARY TABLE slow (n BIGINT) WITH (
     'connector' = 'datagen', 'number-of-rows' = '100000', 'rows-per-second' = '1');";

@@ -8,7 +8,7 @@ use rainstorm_proto::client::{
     CancelJobRequest, ExecuteRequest, Progress, RemoveSavepointRequest, Restore, SavepointRequest,
 };
 
-use crate::testbed::{Answer, Testbed, numbers, script, with};
+use super::testbed::{Answer, Testbed, numbers, script, with};
 
 /// As [`numbers`], into a table that it replaces.
 fn overwrite(rows: u64, rows_per_second: u64) -> String {

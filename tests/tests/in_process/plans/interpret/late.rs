@@ -1,7 +1,7 @@
 //! Determines which rows are late and which windows have closed.
 
 use super::{Interpreter, Marks, Row};
-use crate::tree::{Node, Window};
+use crate::plans::tree::{Node, Window};
 
 impl Interpreter<'_> {
     /// Takes out the rows whose last moment, by `last_ms`, had passed when they came.

@@ -7,7 +7,7 @@ use arrow::datatypes::Int64Type;
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::{ExecuteRequest, Progress, Restore};
 
-use crate::testbed::{Answer, Testbed, script, with};
+use super::testbed::{Answer, Testbed, script, with};
 
 /// How long a job may take from its last row to its end, as people see it, and then some for a
 /// machine that is busy with other tests.

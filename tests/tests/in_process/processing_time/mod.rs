@@ -14,8 +14,8 @@ use arrow::datatypes::{Int64Type, TimestampMillisecondType};
 use job::{START_MS, run};
 use rainstorm_engine::time::TimestampMs;
 
-const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
-const Q12: &str = include_str!("../../../sql-examples/nexmark/q12.sql");
+const SOURCE: &str = include_str!("../../../../sql-examples/nexmark/source.sql");
+const Q12: &str = include_str!("../../../../sql-examples/nexmark/q12.sql");
 const EVENTS: u64 = 200_000;
 const WINDOW_MS: i64 = 10_000;
 /// The number of events that arrive every [`TICK_MS`].

@@ -1,11 +1,11 @@
 //! Generates windowed queries.
 
 use super::Generator;
-use crate::expression::Expr;
-use crate::tree::{
+use crate::plans::expression::Expr;
+use crate::plans::tree::{
     Bound, Column, Cut, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Window,
 };
-use crate::value::Type;
+use crate::plans::value::Type;
 
 impl Generator<'_> {
     pub(super) fn window(&mut self) -> Window {

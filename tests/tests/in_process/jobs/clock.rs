@@ -12,7 +12,7 @@ use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use tonic::transport::Endpoint;
 
-use crate::testbed::{Testbed, numbers, script, with};
+use super::testbed::{Testbed, numbers, script, with};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
 

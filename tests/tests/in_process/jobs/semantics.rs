@@ -2,7 +2,7 @@
 
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 
-use crate::testbed::{Testbed, script, with};
+use super::testbed::{Testbed, script, with};
 
 const DIALECT: &str = "table.sql-dialect";
 const ZONE: &str = "table.local-time-zone";
