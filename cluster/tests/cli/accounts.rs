@@ -5,62 +5,25 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, fchown};
-use std::path::Path;
 
 use rainstorm_net::local::LocalAccess;
+use rainstorm_testing::Cluster;
 use rustix::process::geteuid;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines, copy_bidirectional};
+use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::process::{Child, ChildStdout, Command};
 use tokio_postgres::NoTls;
 use tokio_postgres::error::SqlState;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::health::awaits;
 use crate::monitor::get;
-use crate::{rainstorm, run};
+use crate::{program, rainstorm, run};
 
 /// An account that is neither root nor the one that runs the tests.
 fn other_account() -> u32 {
     if geteuid().as_raw() == 65_534 { 65_533 } else { 65_534 }
 }
 
-/// A running `local` or `master` that serves the PostgreSQL protocol.
-pub(crate) struct Served {
-    pub(crate) child: Child,
-    pub(crate) address: String,
-    /// The port of each master for PostgreSQL clients.
-    pub(crate) ports: Vec<u16>,
-    /// The URL of each master for users, if it has one, with `USER` in place of the name.
-    pub(crate) urls: Vec<String>,
-    /// `local` stops if its output is closed before it has written all addresses.
-    _stdout: Lines<BufReader<ChildStdout>>,
-    _stderr: AbortOnDropHandle<()>,
-}
-
-impl Served {
-    pub(crate) async fn start(command: &mut Command, masters: usize) -> Self {
-        let mut child = command.spawn().unwrap();
-        let mut stderr = BufReader::new(child.stderr.take().unwrap()).lines();
-        let (mut ports, mut urls, mut said) = (Vec::new(), Vec::new(), String::new());
-        while ports.len() < masters {
-            let line = stderr.next_line().await.unwrap().expect(&said);
-            let port = line.split_once(" -p ").and_then(|(_, rest)| rest.split(' ').next());
-            ports.extend(port.map(|port| port.parse::<u16>().unwrap()));
-            urls.extend(line.split_once(" --master ").map(|(_, url)| url.to_owned()));
-            said += &line;
-        }
-        let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
-        let line = stdout.next_line().await.unwrap().unwrap();
-        let rest = tokio::spawn(async move { while let Ok(Some(_)) = stderr.next_line().await {} });
-        let address = line.strip_prefix("master ").unwrap().to_owned();
-        Self { child, address, ports, urls, _stdout: stdout, _stderr: AbortOnDropHandle::new(rest) }
-    }
-}
-
-fn master(directory: &Path) -> Command {
-    rainstorm(directory, &["master", "--listen", "127.0.0.1:0", "--pg-listen", "127.0.0.1:0"])
-}
+const POSTGRES: &[&str] = &["--pg-listen", "127.0.0.1:0"];
 
 /// Returns an address that leads to `target` through sockets of the other account. It needs root.
 async fn through_other_account(target: &str) -> String {
@@ -77,12 +40,16 @@ async fn through_other_account(target: &str) -> String {
     address.to_string()
 }
 
-/// Returns the addresses of a node for gRPC and PostgreSQL as another account reaches them. Without
+/// Returns the addresses of the master `m` for gRPC and PostgreSQL as another account reaches them. Without
 /// root, checks what `access` decides for a node of another account instead.
-pub(crate) async fn as_other_account(node: &Served, access: LocalAccess) -> Option<[String; 2]> {
+pub(crate) async fn as_other_account(
+    cluster: &Cluster,
+    access: LocalAccess,
+) -> Option<[String; 2]> {
     if geteuid().is_root() {
-        let postgres = through_other_account(&format!("127.0.0.1:{}", node.ports[0])).await;
-        return Some([through_other_account(&node.address).await, postgres]);
+        let postgres =
+            through_other_account(&format!("127.0.0.1:{}", cluster.postgres_ports("m")[0])).await;
+        return Some([through_other_account(cluster.address("m")).await, postgres]);
     }
     let note = b"note: not root, so only the decision about another account is checked\n";
     let mut stderr = tokio::io::stderr();
@@ -106,14 +73,16 @@ async fn show_tables(address: &str) -> Result<(), tokio_postgres::Error> {
 
 #[tokio::test]
 async fn another_account_gets_only_metrics_and_health_checks() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
-    let node = Served::start(&mut master(here), 1).await;
-    show_tables(&format!("127.0.0.1:{}", node.ports[0])).await.unwrap();
-    let ran = run(here, &["members", "--master", &node.address]).await;
+    let mut cluster = Cluster::new(program);
+    cluster.start_with("m", POSTGRES).await;
+    let here = cluster.here();
+    show_tables(&format!("127.0.0.1:{}", cluster.postgres_ports("m")[0])).await.unwrap();
+    let ran = run(here, &["members", "--master", cluster.address("m")]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
 
-    let Some([grpc, postgres]) = as_other_account(&node, LocalAccess::Owner).await else { return };
+    let Some([grpc, postgres]) = as_other_account(&cluster, LocalAccess::Owner).await else {
+        return;
+    };
     for command in [
         &["sql", "-c", "SHOW TABLES"][..],
         &["jobs"],
@@ -133,7 +102,7 @@ async fn another_account_gets_only_metrics_and_health_checks() {
     assert!(get(&grpc, "/metrics").await.contains("rainstorm_"));
     awaits(&grpc, "/healthz", 200, "").await;
     awaits(&grpc, "/readyz", 200, "").await;
-    crate::members::refused(here, &["--master", &node.address], &["another account"]).await;
+    crate::members::refused(here, &["--master", cluster.address("m")], &["another account"]).await;
 }
 
 #[tokio::test]
@@ -148,13 +117,12 @@ async fn trust_local_admits_every_account_wherever_it_is_set() {
         (&[], None, "trust-local = true\n[master]\ntrust-local = false", LocalAccess::Owner),
         (&[], Some("false"), "trust-local = true", LocalAccess::Owner),
     ] {
-        let directory = tempfile::tempdir().unwrap();
-        let (here, case) = (directory.path(), format!("{flags:?} {variable:?} {file}"));
-        fs::write(here.join("rainstorm.toml"), file).unwrap();
-        let variable = variable.map(|value| ("RAINSTORM_TRUST_LOCAL", value));
-        let node = Served::start(master(here).args(flags).envs(variable), 1).await;
-        let Some([grpc, postgres]) = as_other_account(&node, access).await else { continue };
-        let ran = run(here, &["jobs", "--master", &grpc]).await;
+        let (mut cluster, case) = (Cluster::new(program), format!("{flags:?} {variable:?} {file}"));
+        cluster.write("rainstorm.toml", file);
+        cluster.variables.extend(variable.map(|value| ("RAINSTORM_TRUST_LOCAL", value)));
+        cluster.start_with("m", &[POSTGRES, flags].concat()).await;
+        let Some([grpc, postgres]) = as_other_account(&cluster, access).await else { continue };
+        let ran = run(cluster.here(), &["jobs", "--master", &grpc]).await;
         let admitted = [ran.code == Some(0), show_tables(&postgres).await.is_ok()];
         assert_eq!(admitted, [access == LocalAccess::Everyone; 2], "{case}: {}", ran.stderr);
     }
@@ -179,15 +147,16 @@ async fn config_shows_where_the_access_of_clients_is_set() {
 
 #[tokio::test]
 async fn each_master_of_local_serves_postgres_clients_on_a_port_of_its_own() {
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("rainstorm.toml"), "pg-listen = '127.0.0.1:0'").unwrap();
-    let mut local = rainstorm(directory.path(), &["local", "--masters", "3", "--workers", "1"]);
-    let mut cluster = Served::start(&mut local, 3).await;
-    for port in &cluster.ports {
+    let mut cluster = Cluster::new(program);
+    cluster.write("rainstorm.toml", "pg-listen = '127.0.0.1:0'");
+    cluster.start_with("local", &["--masters", "3", "--workers", "1"]).await;
+    let ports = cluster.postgres_ports("local");
+    assert_eq!(ports.len(), 3);
+    for port in ports {
         show_tables(&format!("127.0.0.1:{port}")).await.unwrap();
     }
-    crate::interrupt(&cluster.child).await;
-    cluster.child.wait().await.unwrap();
+    crate::interrupt(&cluster.running["local"]).await;
+    cluster.running.remove("local").unwrap().wait().await.unwrap();
 }
 
 #[tokio::test]

@@ -3,10 +3,10 @@
 use std::fs;
 
 use object_store::ObjectStoreExt as _;
+use rainstorm_testing::{Cluster, eventually};
 use tokio::process::Child;
 
-use crate::quorum::{Quorum, eventually};
-use crate::{Ran, rainstorm, run};
+use crate::{Ran, program, run};
 
 const PADDED: &str = "SELECT n, SHA256(CAST(n AS STRING)) AS padding FROM numbers";
 const GROUPS: &str = "SELECT COUNT(*) AS c, MAX(padding) AS m, SUM(n) AS s FROM t GROUP BY n % 7";
@@ -20,23 +20,14 @@ fn numbers(last: u64, per_second: u64) -> String {
     )
 }
 
-async fn sql(cluster: &Quorum, text: &str) -> Ran {
-    let master = cluster.masters();
-    run(&cluster.path(""), &["sql", "--format", "csv", "--master", &master, "-c", text]).await
-}
-
 /// Waits until a query returns a row, and returns that.
-async fn value(cluster: &Quorum, query: &str) -> String {
-    let look = async || sql(cluster, query).await.stdout.lines().nth(1).map(str::to_owned);
+async fn value(cluster: &Cluster, query: &str) -> String {
+    let look = async || cluster.attempt(query).await.stdout.lines().nth(1).map(str::to_owned);
     eventually(query, look).await
 }
 
-async fn shows(cluster: &Quorum, query: &str, row: &str) {
-    eventually(query, async || (value(cluster, query).await == row).then_some(())).await;
-}
-
 /// Waits until a table has more rows than it has now, and more than `least`. Returns their number.
-async fn grows(cluster: &Quorum, table: &str, least: u64) -> u64 {
+async fn grows(cluster: &Cluster, table: &str, least: u64) -> u64 {
     let query = format!("SELECT COUNT(*) FROM {table}");
     let count = async || value(cluster, &query).await.parse::<u64>().unwrap();
     let least = least.max(count().await);
@@ -51,7 +42,7 @@ fn sorted(ran: &Ran) -> Vec<&str> {
 
 /// Stops the job that writes the first relation. Then waits until each relation has the rows that
 /// its query gives in an uninterrupted run over as many numbers.
-async fn check_rows(cluster: &Quorum, job: &str, relations: &[(&str, &str)]) {
+async fn check_rows(cluster: &Cluster, job: &str, relations: &[(&str, &str)]) {
     cluster.succeeds(&format!("cancel {job} --master {}", cluster.masters())).await;
     let last = value(cluster, &format!("SELECT MAX(n) FROM {}", relations[0].0)).await;
     let numbers = numbers(last.parse().unwrap(), 1_000_000);
@@ -59,15 +50,15 @@ async fn check_rows(cluster: &Quorum, job: &str, relations: &[(&str, &str)]) {
         let mode = "SET 'execution.runtime-mode' = 'batch'";
         let script = format!("{mode}; {numbers} CREATE VIEW t AS {PADDED}; {query}");
         fs::write(cluster.path("whole.sql"), script).unwrap();
-        let expected = cluster.run("run whole.sql --format csv --data whole").await;
+        let expected = cluster.run_line("run whole.sql --format csv --data whole").await;
         assert_eq!(expected.code, Some(0), "{}", expected.stderr);
         let all = format!("SELECT * FROM {relation}");
-        let is_equal = async || sorted(&sql(cluster, &all).await) == sorted(&expected);
+        let is_equal = async || sorted(&cluster.attempt(&all).await) == sorted(&expected);
         eventually(&all, async || is_equal().await.then_some(())).await;
     }
 }
 
-async fn submit(cluster: &Quorum, name: &str, text: &str, flags: &str) {
+async fn submit(cluster: &Cluster, name: &str, text: &str, flags: &str) {
     let script = format!("SET 'execution.checkpointing.interval' = '200 ms'; {text}");
     fs::write(cluster.path(&format!("{name}.sql")), script).unwrap();
     let master = cluster.masters();
@@ -75,9 +66,8 @@ async fn submit(cluster: &Quorum, name: &str, text: &str, flags: &str) {
 }
 
 /// Starts a backup that has many chunks to copy, and returns once it has stored the first.
-async fn copying(cluster: &Quorum, directory: &str) -> Child {
-    let arguments = ["backup", directory, "--master", &cluster.masters()];
-    let mut backup = rainstorm(&cluster.path(""), &arguments).spawn().unwrap();
+async fn copying(cluster: &Cluster, directory: &str) -> Child {
+    let mut backup = cluster.spawn(["backup", directory]);
     while !cluster.path(directory).join("chunks").exists() {
         assert!(backup.try_wait().unwrap().is_none(), "the backup has ended");
         tokio::task::yield_now().await;
@@ -87,8 +77,8 @@ async fn copying(cluster: &Quorum, directory: &str) -> Child {
 
 #[tokio::test]
 async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_leader_was_killed() {
-    let mut old = Quorum::of_three().await;
-    old.start_with("w", &["--listen", "127.0.0.1:0", "--slots", "4"]).await;
+    let mut old = Cluster::of_three(program).await;
+    old.start_with("w", &["--slots", "4"]).await;
     for number in 0..100_u8 {
         let path = format!("files/{number}").into();
         old.store().put(&path, vec![number; 40_000].into()).await.unwrap();
@@ -100,11 +90,11 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
          CREATE MATERIALIZED VIEW groups FRESHNESS = INTERVAL '0.2' SECOND AS {GROUPS}",
         numbers(1_000_000_000, 1000)
     );
-    assert_eq!(sql(&old, &definitions).await.code, Some(0));
+    assert_eq!(old.attempt(&definitions).await.code, Some(0));
     let export = "INSERT INTO outside SELECT n FROM numbers";
     submit(&old, "fill", &format!("INSERT INTO t {PADDED}"), "").await;
     submit(&old, "export", export, "").await;
-    shows(&old, "SELECT SUM(c) > 1000 FROM groups", "true").await;
+    old.shows("SELECT SUM(c) > 1000 FROM groups", &["true"]).await;
 
     let mut killed = copying(&old, "killed").await;
     killed.kill().await.unwrap();
@@ -124,30 +114,30 @@ async fn jobs_and_views_continue_exactly_once_from_a_backup_during_which_the_lea
         old.kill(&name).await;
     }
 
-    let (mut new, saved) = (Quorum::new(), old.path("saved").display().to_string());
-    let restored = new.run(&format!("restore {saved} --data m")).await;
+    let (mut new, saved) = (Cluster::new(program), old.path("saved").display().to_string());
+    let restored = new.run_line(&format!("restore {saved} --data m")).await;
     assert_eq!(restored.code, Some(0), "{}", restored.stderr);
     let stopped: Vec<_> = restored.stderr.lines().filter(|it| it.starts_with("note: ")).collect();
     assert!(matches!(stopped[..], [it] if it.contains("job export is stopped")), "{stopped:?}");
     new.fails(&format!("restore {saved} --data m"), "data directory m is not empty").await;
     new.start("m").await;
-    new.start_with("w", &["--listen", "127.0.0.1:0", "--slots", "4"]).await;
+    new.start_with("w", &["--slots", "4"]).await;
     grows(&new, "t", filled).await;
     check_rows(&new, "fill", &[("t", "SELECT * FROM t"), ("groups", GROUPS)]).await;
-    shows(&new, "SELECT state FROM rainstorm.jobs WHERE name = 'export'", "cancelled").await;
+    new.shows("SELECT state FROM rainstorm.jobs WHERE name = 'export'", &["cancelled"]).await;
     submit(&new, "export", export, " --restore").await;
     grows(&new, "outside", exported).await;
     check_rows(&new, "export", &[("outside", "SELECT n FROM t")]).await;
     // The view has continued, and was not built again.
-    shows(&new, "SELECT RIGHT(job_id, 2) FROM rainstorm.materialized_views", "-1").await;
+    new.shows("SELECT RIGHT(job_id, 2) FROM rainstorm.materialized_views", &["-1"]).await;
     new.succeeds("fs fsck --data m").await;
 }
 
 #[tokio::test]
 async fn an_embedded_cluster_is_backed_up_and_a_failed_restore_leaves_no_cluster() {
-    let here = Quorum::new();
+    let here = Cluster::new(program);
     let sql = async |data: &str, text: &str| {
-        run(&here.path(""), &["sql", "--format", "csv", "--data", data, "-c", text]).await
+        run(here.here(), &["sql", "--format", "csv", "--data", data, "-c", text]).await
     };
     here.fails("backup saved", "is not a data directory").await;
     sql("old", "CREATE TABLE t (n INT); INSERT INTO t VALUES (1)").await;
@@ -175,7 +165,7 @@ async fn an_embedded_cluster_is_backed_up_and_a_failed_restore_leaves_no_cluster
     here.succeeds("backup saved --data old").await;
     here.succeeds("restore saved --data new").await;
 
-    let mixed = here.run("backup saved --data new").await.stderr;
+    let mixed = here.run_line("backup saved --data new").await.stderr;
     assert!(mixed.contains("the previous backup in saved is of another cluster"), "{mixed}");
     here.fails("backup prune old/sdfs --keep 1", "old/sdfs has no complete backup").await;
 }

@@ -3,13 +3,11 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use tempfile::TempDir;
+use rainstorm_testing::{Cluster, eventually};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Child;
 
-use crate::clusters::serving;
-use crate::masters::{Masters, roles};
-use crate::{Ran, interrupt, rainstorm, run};
+use crate::{Ran, interrupt, program, rainstorm};
 
 const TABLES: &str = "CREATE TABLE n (x BIGINT) WITH ('connector' = 'datagen',
   'fields.x.kind' = 'sequence', 'fields.x.start' = '1', 'fields.x.end' = '300000',
@@ -19,131 +17,105 @@ SET 'execution.runtime-mode' = 'batch';";
 /// Compares 9 × 10^10 pairs, and emits none of them.
 const JOIN: &str = "SELECT a.x FROM n a, n b WHERE (a.x + b.x) % 1000003 = 1";
 
-/// A master and a worker with one slot.
-struct Cluster {
-    directory: TempDir,
-    master: Child,
-    worker: Child,
-    address: String,
+/// Starts a statement as the script `NAME.sql`.
+fn start_script(cluster: &Cluster, name: &str, statement: &str) -> Child {
+    let file = format!("{name}.sql");
+    cluster.write(&file, &format!("{TABLES}\n{statement}"));
+    cluster.spawn(["run", &file])
 }
 
-impl Cluster {
-    async fn start(flags: &[&str]) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let here = directory.path();
-        let master = [&["master", "--listen", "127.0.0.1:0"], flags].concat();
-        let (master, address) = serving(here, &master).await;
-        let worker = [&["worker", "--slots", "1", "--master", &address], flags].concat();
-        let (worker, _) = serving(here, &worker).await;
-        Self { directory, master, worker, address }
-    }
+async fn await_state(cluster: &Cluster, name: &str, state: &str) {
+    let query = format!("SELECT state FROM rainstorm.jobs WHERE name = '{name}'");
+    eventually(&query, async || cluster.attempt(&query).await.stdout.find(state)).await;
+}
 
-    async fn run(&self, arguments: &[&str]) -> Ran {
-        run(self.directory.path(), &[arguments, &["--master", &self.address]].concat()).await
-    }
-
-    /// Starts a statement as the script `NAME.sql`.
-    fn start_script(&self, name: &str, statement: &str) -> Child {
-        let (here, file) = (self.directory.path(), format!("{name}.sql"));
-        std::fs::write(here.join(&file), format!("{TABLES}\n{statement}")).unwrap();
-        rainstorm(here, &["run", &file, "--master", &self.address]).spawn().unwrap()
-    }
-
-    async fn await_state(&self, name: &str, state: &str) {
-        let query = format!("SELECT state FROM rainstorm.jobs WHERE name = '{name}'");
-        while !self.run(&["sql", "-c", &query]).await.stdout.contains(state) {}
-    }
-
-    /// Waits until a process has threads of this name, or has none.
-    async fn await_threads(&self, process: &Child, name: &str, exist: bool) {
-        let tasks = format!("/proc/{}/task", process.id().unwrap());
-        loop {
-            let threads = std::fs::read_dir(&tasks).unwrap().flatten();
-            let mut names = threads.flat_map(|it| std::fs::read_to_string(it.path().join("comm")));
-            if names.any(|found| found.trim() == name) == exist {
-                return;
-            }
-            assert_eq!(self.run(&["jobs"]).await.code, Some(0));
+/// Waits until a node has threads of this name, or has none.
+async fn await_threads(cluster: &Cluster, node: &str, name: &str, exist: bool) {
+    let tasks = format!("/proc/{}/task", cluster.running[node].id().unwrap());
+    loop {
+        let threads = std::fs::read_dir(&tasks).unwrap().flatten();
+        let mut names = threads.flat_map(|it| std::fs::read_to_string(it.path().join("comm")));
+        if names.any(|found| found.trim() == name) == exist {
+            return;
         }
+        cluster.output(&["jobs"]).await;
     }
 }
 
 #[tokio::test]
 async fn a_batch_query_blocks_nothing_and_ends_with_its_client_or_by_cancel() {
-    let cluster = Cluster::start(&[]).await;
-    let interrupted = cluster.start_script("interrupted", JOIN);
-    let mut killed = cluster.start_script("killed", &format!("EXPLAIN ANALYZE {JOIN}"));
-    let cancelled = cluster.start_script("stopped", "SELECT max(a.x + b.x) FROM n a, n b");
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let interrupted = start_script(&cluster, "interrupted", JOIN);
+    let mut killed = start_script(&cluster, "killed", &format!("EXPLAIN ANALYZE {JOIN}"));
+    let cancelled = start_script(&cluster, "stopped", "SELECT max(a.x + b.x) FROM n a, n b");
     for name in ["interrupted", "killed", "stopped"] {
-        cluster.await_state(name, "running").await;
+        await_state(&cluster, name, "running").await;
     }
     interrupt(&interrupted).await;
     killed.kill().await.unwrap();
-    assert_eq!(cluster.run(&["cancel", "stopped"]).await.code, Some(0));
+    assert_eq!(cluster.run(["cancel", "stopped"]).await.code, Some(0));
     let ran = Ran::from(cancelled.wait_with_output().await.unwrap());
     assert!(ran.code == Some(1) && ran.stderr.contains("was cancelled"), "{}", ran.stderr);
     for name in ["interrupted", "killed", "stopped"] {
-        cluster.await_state(name, "cancelled").await;
+        await_state(&cluster, name, "cancelled").await;
     }
-    cluster.await_threads(&cluster.master, "query", false).await;
+    await_threads(&cluster, "m", "query", false).await;
 }
 
 #[tokio::test]
 async fn a_batch_insert_stops_computing_when_it_is_cancelled() {
-    let cluster = Cluster::start(&[]).await;
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
     // BIT_OR has no inverse, so each frame is aggregated from its start.
     let frames = "SELECT bit_or(x) OVER (ORDER BY x ROWS 200000 PRECEDING) FROM n";
     for (name, query) in [("join", JOIN), ("frames", frames)] {
-        let _client = cluster.start_script(name, &format!("INSERT INTO hole {query}"));
-        cluster.await_threads(&cluster.worker, "query", true).await;
-        assert_eq!(cluster.run(&["cancel", name]).await.code, Some(0));
-        cluster.await_threads(&cluster.worker, "query", false).await;
+        let _client = start_script(&cluster, name, &format!("INSERT INTO hole {query}"));
+        await_threads(&cluster, "w", "query", true).await;
+        assert_eq!(cluster.run(["cancel", name]).await.code, Some(0));
+        await_threads(&cluster, "w", "query", false).await;
     }
 }
 
 #[tokio::test]
 async fn planning_blocks_no_other_session_and_can_be_stopped() {
-    let cluster = Cluster::start(&[]).await;
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
     // Planning takes twice as long with each view.
     let doubled = |n: u32| {
         format!("CREATE VIEW v{n} AS SELECT x FROM v{0} UNION ALL SELECT x FROM v{0};", n - 1)
     };
     let views: Vec<_> = (1..=40).map(doubled).collect();
     let text = format!("CREATE VIEW v0 AS SELECT 1 AS x; {}", views.concat());
-    let slow = ["sql", "--set", "pipeline.name=slow", "--master", &cluster.address, "-c", &text];
-    let client = rainstorm(cluster.directory.path(), &slow).spawn().unwrap();
-    cluster.await_state("slow", "created").await;
-    let other = cluster.run(&["sql", "-c", "CREATE VIEW other AS SELECT 1 AS x"]).await;
+    let client = cluster.spawn(["sql", "--set", "pipeline.name=slow", "-c", &text]);
+    await_state(&cluster, "slow", "created").await;
+    let other = cluster.run(["sql", "-c", "CREATE VIEW other AS SELECT 1 AS x"]).await;
     assert_eq!(other.code, Some(0), "{}", other.stderr);
-    assert_eq!(cluster.run(&["cancel", "slow"]).await.code, Some(0));
+    assert_eq!(cluster.run(["cancel", "slow"]).await.code, Some(0));
     assert_eq!(client.wait_with_output().await.unwrap().status.code(), Some(1));
-    let timed = cluster.run(&["sql", "--statement-timeout", "20 ms", "-c", &text]).await;
+    let timed = cluster.run(["sql", "--statement-timeout", "20 ms", "-c", &text]).await;
     assert!(timed.stderr.contains("statement-timeout"), "{}", timed.stderr);
-    cluster.await_threads(&cluster.master, "planning", false).await;
-    let views = cluster.run(&["sql", "-c", "SHOW VIEWS"]).await.stdout;
+    await_threads(&cluster, "m", "planning", false).await;
+    let views = cluster.run(["sql", "-c", "SHOW VIEWS"]).await.stdout;
     assert!(views.contains("other") && !views.contains("v0"), "{views}");
 }
 
 #[tokio::test]
 async fn the_timeout_has_a_default_in_the_configuration_file() {
-    let cluster = Cluster::start(&[]).await;
-    let file = cluster.directory.path().join("rainstorm.toml");
-    std::fs::write(file, "statement-timeout = '300 ms'").unwrap();
-    let ran = Ran::from(cluster.start_script("slow", JOIN).wait_with_output().await.unwrap());
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    cluster.write("rainstorm.toml", "statement-timeout = '300 ms'");
+    let ran = Ran::from(start_script(&cluster, "slow", JOIN).wait_with_output().await.unwrap());
     assert!(ran.stderr.contains("statement-timeout of 300ms"), "{}", ran.stderr);
 }
 
 #[tokio::test]
 async fn the_memory_limit_of_a_process_holds_on_masters_and_workers() {
-    let cluster = Cluster::start(&["--memory-limit", "2 mb"]).await;
+    let cluster = Cluster::with_worker(program, "1", &["--memory-limit", "2 mb"]).await;
     let sorted = "SELECT x FROM n ORDER BY x DESC LIMIT 290000";
     for statement in [sorted.to_owned(), format!("INSERT INTO hole {sorted}")] {
-        let client = cluster.start_script("large", &statement);
+        let client = start_script(&cluster, "large", &statement);
         let Ran { stderr, .. } = client.wait_with_output().await.unwrap().into();
         assert!(stderr.contains("memory limit of 2097152 bytes"), "{stderr}");
         assert!(stderr.contains("--memory-limit"), "{stderr}");
     }
-    let ran = cluster.run(&["sql", "-c", "SELECT x FROM (VALUES (2), (1)) t (x) GROUP BY x"]).await;
+    let ran = cluster.run(["sql", "-c", "SELECT x FROM (VALUES (2), (1)) t (x) GROUP BY x"]).await;
     assert_eq!(ran.code, Some(0), "failed queries release their memory: {}", ran.stderr);
 }
 
@@ -170,14 +142,10 @@ async fn open_session(here: &Path, master: &str) -> Child {
 
 #[tokio::test]
 async fn a_session_keeps_its_state_across_a_failover() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
-    let mut masters = Masters::start(here).await;
-    let leader =
-        roles(here, &masters.processes[0].2, &["leader", "voter", "voter"]).await.remove(0);
-    let (.., address) = masters.processes.iter().find(|(name, ..)| *name == leader).unwrap();
-    let mut session = open_session(here, address).await;
-    masters.kill(&leader).await;
+    let mut cluster = Cluster::of_three(program).await;
+    let leader = cluster.settle(&["a", "b", "c"]).await;
+    let mut session = open_session(cluster.here(), cluster.address(&leader)).await;
+    cluster.kill(&leader).await;
     session.stdin.take().unwrap().write_all(b"SELECT y FROM v;\nSET;\n").await.unwrap();
     let Ran { code, stdout, stderr } = session.wait_with_output().await.unwrap().into();
     assert_eq!(code, Some(0), "{stderr}");

@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use rainstorm_testing::pause;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-use crate::{Ran, interrupt, rainstorm, run, signal};
+use crate::{Ran, interrupt, rainstorm, run, serving, signal};
 
 const COUNTING: &str = "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
   'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '100000', 'rows-per-second' = '10000000');
@@ -88,7 +89,7 @@ SELECT count(*) AS c, count(DISTINCT n) AS d, sum(n) AS s FROM copied;
 async fn second_commit(directory: &Path) {
     // Before the script's process has locked the data directory, `fs ls` could lock it first.
     while !directory.join("rainstorm-data/identity").exists() {
-        tokio::task::yield_now().await;
+        pause(10).await;
     }
     loop {
         let listed = run(directory, &["fs", "ls", "-r", "/copied/_commits"]).await.stdout;
@@ -222,14 +223,6 @@ CREATE TABLE hole (n BIGINT, c BIGINT) WITH ('connector' = 'blackhole');
 INSERT INTO hole SELECT n, count(*) FROM numbers GROUP BY n;
 ";
 
-/// Starts a process and returns it with the address that its first line tells.
-pub(crate) async fn serving(directory: &Path, arguments: &[&str]) -> (Child, String) {
-    let mut child = rainstorm(directory, arguments).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let line = lines.next_line().await.unwrap().unwrap();
-    (child, line.rsplit(' ').next().unwrap().to_owned())
-}
-
 #[tokio::test]
 async fn a_worker_that_is_killed_is_named_before_what_follows_from_it() {
     let directory = tempfile::tempdir().unwrap();
@@ -244,7 +237,9 @@ async fn a_worker_that_is_killed_is_named_before_what_follows_from_it() {
         ["run", "spread.sql", "--parallelism", "2", "--set", never, "--master", &address];
     let child = rainstorm(here, &arguments).spawn().unwrap();
     let listed = async || run(here, &["jobs", "--format", "csv"]).await.stdout;
-    while !listed().await.contains(",running,") {}
+    while !listed().await.contains(",running,") {
+        pause(20).await;
+    }
     two.kill().await.unwrap();
     let ran = Ran::from(child.wait_with_output().await.unwrap());
     let told = format!("at {lost} was lost while running the job's tasks\n");
@@ -287,7 +282,9 @@ async fn a_worker_that_has_stopped_answering_does_not_hold_the_end_of_a_job() {
     let submit = ["submit", "spread.sql", "--parallelism", "2", "--master", &address];
     assert_eq!(run(here, &submit).await.code, Some(0));
     let listed = async || run(here, &["jobs", "--format", "csv"]).await.stdout;
-    while !listed().await.contains(",running,") {}
+    while !listed().await.contains(",running,") {
+        pause(20).await;
+    }
     signal(&two, "-STOP").await;
     // Whether it is found dead first or is asked to stop in vain, nobody waits for its answer.
     let cancel = ["cancel", "spread", "--master", &address];

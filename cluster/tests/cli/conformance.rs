@@ -8,8 +8,9 @@ use object_store::{Error, ObjectStore, integration};
 use rainstorm_cluster::fs::{Config, RemoteStore, Sdfs, SdfsStore};
 use rainstorm_cluster::identity::unique_id;
 use rainstorm_engine::time::SystemClock;
+use rainstorm_testing::Cluster;
 
-use crate::quorum::Quorum;
+use crate::program;
 
 /// Where the suite works in a cluster: it wants to be alone, and nodes keep their logs in the same store.
 const DIRECTORY: &str = "suite";
@@ -53,11 +54,11 @@ async fn check_store(store: &dyn ObjectStore) {
     integration::multipart_out_of_order(store).await;
 }
 
-async fn check_cluster(quorum: &Quorum) {
-    let store = PrefixStore::new(quorum.store(), DIRECTORY);
+async fn check_cluster(cluster: &Cluster) {
+    let store = PrefixStore::new(cluster.store(), DIRECTORY);
     check_store(&store).await;
     integration::multipart(&store, &store).await;
-    integration::list_paginated(&store, &Paginated(quorum.store())).await;
+    integration::list_paginated(&store, &Paginated(cluster.store())).await;
 }
 
 #[tokio::test]
@@ -69,14 +70,14 @@ async fn the_store_of_this_process_conforms() {
 
 #[tokio::test]
 async fn one_master_conforms() {
-    let mut quorum = Quorum::new();
-    quorum.start("a").await;
-    check_cluster(&quorum).await;
+    let mut cluster = Cluster::new(program);
+    cluster.start("a").await;
+    check_cluster(&cluster).await;
 }
 
 #[tokio::test]
 async fn three_masters_and_two_workers_conform() {
-    let mut quorum = Quorum::of_three().await;
-    quorum.grow(&["w1", "w2"]).await;
-    check_cluster(&quorum).await;
+    let mut cluster = Cluster::of_three(program).await;
+    cluster.grow(&["w1", "w2"]).await;
+    check_cluster(&cluster).await;
 }

@@ -14,12 +14,11 @@ use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutMode};
 use rainstorm_cluster::fs::RemoteStore;
 use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_testing::{Cluster, Proxy, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::proxy::Proxy;
-use crate::quorum::{Quorum, eventually};
-use crate::signal;
+use crate::{program, signal};
 
 const MASTERS: [&str; 3] = ["a", "b", "c"];
 const WRITERS: usize = 3;
@@ -139,14 +138,14 @@ impl Load {
 
 #[tokio::test]
 async fn masters_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
-    let (mut quorum, mut random) = (Quorum::of_three().await, StdRng::seed_from_u64(14));
-    Load::during(quorum.store(), async |load| {
+    let (mut cluster, mut random) = (Cluster::of_three(program).await, StdRng::seed_from_u64(14));
+    Load::during(cluster.store(), async |load| {
         for kill in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
-            let leader = quorum.settle(&MASTERS).await;
+            let leader = cluster.settle(&MASTERS).await;
             let victim = if kill % 2 == 0 { &leader } else { MASTERS[random.random_range(0..3)] };
-            quorum.kill(victim).await;
+            cluster.kill(victim).await;
             load.wait_for_progress().await;
-            quorum.start(victim).await;
+            cluster.start(victim).await;
         }
     })
     .await;
@@ -154,31 +153,31 @@ async fn masters_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
 
 #[tokio::test]
 async fn a_leader_that_is_stopped_and_woken_changes_nothing() {
-    let quorum = Quorum::of_three().await;
-    Load::during(quorum.store(), async |load| {
-        let leader = &quorum.running[&quorum.settle(&MASTERS).await];
+    let cluster = Cluster::of_three(program).await;
+    Load::during(cluster.store(), async |load| {
+        let leader = &cluster.running[&cluster.settle(&MASTERS).await];
         signal(leader, "-STOP").await;
         load.outage().await;
         signal(leader, "-CONT").await;
-        quorum.settle(&MASTERS).await;
+        cluster.settle(&MASTERS).await;
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_leader_that_is_heard_but_cannot_be_reached_is_replaced() {
-    let (mut quorum, proxy) = (Quorum::new(), Proxy::start().await);
-    quorum.start_behind("a", &proxy).await;
-    quorum.start("b").await;
-    quorum.start("c").await;
-    while quorum.settle(&MASTERS).await != "a" {
-        quorum.run("masters hand-over --data a").await;
+    let (mut cluster, proxy) = (Cluster::new(program), Proxy::start().await);
+    cluster.start_behind("a", &proxy).await;
+    cluster.start("b").await;
+    cluster.start("c").await;
+    while cluster.settle(&MASTERS).await != "a" {
+        cluster.run_line("masters hand-over --data a").await;
     }
-    Load::during(quorum.store(), async |load| {
+    Load::during(cluster.store(), async |load| {
         proxy.is_cut.send_replace(true);
         load.outage().await;
         proxy.is_cut.send_replace(false);
-        quorum.settle(&MASTERS).await;
+        cluster.settle(&MASTERS).await;
     })
     .await;
 }

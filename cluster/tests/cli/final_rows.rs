@@ -9,11 +9,11 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsStarted};
 use rainstorm_proto::session::statements_client::StatementsClient;
 use rainstorm_proto::session::{RunEvent, RunRequest};
+use rainstorm_testing::eventually;
 use tonic::transport::Endpoint;
 
-use crate::clusters::{local, serving};
-use crate::quorum::eventually;
-use crate::{Ran, rainstorm, run};
+use crate::clusters::local;
+use crate::{Ran, rainstorm, run, serving};
 
 /// Defines `numbers`, which has the integers from 1, and makes queries run as jobs.
 fn numbers(last: u64) -> String {

@@ -4,9 +4,8 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::clusters::serving;
 use crate::members::refused;
-use crate::{Ran, run};
+use crate::{Ran, run, serving};
 
 /// Makes a key in a file.
 async fn key(directory: &Path, name: &str) {

@@ -5,8 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use crate::clusters::serving;
-use crate::{rainstorm, run};
+use crate::{rainstorm, run, serving};
 
 const TABLE: &str = "CREATE TABLE events (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH (
   'connector' = 'filesystem', 'path' = 'events', 'format' = 'csv',

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
+use rainstorm_testing::pause;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use crate::clusters::serving;
 use crate::logs::logs;
-use crate::{Ran, rainstorm, run, signal};
+use crate::{Ran, rainstorm, run, serving, signal};
 
 async fn master(here: &Path, more: &[&str]) -> (Child, String) {
     serving(here, &[&["master", "--name", "m", "--listen", "127.0.0.1:0"], more].concat()).await
@@ -108,7 +108,9 @@ async fn a_storm_and_odd_files_and_lines_are_borne() {
     fs::create_dir(here.join("directory.log")).unwrap();
     assert!(Command::new("mkfifo").arg(here.join("pipe.log")).status().await.unwrap().success());
     let _master = master(here, &["--log-files", &here.join("*.log").display().to_string()]).await;
-    while !here.join("rainstorm-data/logs/followed").exists() {}
+    while !here.join("rainstorm-data/logs/followed").exists() {
+        pause(20).await;
+    }
     logs(here, &["-c", "--grep", "cannot follow a log file"], |stdout| stdout == "2\n").await;
     let odd = [b"bad \xff\n".as_slice(), &vec![b'x'; 10 << 20], b"\n", &b"storm\n".repeat(300_000)];
     fs::write(here.join("odd.log"), odd.concat()).unwrap();

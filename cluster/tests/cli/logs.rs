@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use rainstorm_testing::pause;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use crate::clusters::serving;
-use crate::{Ran, interrupt, rainstorm, run, signal};
+use crate::{Ran, interrupt, rainstorm, run, serving, signal};
 
 const SPREAD: &str = "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
   'rows-per-second' = '100', 'fields.n.kind' = 'random');
@@ -78,7 +78,9 @@ async fn a_node_that_is_killed_has_said_what_it_said() {
         serving(here, &["master", "--name", "m", "--listen", "127.0.0.1:0"]).await;
     let one = ["worker", "--name", "one", "--join", &address, "--data", "one"];
     let (mut worker, _) = serving(here, &one).await;
-    while !run(here, &["fs", "ls", "-r", "/_logs"]).await.stdout.contains("/one/") {}
+    while !run(here, &["fs", "ls", "-r", "/_logs"]).await.stdout.contains("/one/") {
+        pause(20).await;
+    }
     let follower = rainstorm(here, &["logs", "-f", "--node", "one"]).spawn().unwrap();
     let follow_news = ["logs", "-f", "-n", "0", "--node", "one"];
     let newcomer = rainstorm(here, &follow_news).spawn().unwrap();
@@ -86,7 +88,9 @@ async fn a_node_that_is_killed_has_said_what_it_said() {
     worker.wait().await.unwrap();
     std::fs::remove_dir_all(here.join("one")).unwrap();
     let listed = async || run(here, &["members", "--format", "csv"]).await.stdout;
-    while !listed().await.contains("one,dead,") {}
+    while !listed().await.contains("one,dead,") {
+        pause(20).await;
+    }
 
     let ran = logs(here, &["--node", "one"], |stdout| stdout.contains("node starts")).await;
     assert_eq!(ran.stdout.matches("node starts").count(), 1, "{}", ran.stdout);
@@ -172,7 +176,9 @@ async fn files_of_other_services_are_logged() {
     let worker = ["worker", "--name", "one", "--join", &address, "--log-files", &pattern];
     let (_one, _) = serving(here, &worker).await;
     // Until the file is followed, which is when it is first looked at.
-    while !here.join("rainstorm-data/worker-1/logs/followed").exists() {}
+    while !here.join("rainstorm-data/worker-1/logs/followed").exists() {
+        pause(20).await;
+    }
     let mut lines = std::fs::File::options().append(true).open(&file).unwrap();
     std::io::Write::write_all(&mut lines, b"Failed password for root\n").unwrap();
     let found = ["--grep", "Failed|before", "--fields", "node,message,target"];

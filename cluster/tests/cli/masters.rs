@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use rainstorm_testing::{Cluster, pause};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Child;
 
-use crate::clusters::{CHECKING, serving};
-use crate::{interrupt, rainstorm, run};
+use crate::clusters::CHECKING;
+use crate::{interrupt, program, rainstorm, run, serving};
 
 /// Returns the masters' names by their roles, once these are as many of each as expected.
-pub(crate) async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
+async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
     loop {
         let ran = run(here, &["masters", "--master", by, "--format", "csv"]).await;
         let rows = ran.stdout.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>());
@@ -18,33 +18,7 @@ pub(crate) async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<Strin
         if rows.iter().map(|(role, _)| &**role).eq(expected.iter().copied()) {
             return rows.into_iter().map(|(_, name)| name).collect();
         }
-    }
-}
-
-pub(crate) struct Masters {
-    pub(crate) processes: Vec<(String, Child, String)>,
-}
-
-impl Masters {
-    pub(crate) async fn start(here: &Path) -> Self {
-        let mut processes: Vec<(String, Child, String)> = Vec::new();
-        for name in ["a", "b", "c"] {
-            let first = processes.first().map(|(_, _, address)| address.clone());
-            let joins = first.as_ref().map(|first| ["--join", first]);
-            let arguments = ["master", "--name", name, "--data", name, "--listen", "127.0.0.1:0"];
-            let arguments = [&arguments[..], joins.as_ref().map_or(&[], |it| it)].concat();
-            let (child, address) = serving(here, &arguments).await;
-            processes.push((name.to_owned(), child, address));
-        }
-        Self { processes }
-    }
-
-    /// Kills a master and returns where another one is.
-    pub(crate) async fn kill(&mut self, name: &str) -> String {
-        let place = self.processes.iter().position(|(it, ..)| it == name).unwrap();
-        let (_, mut child, _) = self.processes.remove(place);
-        child.kill().await.unwrap();
-        self.processes[0].2.clone()
+        pause(50).await;
     }
 }
 
@@ -57,12 +31,10 @@ INSERT INTO copied SELECT n FROM numbers;
 ";
 #[tokio::test]
 async fn files_and_jobs_survive_the_master_that_leads() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
-    std::fs::write(here.join("copy.sql"), COPYING).unwrap();
-    std::fs::write(here.join("check.sql"), CHECKING).unwrap();
-    let mut masters = Masters::start(here).await;
-    let by = masters.processes[2].2.clone();
+    let mut cluster = Cluster::of_three(program).await;
+    let (here, by) = (&cluster.here().to_owned(), cluster.address("c").to_owned());
+    cluster.write("copy.sql", COPYING);
+    cluster.write("check.sql", CHECKING);
     let three = ["leader", "voter", "voter"];
     let leader = roles(here, &by, &three).await.remove(0);
     let (_worker, _) = serving(here, &["worker", "--join", &by, "--data", "w"]).await;
@@ -72,9 +44,12 @@ async fn files_and_jobs_survive_the_master_that_leads() {
     assert_eq!(submitted.code, Some(0), "{}", submitted.stderr);
     // Once something of it is kept.
     let list = ["fs", "ls", "-r", "/copied/_commits", "--master", &by];
-    while !run(here, &list).await.stdout.contains("/_commits/0") {}
+    while !run(here, &list).await.stdout.contains("/_commits/0") {
+        pause(20).await;
+    }
 
-    let by = masters.kill(&leader).await;
+    cluster.kill(&leader).await;
+    let by = cluster.address(if leader == "a" { "b" } else { "a" }).to_owned();
     let next = roles(here, &by, &three).await.remove(0);
     assert_ne!(next, leader);
     loop {
@@ -85,6 +60,7 @@ async fn files_and_jobs_survive_the_master_that_leads() {
             assert!(jobs.stdout.contains(adopted), "{}", jobs.stdout);
             break;
         }
+        pause(100).await;
     }
     let checked = run(here, &["run", "check.sql", "--format", "csv", "--master", &by]).await;
     assert_eq!(checked.stdout.trim(), "c,d,s\n60000,60000,1800030000", "{}", checked.stderr);
@@ -101,12 +77,10 @@ async fn files_and_jobs_survive_the_master_that_leads() {
 
 #[tokio::test]
 async fn masters_that_all_start_again_find_each_other() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
-    std::fs::write(here.join("kept"), "content").unwrap();
-    let masters = Masters::start(here).await;
-    let by = &masters.processes[0].2;
-    roles(here, by, &["leader", "voter", "voter"]).await;
+    let mut cluster = Cluster::of_three(program).await;
+    let stopped = std::mem::take(&mut cluster.running);
+    let (here, by) = (cluster.here(), cluster.address("a"));
+    cluster.write("kept", "content");
     let put = run(here, &["fs", "put", "kept", "/kept", "--master", by]).await;
     assert_eq!(put.code, Some(0), "{}", put.stderr);
     // They keep in mind where the others are.
@@ -117,16 +91,15 @@ async fn masters_that_all_start_again_find_each_other() {
         run(here, &["members", "--master", by]).await;
     }
     let mut again = Vec::new();
-    for (_, child, _) in &masters.processes {
+    for child in stopped.values() {
         interrupt(child).await;
     }
-    let first = masters.processes[0].2.clone();
     // As they were started before, and the one that they name comes last.
-    for (name, mut child, address) in masters.processes.into_iter().rev() {
+    for (name, mut child) in stopped.into_iter().rev() {
         child.wait().await.unwrap();
-        let arguments = ["master", "--name", &name, "--data", &name, "--listen", &address];
-        let joins = if address == first { &[][..] } else { &["--join", &first] };
-        again.push(serving(here, &[&arguments[..], joins].concat()).await);
+        let joins = if name == "a" { &[][..] } else { &["--join", by] };
+        let flags = [&["--listen", cluster.address(&name)][..], joins].concat();
+        again.push(cluster.spawn_node(&name, &flags).await);
         if again.len() == 2 {
             roles(here, &again[1].1, &["leader", "voter", "voter"]).await;
         }

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use crate::clusters::serving;
-use crate::{Ran, interrupt, run, signal};
+use rainstorm_testing::pause;
+
+use crate::{Ran, interrupt, run, serving, signal};
 
 /// Returns what is said of each node, once that is `expected`.
 async fn states(directory: &Path, expected: &[(&str, &str)]) {
@@ -138,12 +139,16 @@ async fn nothing_is_done_about_the_silence_of_a_node_under_maintenance() {
     let submit = ["submit", "spread.sql", "--parallelism", "2", "--master", &address];
     assert_eq!(run(here, &submit).await.code, Some(0));
     let job = async || run(here, &["jobs", "spread"]).await.stdout;
-    while !job().await.contains("| running |") {}
+    while !job().await.contains("| running |") {
+        pause(20).await;
+    }
     assert_eq!(run(here, &["maintenance", "two", "1 min"]).await.code, Some(0));
     signal(&two, "-STOP").await;
     let state = async |wanted: &str| {
         let listed = async || run(here, &["members", "--format", "csv"]).await.stdout;
-        while !listed().await.contains(&format!("two,{wanted},")) {}
+        while !listed().await.contains(&format!("two,{wanted},")) {
+            pause(20).await;
+        }
     };
     state("dead").await;
     signal(&two, "-CONT").await;
@@ -153,7 +158,9 @@ async fn nothing_is_done_about_the_silence_of_a_node_under_maintenance() {
     signal(&two, "-STOP").await;
     state("dead").await;
     assert_eq!(run(here, &["maintenance", "two", "0"]).await.code, Some(0));
-    while !job().await.contains("; recent causes:") {}
+    while !job().await.contains("; recent causes:") {
+        pause(20).await;
+    }
 }
 
 #[tokio::test]

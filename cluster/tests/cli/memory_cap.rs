@@ -1,13 +1,9 @@
 //! Queries that generate far more bytes than the memory limit, on nodes with a hard memory cap.
 
-use std::path::Path;
-use std::process::Stdio;
-
-use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use rainstorm_testing::Cluster;
 use tokio::process::{Child, Command};
 
-use crate::{Ran, run};
+use crate::Ran;
 
 const MEMORY_LIMIT: &str = "128 mb";
 /// An allocation beyond this size aborts a node. It includes the unused stacks of its threads, of
@@ -46,46 +42,23 @@ const REFUSED: &[&str] = &[
      FROM (SELECT n, CASE WHEN n = 1 THEN REPEAT(s, 100000) END AS r FROM t)",
 ];
 
-/// A master and a worker, each under the cap.
-struct Cluster {
-    directory: TempDir,
-    nodes: [Child; 2],
-    address: String,
-}
-
-async fn capped(directory: &Path, arguments: &[&str]) -> (Child, String) {
+/// Returns the program under the cap.
+fn capped() -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit -d {CAP_KIB} && exec \"$@\""), "sh"]);
-    command.arg(env!("CARGO_BIN_EXE_rainstorm")).args(arguments);
-    command.args(["--memory-limit", MEMORY_LIMIT]).env_remove("RAINSTORM_MASTER");
     // By default the allocator reserves a gigabyte at a time, which counts against the cap.
-    command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
-    command.current_dir(directory).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut node = command.kill_on_drop(true).spawn().unwrap();
-    let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
-    let line = lines.next_line().await.unwrap().unwrap();
-    (node, line.rsplit(' ').next().unwrap().to_owned())
+    command.arg(env!("CARGO_BIN_EXE_rainstorm")).env("MIMALLOC_ARENA_RESERVE", "32MiB");
+    command
 }
 
-impl Cluster {
-    async fn start() -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let here = directory.path();
-        let (master, address) = capped(here, &["master", "--listen", "127.0.0.1:0"]).await;
-        let (worker, _) = capped(here, &["worker", "--slots", "1", "--master", &address]).await;
-        Self { directory, nodes: [master, worker], address }
+/// Runs statements, and checks the peak memory of each node.
+async fn sql(cluster: &Cluster, mode: &str, text: &str) -> Ran {
+    let ran = cluster.attempt(&format!("SET 'execution.runtime-mode' = '{mode}'; {text}")).await;
+    for node in cluster.running.values() {
+        let peak = peak_resident_kib(node).unwrap_or_else(|| panic!("a node died of {text}"));
+        assert!(peak <= RESIDENT_KIB_MAX, "{text} took a node to {peak} KiB");
     }
-
-    async fn sql(&self, mode: &str, text: &str) -> Ran {
-        let text = format!("SET 'execution.runtime-mode' = '{mode}'; {text}");
-        let arguments = ["sql", "--format", "csv", "--master", &self.address, "-c", &text];
-        let ran = run(self.directory.path(), &arguments).await;
-        for node in &self.nodes {
-            let peak = peak_resident_kib(node).unwrap_or_else(|| panic!("a node died of {text}"));
-            assert!(peak <= RESIDENT_KIB_MAX, "{text} took a node to {peak} KiB");
-        }
-        ran
-    }
+    ran
 }
 
 /// Returns `None` if the process has ended.
@@ -96,16 +69,16 @@ fn peak_resident_kib(node: &Child) -> Option<usize> {
 }
 
 async fn check_mode(mode: &str) {
-    let cluster = Cluster::start().await;
-    let created = cluster.sql("batch", TABLE).await;
+    let cluster = Cluster::with_worker(capped, "1", &["--memory-limit", MEMORY_LIMIT]).await;
+    let created = sql(&cluster, "batch", TABLE).await;
     assert_eq!(created.code, Some(0), "{}", created.stderr);
     for query in REFUSED {
-        let Ran { code, stderr, .. } = cluster.sql(mode, query).await;
+        let Ran { code, stderr, .. } = sql(&cluster, mode, query).await;
         assert!(code == Some(1) && stderr.contains("--memory-limit"), "{query}: {stderr}");
     }
     // These need the memory that the failed queries must have released.
     for (query, expected) in ANSWERED {
-        let Ran { stdout, stderr, .. } = cluster.sql(mode, query).await;
+        let Ran { stdout, stderr, .. } = sql(&cluster, mode, query).await;
         assert_eq!(stdout.lines().last(), Some(*expected), "{query}: {stderr}");
     }
 }

@@ -1,14 +1,10 @@
 //! Cluster monitoring through SQL, Prometheus and `rainstorm jobs`.
 
-use std::path::Path;
-
-use tempfile::TempDir;
+use rainstorm_testing::{Cluster, pause};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::process::Child;
 
-use crate::clusters::serving;
-use crate::run;
+use crate::program;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sql-examples");
 
@@ -22,68 +18,16 @@ CREATE TABLE ticks (n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('conne
 CREATE TABLE hole (n BIGINT) WITH ('connector' = 'blackhole');
 INSERT INTO hole SELECT COUNT(*) FROM ticks WHERE n > 0 GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE);"#;
 
-/// A master `m` and a worker `w` of one slot.
-struct Cluster {
-    directory: TempDir,
-    master: (Child, String),
-    worker: (Child, String),
+async fn with_a_job() -> Cluster {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    submit(&cluster, "ticks.sql", TICKS).await;
+    cluster.shows("SELECT rows_in FROM rainstorm.jobs WHERE checkpoint > 0", &["3"]).await;
+    cluster
 }
 
-impl Cluster {
-    async fn start() -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let master =
-            serving(directory.path(), &["master", "--name", "m", "--listen", "127.0.0.1:0"]).await;
-        let worker = worker(directory.path(), "w", &master.1).await;
-        Self { directory, master, worker }
-    }
-
-    async fn with_a_job() -> Self {
-        let cluster = Self::start().await;
-        cluster.submit("ticks", TICKS).await;
-        cluster.awaits("SELECT rows_in FROM rainstorm.jobs WHERE checkpoint > 0", "3").await;
-        cluster
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.directory.path().join(name), text).unwrap();
-    }
-
-    async fn submit(&self, name: &str, text: &str) {
-        self.write(&format!("{name}.sql"), text);
-        self.ask(&["submit", &format!("{name}.sql")]).await;
-    }
-
-    async fn ask(&self, arguments: &[&str]) -> String {
-        let ran =
-            run(self.directory.path(), &[arguments, &["--master", &self.master.1]].concat()).await;
-        assert_eq!(ran.code, Some(0), "{arguments:?}: {}", ran.stderr);
-        ran.stdout
-    }
-
-    /// Returns rows, with bars between them.
-    async fn sql(&self, query: &str) -> String {
-        let rows = self.ask(&["sql", "--format", "csv", "-c", query]).await;
-        rows.lines().skip(1).collect::<Vec<_>>().join("|")
-    }
-
-    async fn awaits(&self, query: &str, rows: &str) {
-        const TRIES: usize = 500;
-        for _ in 0..TRIES {
-            if self.sql(query).await == rows {
-                return;
-            }
-        }
-        assert_eq!(self.sql(query).await, rows, "{query}");
-    }
-}
-
-async fn worker(directory: &Path, name: &str, master: &str) -> (Child, String) {
-    serving(
-        directory,
-        &["worker", "--name", name, "--data", name, "--slots", "1", "--join", master],
-    )
-    .await
+async fn submit(cluster: &Cluster, file: &str, text: &str) {
+    cluster.write(file, text);
+    cluster.output(&["submit", file]).await;
 }
 
 pub(crate) async fn get(address: &str, path: &str) -> String {
@@ -95,9 +39,9 @@ pub(crate) async fn get(address: &str, path: &str) -> String {
 
 #[tokio::test]
 async fn the_system_describes_itself_in_sql() {
-    let cluster = Cluster::with_a_job().await;
+    let cluster = with_a_job().await;
     cluster.write("large", &"x".repeat(50_001));
-    cluster.ask(&["fs", "put", "large", "/large"]).await;
+    cluster.output(&["fs", "put", "large", "/large"]).await;
     cluster.sql("CREATE VIEW v AS SELECT 1 AS one").await;
     for (query, rows) in [
         ("name, roles FROM rainstorm.members", "m,master|w,worker"),
@@ -119,20 +63,20 @@ async fn the_system_describes_itself_in_sql() {
             "one,INT",
         ),
     ] {
-        cluster.awaits(&format!("SELECT {query}"), rows).await;
+        cluster.shows(&format!("SELECT {query}"), &rows.split('|').collect::<Vec<_>>()).await;
     }
     let all = cluster
         .sql("SELECT table_schema || '.' || table_name FROM information_schema.tables")
         .await;
-    for table in all.split('|').filter(|table| *table != "public.v") {
+    for table in all.iter().filter(|table| *table != "public.v") {
         cluster.sql(&format!("DESCRIBE {table}; SELECT * FROM {table}")).await;
     }
 }
 
 #[tokio::test]
 async fn plans_show_what_was_measured() {
-    let cluster = Cluster::with_a_job().await;
-    let running = cluster.sql("EXPLAIN ANALYZE JOB ticks").await;
+    let cluster = with_a_job().await;
+    let running = cluster.csv("EXPLAIN ANALYZE JOB ticks").await;
     assert!(running.contains("-- 3 rows in, 2 out") && running.contains("1 late"), "{running}");
     let table =
         "CREATE TEMPORARY TABLE t (n INT) WITH ('connector' = 'datagen', 'number-of-rows' = '70');";
@@ -140,37 +84,39 @@ async fn plans_show_what_was_measured() {
         let text = format!(
             "{table} SET 'execution.runtime-mode' = '{mode}'; EXPLAIN ANALYZE SELECT * FROM t"
         );
-        let plan = cluster.sql(&text).await;
+        let plan = cluster.csv(&text).await;
         assert!(plan.contains("-- 70 rows"), "{plan}");
     }
-    let events = cluster.ask(&["jobs", "ticks", "--events"]).await;
+    let events = cluster.output(&["jobs", "ticks", "--events"]).await;
     assert!(events.contains("job created") && events.contains("checkpoint committed"), "{events}");
 }
 
 #[tokio::test]
 async fn prometheus_finds_all_that_the_dashboard_shows() {
-    let mut cluster = Cluster::with_a_job().await;
+    let mut cluster = with_a_job().await;
     let metrics =
-        get(&cluster.master.1, "/metrics").await + &get(&cluster.worker.1, "/metrics").await;
+        get(cluster.address("m"), "/metrics").await + &get(cluster.address("w"), "/metrics").await;
     let names = regex::Regex::new("rainstorm_[a-z_]+").unwrap();
     let served: Vec<_> = names.find_iter(&metrics).map(|name| name.as_str()).collect();
     for name in names.find_iter(include_str!("../../grafana.json")) {
         assert!(served.contains(&name.as_str()), "{name:?} in {metrics}");
     }
-    assert!(get(&cluster.worker.1, "/readyz").await.contains(" 200 "));
-    cluster.master.0.kill().await.unwrap();
-    while !get(&cluster.worker.1, "/readyz").await.contains(" 503 ") {}
-    assert!(get(&cluster.worker.1, "/healthz").await.contains(" 200 "));
+    assert!(get(cluster.address("w"), "/readyz").await.contains(" 200 "));
+    cluster.kill("m").await;
+    while !get(cluster.address("w"), "/readyz").await.contains(" 503 ") {
+        pause(20).await;
+    }
+    assert!(get(cluster.address("w"), "/healthz").await.contains(" 200 "));
 }
 
 #[tokio::test]
 async fn the_examples_find_what_they_look_for() {
-    let cluster = Cluster::with_a_job().await;
+    let cluster = with_a_job().await;
     cluster
-        .ask(&["logs", "import", &format!("{EXAMPLES}/data/auth.log"), "--format", "syslog"])
+        .output(&["logs", "import", &format!("{EXAMPLES}/data/auth.log"), "--format", "syslog"])
         .await;
     cluster.write("storm", &"2024-03-01T09:03:30Z ERROR a\n2024-03-01T09:03:30Z b\n".repeat(50));
-    cluster.ask(&["logs", "import", "storm", "--node", "w"]).await;
+    cluster.output(&["logs", "import", "storm", "--node", "w"]).await;
     for (example, row) in [
         ("brute_force", "accounts\n2024-03-01 09:00:00.000,203.0.113.7,6,3\n"),
         ("error_rate", "2024-03-01 09:03:00.000,w,100,50.0"),
@@ -179,33 +125,33 @@ async fn the_examples_find_what_they_look_for() {
         ("lag_by_operator", ",WindowAggregate,"),
     ] {
         let file = format!("{EXAMPLES}/monitoring/{example}.sql");
-        let rows = cluster.ask(&["run", &file, "--format", "csv"]).await;
+        let rows = cluster.output(&["run", &file, "--format", "csv"]).await;
         assert!(rows.contains(row), "{example}: {rows}");
     }
     let narrow = "SELECT COUNT(*) FROM rainstorm.logs WHERE node = 'w' AND level = 'INFO'
         AND ts BETWEEN TIMESTAMP '2024-03-01 09:03:30' AND TIMESTAMP '2024-03-01 09:03:30'";
-    assert_eq!(cluster.sql(narrow).await, "50");
+    assert_eq!(cluster.sql(narrow).await, ["50"]);
 }
 
 #[tokio::test]
 async fn a_job_reads_each_line_once_though_its_worker_dies() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::with_worker(program, "1", &[]).await;
     let table = "CREATE TEMPORARY TABLE kept (message STRING) WITH ('connector' = 'filesystem',
         'path' = 'sdfs:///kept', 'format' = 'csv');";
     cluster.write("first.csv", "line 0\n");
-    cluster.ask(&["fs", "put", "first.csv", "/kept/first.csv"]).await;
+    cluster.output(&["fs", "put", "first.csv", "/kept/first.csv"]).await;
     let insert = "SET 'execution.checkpointing.interval' = '200 ms';
         INSERT INTO kept SELECT message FROM rainstorm.logs WHERE message LIKE 'line _'";
-    cluster.submit("keep", &format!("{table} {insert}")).await;
+    submit(&cluster, "keep.sql", &format!("{table} {insert}")).await;
     let kept = format!("{table} SELECT message FROM kept ORDER BY 1");
     for (node, line) in [("m", "line 1"), ("w", "line 2")] {
         cluster.write("log", line);
-        cluster.ask(&["logs", "import", "log", "--node", node]).await;
+        cluster.output(&["logs", "import", "log", "--node", node]).await;
     }
-    cluster.awaits(&kept, "line 0|line 1|line 2").await;
-    cluster.worker.0.kill().await.unwrap();
-    cluster.worker = worker(cluster.directory.path(), "next", &cluster.master.1).await;
+    cluster.shows(&kept, &["line 0", "line 1", "line 2"]).await;
+    cluster.kill("w").await;
+    cluster.start_with("w2", &["--slots", "1"]).await;
     cluster.write("log", "line 3");
-    cluster.ask(&["logs", "import", "log", "--node", "next"]).await;
-    cluster.awaits(&kept, "line 0|line 1|line 2|line 3").await;
+    cluster.output(&["logs", "import", "log", "--node", "w2"]).await;
+    cluster.shows(&kept, &["line 0", "line 1", "line 2", "line 3"]).await;
 }

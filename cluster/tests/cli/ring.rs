@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use crate::clusters::serving;
-use crate::proxy::Proxy;
-use crate::quorum::Quorum;
-use crate::run;
 use object_store::ObjectStoreExt as _;
+use rainstorm_testing::{Cluster, Proxy, pause};
+
+use crate::{program, run, serving};
 
 /// Runs a command to a cluster that has to succeed.
 async fn ask(here: &Path, arguments: &[&str], master: &str) -> String {
@@ -59,7 +58,9 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     ring(here, &by, |rows| rows.len() == 5).await;
     ask(here, &["fs", "put", "large", "/large"], &by).await;
     // What a node has not got at once it finds out by itself. Five chunks have the bytes, and one lists them.
-    while missing(here, &by).await != [""; 6] {}
+    while missing(here, &by).await != [""; 6] {
+        pause(20).await;
+    }
 
     // A byte that is wrong on two of three disks is found, and mended.
     // Of three nodes one at least has a chunk.
@@ -72,11 +73,15 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     }
     let checked = ask(here, &["fs", "fsck"], &by).await;
     assert!(checked.starts_with("1 files in 6 chunks, of which 1 are on fewer"), "{checked}");
-    while !ask(here, &["fs", "fsck"], &by).await.contains("of which 0 are") {}
+    while !ask(here, &["fs", "fsck"], &by).await.contains("of which 0 are") {
+        pause(20).await;
+    }
 
     ask(here, &["decommission", "a"], &by).await;
     assert!(workers[0].wait().await.unwrap().success() && first_chunk(&here.join("a")).is_none());
-    while missing(here, &by).await != [""; 6] {}
+    while missing(here, &by).await != [""; 6] {
+        pause(20).await;
+    }
     for worker in &mut workers[1..3] {
         worker.kill().await.unwrap();
     }
@@ -91,56 +96,56 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
 const CHUNK_BYTES: usize = 4 << 20;
 
 /// Starts a master that owns no chunks, and a worker.
-async fn weightless_master() -> Quorum {
-    let mut quorum = Quorum::new();
-    quorum.start_with("a", &["--listen", "127.0.0.1:0", "--weight", "0"]).await;
-    quorum.grow(&["w"]).await;
-    quorum
+async fn weightless_master() -> Cluster {
+    let mut cluster = Cluster::new(program);
+    cluster.start_with("a", &["--weight", "0"]).await;
+    cluster.grow(&["w"]).await;
+    cluster
 }
 
 #[tokio::test]
 async fn clients_go_past_the_master_and_read_again_from_their_own_cache() {
-    let quorum = weightless_master().await;
-    let (store, path, content) = (quorum.store(), "file".into(), vec![7; CHUNK_BYTES]);
+    let cluster = weightless_master().await;
+    let (store, path, content) = (cluster.store(), "file".into(), vec![7; CHUNK_BYTES]);
     store.put(&path, content.clone().into()).await.unwrap();
-    for reader in [&store, &store, &store, &quorum.store()] {
+    for reader in [&store, &store, &store, &cluster.store()] {
         assert!(reader.get(&path).await.unwrap().bytes().await.unwrap() == content);
     }
     assert_eq!(
-        quorum.rows("fs cache").await,
+        cluster.rows("fs cache").await,
         [["a", "0", "0", "0", "0"], ["w", "4194304", "1", "1", "50"]]
     );
-    assert!(quorum.rows("fs df").await.iter().map(|row| &row[1]).eq(["0", "4194304"]));
+    assert!(cluster.rows("fs df").await.iter().map(|row| &row[1]).eq(["0", "4194304"]));
 }
 
 #[tokio::test]
 async fn a_put_that_broke_off_sends_only_the_rest_when_it_is_repeated() {
-    let (mut quorum, proxy) = (Quorum::new(), Proxy::start().await);
-    quorum.start("a").await;
-    quorum.start_behind("w", &proxy).await;
-    quorum.grow(&[]).await;
+    let (mut cluster, proxy) = (Cluster::new(program), Proxy::start().await);
+    cluster.start("a").await;
+    cluster.start_behind("w", &proxy).await;
+    cluster.grow(&[]).await;
     let content = [1, 2, 3].map(|byte| vec![byte; CHUNK_BYTES]).concat();
-    let mut upload = quorum.store().put_multipart(&"file".into()).await.unwrap();
+    let mut upload = cluster.store().put_multipart(&"file".into()).await.unwrap();
     upload.put_part(content[..2 * CHUNK_BYTES].to_vec().into()).await.unwrap();
     drop(upload);
-    std::fs::write(quorum.path("file"), &content).unwrap();
-    quorum.succeeds("fs put file /file --data a").await;
+    std::fs::write(cluster.path("file"), &content).unwrap();
+    cluster.succeeds("fs put file /file --data a").await;
     assert_eq!(proxy.bytes_sent() / CHUNK_BYTES, 3);
-    assert!(quorum.succeeds("fs cat /file --data a").await.as_bytes() == content);
+    assert!(cluster.succeeds("fs cat /file --data a").await.as_bytes() == content);
 }
 
 #[tokio::test]
 async fn a_master_that_is_decommissioned_hands_over_its_chunks_and_its_vote_and_ends() {
-    let mut quorum = Quorum::new();
-    quorum.grow(&["a", "b"]).await;
-    quorum.fails("decommission a --data a", "the only voting master").await;
-    quorum.put("large", 20_000).await;
-    quorum.grow(&["c"]).await;
-    quorum.settle(&["a", "b", "c"]).await;
-    quorum.grow(&["d"]).await;
-    quorum.succeeds("decommission a --data b").await;
-    assert!(quorum.running.remove("a").unwrap().wait().await.unwrap().success());
-    quorum.settle(&["b", "c", "d"]).await;
-    assert_eq!(quorum.rows("masters").await.len(), 3);
-    assert!(first_chunk(&quorum.path("d")).is_some());
+    let mut cluster = Cluster::new(program);
+    cluster.grow(&["a", "b"]).await;
+    cluster.fails("decommission a --data a", "the only voting master").await;
+    cluster.put("large", 20_000).await;
+    cluster.grow(&["c"]).await;
+    cluster.settle(&["a", "b", "c"]).await;
+    cluster.grow(&["d"]).await;
+    cluster.succeeds("decommission a --data b").await;
+    assert!(cluster.running.remove("a").unwrap().wait().await.unwrap().success());
+    cluster.settle(&["b", "c", "d"]).await;
+    assert_eq!(cluster.rows("masters").await.len(), 3);
+    assert!(first_chunk(&cluster.path("d")).is_some());
 }

@@ -5,43 +5,42 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_testing::{Cluster, Proxy, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::faults::{Load, setting};
-use crate::proxy::Proxy;
-use crate::quorum::{Quorum, eventually};
-use crate::signal;
+use crate::{program, signal};
 
 const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
 
 /// Writes during faults. Afterwards all is there and right, and soon on three nodes.
-async fn check(faults: impl AsyncFnOnce(&mut Quorum, &Load)) {
-    let mut quorum = Quorum::new();
-    quorum.start("a").await;
-    quorum.grow(&WORKERS).await;
-    Load::during(quorum.store(), async |load| faults(&mut quorum, load).await).await;
+async fn check(faults: impl AsyncFnOnce(&mut Cluster, &Load)) {
+    let mut cluster = Cluster::new(program);
+    cluster.start("a").await;
+    cluster.grow(&WORKERS).await;
+    Load::during(cluster.store(), async |load| faults(&mut cluster, load).await).await;
     eventually("fsck is clean", async || {
-        quorum.run("fs fsck --data a").await.stdout.find("of which 0 are on fewer than 3")
+        cluster.run_line("fs fsck --data a").await.stdout.find("of which 0 are on fewer than 3")
     })
     .await;
-    quorum.succeeds("fs fsck /files --data a").await;
+    cluster.succeeds("fs fsck /files --data a").await;
 }
 
 #[tokio::test]
 async fn nodes_are_killed_at_any_moment_and_a_disk_is_wiped_while_another_node_is_down() {
-    check(async |quorum, load| {
+    check(async |cluster, load| {
         let mut random = StdRng::seed_from_u64(15);
-        quorum.kill("w1").await;
-        quorum.kill("w2").await;
-        std::fs::remove_dir_all(quorum.path("w2/sdfs")).unwrap();
+        cluster.kill("w1").await;
+        cluster.kill("w2").await;
+        std::fs::remove_dir_all(cluster.path("w2/sdfs")).unwrap();
         load.wait_for_progress().await;
-        quorum.grow(&["w2", "w1"]).await;
+        cluster.grow(&["w2", "w1"]).await;
         for _ in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
             let victim = WORKERS[random.random_range(0..3)];
-            quorum.kill(victim).await;
+            cluster.kill(victim).await;
             load.wait_for_progress().await;
-            quorum.start(victim).await;
+            cluster.start(victim).await;
         }
     })
     .await;
@@ -49,11 +48,11 @@ async fn nodes_are_killed_at_any_moment_and_a_disk_is_wiped_while_another_node_i
 
 #[tokio::test]
 async fn two_nodes_join_while_one_leaves() {
-    check(async |quorum, _| {
+    check(async |cluster, _| {
         let leaving =
-            crate::rainstorm(&quorum.path(""), &["decommission", "w1", "--data", "a"]).spawn();
-        quorum.start("w4").await;
-        quorum.start("w5").await;
+            crate::rainstorm(cluster.here(), &["decommission", "w1", "--data", "a"]).spawn();
+        cluster.start("w4").await;
+        cluster.start("w5").await;
         assert!(leaving.unwrap().wait().await.unwrap().success());
     })
     .await;
@@ -62,13 +61,13 @@ async fn two_nodes_join_while_one_leaves() {
 #[tokio::test]
 async fn one_node_is_stopped_and_another_one_cut_off() {
     let proxy = Proxy::start().await;
-    check(async |quorum, load| {
-        quorum.start_behind("w4", &proxy).await;
-        quorum.grow(&[]).await;
-        signal(&quorum.running["w1"], "-STOP").await;
+    check(async |cluster, load| {
+        cluster.start_behind("w4", &proxy).await;
+        cluster.grow(&[]).await;
+        signal(&cluster.running["w1"], "-STOP").await;
         load.outage().await;
         proxy.is_cut.send_replace(true);
-        signal(&quorum.running["w1"], "-CONT").await;
+        signal(&cluster.running["w1"], "-CONT").await;
         load.outage().await;
         proxy.is_cut.send_replace(false);
     })
@@ -77,15 +76,15 @@ async fn one_node_is_stopped_and_another_one_cut_off() {
 
 #[tokio::test]
 async fn a_slow_read_of_a_removed_file_outlives_the_leader() {
-    let mut quorum = Quorum::of_three().await;
-    let leader = quorum.settle(&["a", "b", "c"]).await;
-    let (store, path) = (quorum.store(), "slow".into());
+    let mut cluster = Cluster::of_three(program).await;
+    let leader = cluster.settle(&["a", "b", "c"]).await;
+    let (store, path) = (cluster.store(), "slow".into());
     let content: Vec<u8> = (0..7).flat_map(|chunk| vec![chunk; 4 << 20]).collect();
     store.put(&path, content.clone().into()).await.unwrap();
-    let mut pieces = quorum.store().get(&path).await.unwrap().into_stream();
+    let mut pieces = cluster.store().get(&path).await.unwrap().into_stream();
     let mut read = pieces.try_next().await.unwrap().unwrap().to_vec();
     store.delete(&path).await.unwrap();
-    quorum.kill(&leader).await;
+    cluster.kill(&leader).await;
     // An election, the new leader's grace, and a look of each node.
     SystemClock.sleep(Duration::from_secs(25)).await;
     while let Some(piece) = pieces.try_next().await.unwrap() {
@@ -96,8 +95,8 @@ async fn a_slow_read_of_a_removed_file_outlives_the_leader() {
 
 #[tokio::test]
 async fn every_chunk_of_a_running_node_is_flipped() {
-    check(async |quorum, load| {
-        let pattern = quorum.path("w1/sdfs/chunks/*/*");
+    check(async |cluster, load| {
+        let pattern = cluster.path("w1/sdfs/chunks/*/*");
         let flip = |path: std::path::PathBuf| {
             let mut bytes = std::fs::read(&path).ok()?;
             *bytes.last_mut()? ^= 1;

@@ -1,11 +1,10 @@
 //! The file that holds the catalog. Each command starts a cluster, which reads that file.
 
+use rainstorm_testing::eventually;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::clusters::serving;
-use crate::quorum::eventually;
-use crate::{Ran, interrupt, run};
+use crate::{Ran, interrupt, run, serving};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
 

@@ -1,8 +1,9 @@
 //! The routes of the HTTP API with their parameters, statuses and fields, as OpenAPI describes them.
 
+use rainstorm_testing::Cluster;
 use serde_json::Value;
 
-use crate::cluster::Cluster;
+use crate::commands::{http_address, program, start};
 use crate::http::request;
 use crate::pins::{Facts, assert_kept};
 
@@ -32,10 +33,9 @@ fn add_facts(facts: &mut Facts, path: &str, value: &Value) {
 
 #[tokio::test]
 async fn routes_and_fields_of_the_api_are_kept() {
-    let mut cluster = Cluster::new();
-    cluster.has_users = true;
-    cluster.start("master", "m1").await;
-    let response = request(cluster.http_address(), "GET /api/v1/openapi.json", &[], "").await;
+    let mut cluster = Cluster::new(program);
+    start(&mut cluster, "m1", true).await;
+    let response = request(&http_address(&cluster), "GET /api/v1/openapi.json", &[], "").await;
     let description: Value = serde_json::from_str(&response.body).unwrap();
     let mut facts = Facts::new();
     for part in ["paths", "components"] {

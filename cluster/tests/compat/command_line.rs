@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use rainstorm_testing::Cluster;
 use regex::Regex;
 
-use crate::cluster::{Cluster, json_lines};
+use crate::commands::{attempt, json_lines, program};
 use crate::pins::{Facts, assert_kept};
 
 /// The short help of a command, unwrapped.
@@ -92,7 +93,7 @@ fn flag_facts(command: &str, flag: &str, description: &str) -> Vec<String> {
 #[tokio::test]
 async fn commands_and_flags_are_kept() {
     let mut facts = Facts::new();
-    for help in all_help(&Cluster::new()).await {
+    for help in all_help(&Cluster::new(program)).await {
         let command = help.name();
         let required = help.usage().split(' ').filter(|word| word.starts_with('<')).count();
         facts.insert(format!("{command} requires {required} values"));
@@ -112,7 +113,7 @@ async fn commands_and_flags_are_kept() {
 /// A new command can make a prefix ambiguous. A hidden alias gives the prefix back to the old one.
 #[tokio::test]
 async fn abbreviations_are_kept() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::new(program);
     let mut facts = Facts::new();
     for parent in all_help(&cluster).await {
         let subcommands = parent.subcommands();
@@ -133,10 +134,9 @@ async fn abbreviations_are_kept() {
 /// Sets keys in one section of `rainstorm.toml`, and returns which commands get their values.
 async fn section_facts(cluster: &Cluster, section: &str, keys: &[&str]) -> Vec<String> {
     let lines: Vec<String> = keys.iter().map(|key| format!("{key} = \"1\"")).collect();
-    fs::write(cluster.path().join("rainstorm.toml"), format!("{section}\n{}", lines.join("\n")))
-        .unwrap();
+    fs::write(cluster.path("rainstorm.toml"), format!("{section}\n{}", lines.join("\n"))).unwrap();
     // A command that has no section is refused.
-    let listed = cluster.attempt(&["config", "--format", "json"]).await.unwrap_or_default();
+    let listed = attempt(cluster, &["config", "--format", "json"]).await.unwrap_or_default();
     let mut facts = Vec::new();
     for row in json_lines(&listed).iter().filter(|row| row["from"] != "default") {
         let (setting, commands) = (row["setting"].as_str().unwrap(), &row["commands"]);
@@ -149,9 +149,9 @@ async fn section_facts(cluster: &Cluster, section: &str, keys: &[&str]) -> Vec<S
 
 #[tokio::test]
 async fn keys_of_the_configuration_file_are_kept() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::new(program);
     // Every key is set to "1", which `cluster-key-file` takes for a file name.
-    fs::write(cluster.path().join("1"), cluster.run(&["key"]).await).unwrap();
+    fs::write(cluster.path("1"), cluster.output(&["key"]).await).unwrap();
     let all_help = all_help(&cluster).await;
     let (mut facts, mut all_keys) = (Facts::new(), Vec::<&str>::new());
     for help in all_help.iter().filter(|help| help.path.len() == 1) {
@@ -170,9 +170,9 @@ async fn keys_of_the_configuration_file_are_kept() {
     facts.extend(section_facts(&cluster, "[logs]", &log_keys).await);
     assert_kept("configuration", &facts);
 
-    fs::write(cluster.path().join("other.toml"), "zone = \"rack-7\"").unwrap();
-    assert!(cluster.run(&["config", "--config", "other.toml"]).await.contains("rack-7"));
-    let mut config = cluster.command(&["config"]);
+    fs::write(cluster.path("other.toml"), "zone = \"rack-7\"").unwrap();
+    assert!(cluster.output(&["config", "--config", "other.toml"]).await.contains("rack-7"));
+    let mut config = cluster.command(["config"]);
     let output = config.env("RAINSTORM_CONFIG", "other.toml").output().await.unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("rack-7"));
 }

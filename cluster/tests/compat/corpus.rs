@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use rainstorm_testing::{Cluster, retry};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::cluster::{Cluster, eventually};
+use crate::commands::{attempt, jobs, program, start};
 use crate::recorded;
 
 /// What to do with an archive, and what the release that wrote it printed.
@@ -37,7 +38,7 @@ struct Check {
 
 impl Check {
     async fn compare(&self, name: &str, cluster: &Cluster) -> Result<(), String> {
-        let output = cluster.attempt(&self.command).await?;
+        let output = attempt(cluster, &self.command).await?;
         let mut unexpected: Vec<&str> = output.lines().collect();
         let mut missing = Vec::new();
         for line in &self.lines {
@@ -56,11 +57,11 @@ impl Check {
 /// Waits until each check has printed its expected lines.
 async fn wait_for(checks: &BTreeMap<String, Check>, cluster: &Cluster) {
     for (name, check) in checks {
-        eventually(async || {
+        retry(async || {
             let result = check.compare(name, cluster).await;
             if result.is_err() {
                 // A failed job explains more than missing rows do.
-                cluster.jobs().await?;
+                jobs(cluster).await?;
             }
             result
         })
@@ -72,7 +73,7 @@ async fn wait_for(checks: &BTreeMap<String, Check>, cluster: &Cluster) {
 /// An idle view stores no checkpoints. Its surplus rows would have been published with its new ones.
 async fn wait_for_checkpoints(cluster: &Cluster) {
     let checkpoint = |job: &Value| job["checkpoint"].as_u64().unwrap_or(0);
-    let before = eventually(async || cluster.jobs().await).await;
+    let before = retry(async || jobs(cluster).await).await;
     let is_done = |job: &Value| {
         let earlier = before.iter().find(|earlier| earlier["job"] == job["job"]);
         job["state"] == "finished"
@@ -80,7 +81,7 @@ async fn wait_for_checkpoints(cluster: &Cluster) {
             || job["name"].as_str().unwrap().starts_with("view-")
             || checkpoint(job) >= earlier.map_or(0, checkpoint) + 2
     };
-    eventually(async || match cluster.jobs().await?.iter().find(|job| !is_done(job)) {
+    retry(async || match jobs(cluster).await?.iter().find(|job| !is_done(job)) {
         Some(job) => Err(format!("a job takes no checkpoints: {job}")),
         None => Ok(()),
     })
@@ -89,24 +90,23 @@ async fn wait_for_checkpoints(cluster: &Cluster) {
 
 /// Unpacks an item and starts its nodes.
 async fn open(name: &str, item: &Item) -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.has_users = item.has_users;
+    let mut cluster = Cluster::new(program);
     let mut tar = Command::new("tar");
-    tar.arg("-xJf").arg(recorded(&format!("{name}.tar.xz"))).current_dir(cluster.path());
+    tar.arg("-xJf").arg(recorded(&format!("{name}.tar.xz"))).current_dir(cluster.here());
     assert!(tar.status().await.unwrap().success(), "unpacking {name} needs tar and xz");
     for command in &item.before_start {
-        cluster.run(command).await;
+        attempt(&cluster, command).await.unwrap();
     }
     for master in &item.masters {
         // A master refuses a copied directory until its operator removes this mark.
-        let mark = cluster.path().join(master).join("original");
+        let mark = cluster.path(master).join("original");
         if mark.exists() {
             fs::remove_file(mark).unwrap();
         }
-        cluster.start("master", master).await;
+        start(&mut cluster, master, item.has_users).await;
     }
-    cluster.start("worker", &item.worker).await;
-    eventually(async || cluster.jobs().await).await;
+    start(&mut cluster, &item.worker, item.has_users).await;
+    retry(async || jobs(&cluster).await).await;
     cluster
 }
 
@@ -116,7 +116,7 @@ async fn resume(name: &str) {
     let cluster = open(name, &item).await;
     wait_for(&item.stored, &cluster).await;
     for command in &item.commands {
-        cluster.run(command).await;
+        attempt(&cluster, command).await.unwrap();
     }
     wait_for(&item.r#final, &cluster).await;
     wait_for_checkpoints(&cluster).await;

@@ -4,8 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "test support code fails by panicking, too")]
 
 mod api;
-mod cluster;
 mod command_line;
+mod commands;
 mod corpus;
 mod http;
 mod outputs;

@@ -2,12 +2,13 @@
 
 use std::fs;
 
+use rainstorm_testing::{Cluster, interrupt, retry};
 use regex::Regex;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 
-use crate::cluster::{Cluster, eventually, json_lines};
+use crate::commands::{attempt, jobs, json_lines, program};
 use crate::http::{Response, request};
 use crate::pins::{Facts, assert_kept, compare, pinned};
 
@@ -22,9 +23,9 @@ const VALUES: &str = "SELECT 1 AS i, 1.5 AS d, CAST(2.5 AS DOUBLE) AS f, 'a' AS 
 
 /// Starts a master and a worker, with a running job `counting` that has a checkpoint.
 async fn running_cluster() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start("master", "m1").await;
-    cluster.start("worker", "w1").await;
+    let mut cluster = Cluster::new(program);
+    cluster.start("m1").await;
+    cluster.start("w1").await;
     let files = [
         ("counting.sql", format!("{TICKS}{COUNTING}")),
         ("failing.sql", format!("{TICKS}{FAILING}")),
@@ -35,7 +36,7 @@ async fn running_cluster() -> Cluster {
         ("large", "x".repeat(100_000)),
     ];
     for (name, text) in files {
-        fs::write(cluster.path().join(name), text).unwrap();
+        fs::write(cluster.path(name), text).unwrap();
     }
     for command in [
         "submit counting.sql --name counting",
@@ -43,10 +44,10 @@ async fn running_cluster() -> Cluster {
         "fs put large /data/large",
         "fs cat /data/large",
     ] {
-        cluster.run(&words(command)).await;
+        cluster.output(&words(command)).await;
     }
-    eventually(async || {
-        let jobs = cluster.jobs().await?;
+    retry(async || {
+        let jobs = jobs(&cluster).await?;
         let has_checkpoint = jobs.iter().any(|job| job["checkpoint"].as_u64() > Some(1));
         has_checkpoint.then_some(()).ok_or_else(|| format!("no checkpoint: {jobs:?}"))
     })
@@ -110,7 +111,7 @@ const EXITING: &[&str] = &[
 
 /// Starts an unbounded query, and waits for its first line.
 async fn unbounded_query(cluster: &Cluster) -> Child {
-    let mut query = cluster.command(&words("run unbounded.sql --format csv")).spawn().unwrap();
+    let mut query = cluster.spawn(words("run unbounded.sql --format csv"));
     let mut lines = BufReader::new(query.stdout.as_mut().unwrap()).lines();
     lines.next_line().await.unwrap().unwrap();
     query
@@ -121,13 +122,12 @@ async fn exit_codes_are_kept() {
     let cluster = running_cluster().await;
     let mut outputs = Vec::new();
     for command in EXITING {
-        let output = cluster.command(&words(command)).output().await.unwrap();
+        let output = cluster.command(words(command)).output().await.unwrap();
         outputs.push((format!("rainstorm {command}"), output));
     }
 
     let query = unbounded_query(&cluster).await;
-    let process = query.id().unwrap().to_string();
-    assert!(Command::new("kill").args(["-INT", &process]).status().await.unwrap().success());
+    interrupt(&query).await;
     outputs.push(("an interrupted query".to_owned(), query.wait_with_output().await.unwrap()));
 
     let mut query = unbounded_query(&cluster).await;
@@ -199,18 +199,18 @@ async fn output_facts(cluster: &Cluster) -> Result<Facts, String> {
     let json_only = JSON_ONLY.iter().map(|command| (words(command), false));
     for (command, has_csv) in statements.chain(tabular).chain(json_only) {
         let name = command.join(" ");
-        let json = cluster.attempt(&[&command[..], &["--format", "json"]].concat()).await?;
+        let json = attempt(cluster, &[&command[..], &["--format", "json"]].concat()).await?;
         for row in json_lines(&json) {
             add_fields(&mut facts, &format!("{name}: JSON field "), &row);
         }
         if has_csv {
-            let csv = cluster.attempt(&[&command[..], &["--format", "csv"]].concat()).await?;
+            let csv = attempt(cluster, &[&command[..], &["--format", "csv"]].concat()).await?;
             let columns = (1..).zip(csv.lines().next().unwrap_or_default().split(','));
             facts.extend(columns.map(|(n, column)| format!("{name}: CSV column {n} is {column}")));
         }
     }
     // Each kind of event has fields of its own. Only those of all events are pinned.
-    let events = cluster.attempt(&words("jobs counting --events --format json")).await?;
+    let events = attempt(cluster, &words("jobs counting --events --format json")).await?;
     let fields = json_lines(&events).into_iter().map(|event| {
         let mut fields = Facts::new();
         add_fields(&mut fields, "jobs counting --events: JSON field ", &event);
@@ -223,10 +223,10 @@ async fn output_facts(cluster: &Cluster) -> Result<Facts, String> {
 #[tokio::test]
 async fn output_fields_are_kept() {
     let cluster = running_cluster().await;
-    cluster.run(&["sql", "-c", OBJECTS]).await;
+    cluster.output(&["sql", "-c", OBJECTS]).await;
     // A failed job has an end and an error.
-    cluster.attempt(&words("run failing.sql --name failing")).await.unwrap_err();
-    eventually(async || compare("outputs", &output_facts(&cluster).await?)).await;
+    attempt(&cluster, &words("run failing.sql --name failing")).await.unwrap_err();
+    retry(async || compare("outputs", &output_facts(&cluster).await?)).await;
 }
 
 const SYSTEM_TABLES: &[&str] = &[
@@ -251,13 +251,13 @@ const SYSTEM_TABLES: &[&str] = &[
 ];
 
 async fn query(cluster: &Cluster, sql: &str) -> Vec<Value> {
-    json_lines(&cluster.run(&["sql", "--format", "json", "-c", sql]).await)
+    json_lines(&cluster.output(&["sql", "--format", "json", "-c", sql]).await)
 }
 
 #[tokio::test]
 async fn columns_of_system_tables_are_kept() {
-    let mut cluster = Cluster::new();
-    cluster.start("master", "m1").await;
+    let mut cluster = Cluster::new(program);
+    cluster.start("m1").await;
     let mut facts = Facts::new();
     for table in SYSTEM_TABLES {
         for (n, column) in (1..).zip(query(&cluster, &format!("DESCRIBE {table}")).await) {
@@ -270,20 +270,20 @@ async fn columns_of_system_tables_are_kept() {
 
 #[tokio::test]
 async fn settings_are_kept() {
-    let mut cluster = Cluster::new();
-    cluster.start("master", "m1").await;
+    let mut cluster = Cluster::new(program);
+    cluster.start("m1").await;
     let settings = query(&cluster, "SET").await;
     let keys = settings.iter().map(|row| format!("SET lists {}", row["key"].as_str().unwrap()));
     assert_kept("settings", &keys.collect());
     for statements in pinned("settings.sql") {
-        cluster.run(&["sql", "-c", &statements]).await;
+        cluster.output(&["sql", "-c", &statements]).await;
     }
 }
 
 async fn http_facts(cluster: &Cluster) -> Facts {
     let label = Regex::new(r#"(\w+)="([^"]*)""#).unwrap();
     let mut facts = Facts::new();
-    for (role, address) in ["master", "worker"].into_iter().zip(&cluster.addresses) {
+    for (role, address) in [("master", cluster.address("m1")), ("worker", cluster.address("w1"))] {
         for path in ["/healthz", "/readyz", "/metrics"] {
             let Response { status, head, body } =
                 request(address, &format!("GET {path}"), &[], "").await;
@@ -311,5 +311,5 @@ async fn http_facts(cluster: &Cluster) -> Facts {
 #[tokio::test]
 async fn routes_and_metrics_are_kept() {
     let cluster = running_cluster().await;
-    eventually(async || compare("http", &http_facts(&cluster).await)).await;
+    retry(async || compare("http", &http_facts(&cluster).await)).await;
 }

@@ -4,27 +4,25 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libtest_mimic::Failed;
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Child;
+
+use super::client::Client;
 
 /// How long a query may take to emit what is due, and how long nothing else may come after it.
 const DUE: Duration = Duration::from_mins(1);
 const SILENCE: Duration = Duration::from_millis(300);
 
-/// Reads the changes that a program shows as CSV until they come to just the `due` rows and no others
-/// follow, and ends it; fails where they do not. A join may briefly show rows that a later row
-/// retracts.
-pub(crate) async fn expect_shown(mut child: Child, due: &[&str]) -> Result<(), Failed> {
-    let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
+/// Reads the changes that a command prints until they add up to the sorted `due` rows and no others
+/// follow. Other rows may appear for a while, because a join can retract them later.
+pub(crate) async fn expect_shown(client: &mut Client<'_>, due: &[&str]) -> Result<(), Failed> {
     // The header comes first.
     let mut shown = Shown::default();
-    let header = tokio::time::timeout(DUE, lines.next_line()).await;
+    let header = tokio::time::timeout(DUE, client.next_line()).await;
     let header = header.map_err(|_| shown.missing(due))??;
     loop {
         let is_all = shown.are(due);
         let patience = if is_all { SILENCE } else { DUE };
-        match tokio::time::timeout(patience, lines.next_line()).await {
-            Err(_) if is_all => return Ok(child.kill().await?),
+        match tokio::time::timeout(patience, client.next_line()).await {
+            Err(_) if is_all => return Ok(()),
             Err(_) => return Err(shown.missing(due)),
             // LIMIT has what it wants and ends.
             Ok(Ok(None)) if is_all => return Ok(()),

@@ -3,21 +3,16 @@
 //! `RAINSTORM_CHAOS_FAULTS` sets the number of faults, and `RAINSTORM_CHAOS_SEED` the seed.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
 
 use libtest_mimic::{Failed, Trial};
 use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_testing::{Cluster, Proxy, pause, signal};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::process::{Child, Command};
-use tokio::task::JoinSet;
+use tokio::process::Child;
 
-use super::killed::{pause, serving};
 use super::oracle;
-use super::program::{Place, trial};
+use super::program::{program, serving, trial};
 
 const FAULTS: u64 = 12;
 /// Events that come between two faults, about.
@@ -25,6 +20,7 @@ const EVENTS_PER_FAULT: u64 = 2000;
 const EVENTS_PER_SECOND: u64 = 3000;
 /// Events in a second of their own time.
 const RATE: u64 = 500;
+const OTHER_MASTERS: [&str; 2] = ["b", "c"];
 const WORKERS_MAX: usize = 6;
 const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 const QUERIES: [(&str, &str); 3] = [
@@ -81,21 +77,19 @@ async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     let events = (faults + 2) * EVENTS_PER_FAULT;
     let expected = batch_tables(events).await?;
     let (has_key, masters) = (random.random_bool(0.5), if random.random_bool(0.5) { 3 } else { 1 });
-    let mut cluster = Cluster::start(has_key, masters).await?;
-    let sql = cluster.place.write("jobs.sql", &script(events));
-    let sql = sql.to_str().expect("a path of plain characters");
-    let submit = ["submit", sql, "--parallelism", "3", "--master", &cluster.address];
-    cluster.place.run(submit).await.success()?;
+    let mut chaos = Chaos::start(has_key, masters).await;
+    chaos.cluster.write("jobs.sql", &script(events));
+    chaos.cluster.run(["submit", "jobs.sql", "--parallelism", "3"]).await.success()?;
     let mut kinds = BTreeMap::<&str, u64>::new();
     for _ in 0..faults {
         pause(random.random_range(200..900)).await;
-        *kinds.entry(cluster.break_something(random).await?).or_default() += 1;
+        *kinds.entry(chaos.break_something(random).await?).or_default() += 1;
     }
-    let job = cluster.end_of_job().await?;
+    let job = chaos.end_of_job().await?;
     if !job.contains("\"state\":\"finished\"") {
         return Err(format!("after {kinds:?}: {job}").into());
     }
-    let found = tables(&cluster.place, &["--master", &cluster.address]).await?;
+    let found = tables(&chaos.cluster).await?;
     let rows = found.values().map(Vec::len).sum::<usize>();
     println!("{masters} masters, key: {has_key}, faults: {kinds:?}\n{rows} rows of {job}");
     for (name, expected) in &expected {
@@ -159,14 +153,14 @@ fn files(table: &str) -> String {
 }
 
 /// Returns the rows of all tables, sorted.
-async fn tables(place: &Place, at: &[&str]) -> Result<BTreeMap<&'static str, Vec<String>>, Failed> {
+async fn tables(cluster: &Cluster) -> Result<BTreeMap<&'static str, Vec<String>>, Failed> {
     let mut tables = BTreeMap::new();
     for (name, columns) in TABLES {
         let read = format!(
             "CREATE TABLE {name} ({columns}) WITH ({}); SELECT * FROM {name};",
             files(name)
         );
-        let text = place.script(&read, &[&["--format", "csv"], at].concat()).await?;
+        let text = cluster.script(&read, &["--format", "csv"]).await?;
         let mut rows: Vec<String> = text.lines().skip(1).map(str::to_owned).collect();
         rows.sort_unstable();
         tables.insert(name, rows);
@@ -174,52 +168,37 @@ async fn tables(place: &Place, at: &[&str]) -> Result<BTreeMap<&'static str, Vec
     Ok(tables)
 }
 
-/// The processes, and a proxy to the master that can be cut.
-struct Cluster {
-    place: Place,
-    master: Child,
-    /// Where the master listens. Others find it at the beginning of the way.
-    listens: String,
-    address: String,
-    /// The other masters, each with what it was started with.
-    others: Vec<(Child, Vec<String>)>,
-    /// With their addresses.
+/// A cluster whose first master, `a`, is behind a proxy.
+struct Chaos {
+    cluster: Cluster,
+    proxy: Proxy,
+    has_other_masters: bool,
+    /// The workers and their addresses. Each new worker has a new name and address.
     workers: Vec<(Child, String)>,
-    way: Way,
 }
 
-impl Cluster {
-    async fn start(has_key: bool, masters: usize) -> Result<Self, Failed> {
-        let mut place = Place::new();
+impl Chaos {
+    async fn start(has_key: bool, masters: usize) -> Self {
+        let (mut cluster, proxy) = (Cluster::new(program), Proxy::start().await);
         if has_key {
-            let key = place.run(["key"]).await.success()?;
-            place.key = Some(place.write("cluster.key", &key));
+            cluster.write("cluster.key", &cluster.output(&["key"]).await);
+            cluster.variables.push(("RAINSTORM_CLUSTER_KEY_FILE", "cluster.key"));
         }
-        let listens = free_address().await?;
-        let way = Way::to(listens.clone()).await?;
-        let address = way.address.clone();
-        let master = master(&place, &listens, &address).await?;
-        let (others, workers) = (Vec::new(), Vec::new());
-        let mut cluster = Self { place, master, listens, address, others, workers, way };
-        for number in 1..masters {
-            let data = format!("master-{number}");
-            let listens = free_address().await?;
-            let arguments = ["master", "--listen", &listens, "--join", &cluster.address];
-            let arguments = [&arguments[..], &["--name", &data, "--data", &data]].concat();
-            let (other, _) = serving(&cluster.place, &arguments).await?;
-            let arguments = arguments.into_iter().map(str::to_owned).collect();
-            cluster.others.push((other, arguments));
+        cluster.start_behind("a", &proxy).await;
+        for name in &OTHER_MASTERS[..masters - 1] {
+            cluster.start(name).await;
         }
+        let mut chaos =
+            Self { cluster, proxy, has_other_masters: masters > 1, workers: Vec::new() };
         for _ in 0..4 {
-            cluster.join().await?;
+            chaos.join().await;
         }
-        Ok(cluster)
+        chaos
     }
 
-    async fn join(&mut self) -> Result<(), Failed> {
-        let arguments = ["worker", "--slots", "1", "--join", &self.address];
-        self.workers.push(serving(&self.place, &arguments).await?);
-        Ok(())
+    async fn join(&mut self) {
+        let arguments = ["worker", "--slots", "1", "--join", self.cluster.address("a")];
+        self.workers.push(serving(&self.cluster, &arguments).await);
     }
 
     /// Breaks something, and returns what.
@@ -228,61 +207,59 @@ impl Cluster {
         Ok(match random.random_range(0..13) {
             0..=3 => {
                 self.workers.swap_remove(index).0.kill().await?;
-                self.join().await?;
+                self.join().await;
                 "killed workers"
             }
             4..=5 => {
                 let stopped = &self.workers[index].0;
-                signal(stopped, "STOP").await?;
+                signal(stopped, "-STOP").await;
                 // Some are given up meanwhile, and wake as zombies.
                 pause(random.random_range(50..6000)).await;
-                signal(stopped, "CONT").await?;
+                signal(stopped, "-CONT").await;
                 "stopped workers"
             }
             6 => {
                 let (mut leaves, _) = self.workers.swap_remove(index);
-                signal(&leaves, "TERM").await?;
-                self.join().await?;
+                signal(&leaves, "-TERM").await;
+                self.join().await;
                 leaves.wait().await?;
                 "workers that left"
             }
             7 if self.workers.len() < WORKERS_MAX => {
-                self.join().await?;
+                self.join().await;
                 "workers that joined"
             }
             7 | 8 => {
-                self.way.cut();
+                self.proxy.reset();
                 "cut connections"
             }
             9 => {
                 let (mut drained, address) = self.workers.swap_remove(index);
                 let name = address.replace(':', "-");
                 // It says so where tasks have nowhere to go.
-                self.place.run(["drain", &name, "--master", &self.address]).await;
+                self.cluster.run(["drain", &name]).await;
                 drained.kill().await?;
-                self.join().await?;
+                self.join().await;
                 "drained workers"
             }
             10 | 11 => {
                 let tasks = random.random_range(1..=4);
                 let alter = format!("ALTER JOB jobs SET PARALLELISM = {tasks}");
                 // The job may be about to start again for another reason.
-                self.place.run(["sql", "-c", &alter, "--master", &self.address]).await;
+                self.cluster.run(["sql", "-c", &alter]).await;
                 "other numbers of tasks"
             }
-            _ if !self.others.is_empty() && random.random_bool(0.6) => {
-                let index = random.random_range(0..self.others.len());
-                let (other, arguments) = &mut self.others[index];
-                other.kill().await?;
+            _ if self.has_other_masters && random.random_bool(0.6) => {
+                let name = OTHER_MASTERS[random.random_range(0..OTHER_MASTERS.len())];
+                self.cluster.kill(name).await;
                 pause(random.random_range(0..2500)).await;
-                let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-                *other = serving(&self.place, &arguments).await?.0;
+                self.cluster.start(name).await;
                 "killed other masters"
             }
             _ => {
-                self.master.kill().await?;
+                self.cluster.kill("a").await;
                 pause(random.random_range(0..500)).await;
-                self.master = master(&self.place, &self.listens, &self.address).await?;
+                self.cluster.start_behind("a", &self.proxy).await;
                 "killed masters"
             }
         })
@@ -292,89 +269,13 @@ impl Cluster {
     async fn end_of_job(&self) -> Result<String, Failed> {
         let mut jobs = String::new();
         for _ in 0..600 {
-            let arguments = ["jobs", "--format", "json", "--master", &self.address];
-            jobs = self.place.run(arguments).await.success()?;
+            let arguments = ["jobs", "--format", "json"];
+            jobs = self.cluster.run(arguments).await.success()?;
             if ["finished", "failed", "cancelled"].iter().any(|end| jobs.contains(end)) {
                 break;
             }
             pause(100).await;
         }
         Ok(jobs)
-    }
-}
-
-async fn master(place: &Place, listens: &str, address: &str) -> Result<Child, Failed> {
-    let arguments = ["master", "--listen", listens, "--advertise", address];
-    Ok(serving(place, &arguments).await?.0)
-}
-
-/// Returns an address that nobody listens at.
-async fn free_address() -> Result<String, Failed> {
-    Ok(TcpListener::bind("127.0.0.1:0").await?.local_addr()?.to_string())
-}
-
-async fn signal(process: &Child, name: &str) -> Result<(), Failed> {
-    let id = process.id().ok_or("a process that has ended")?;
-    Command::new("kill").args([format!("-{name}"), id.to_string()]).status().await?;
-    Ok(())
-}
-
-/// A proxy for connections and packets.
-struct Way {
-    address: String,
-    connections: Arc<Mutex<JoinSet<()>>>,
-    _forwarding: JoinSet<()>,
-}
-
-impl Way {
-    async fn to(address: String) -> Result<Self, Failed> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let own = listener.local_addr()?.to_string();
-        let packets = Arc::new(UdpSocket::bind(&own).await?);
-        let connections = Arc::new(Mutex::new(JoinSet::new()));
-        let (open, mut forwarding) = (Arc::clone(&connections), JoinSet::new());
-        forwarding.spawn(forward_packets(packets, address.clone()));
-        forwarding.spawn(async move {
-            while let Ok((mut near, _)) = listener.accept().await {
-                let address = address.clone();
-                open.lock().expect("nobody panics").spawn(async move {
-                    if let Ok(mut far) = TcpStream::connect(address).await {
-                        // It ends as one side does.
-                        let _ = copy_bidirectional(&mut near, &mut far).await;
-                    }
-                });
-            }
-        });
-        Ok(Self { address: own, connections, _forwarding: forwarding })
-    }
-
-    /// Cuts all connections; new ones can be made at once.
-    fn cut(&self) {
-        self.connections.lock().expect("nobody panics").abort_all();
-    }
-}
-
-/// Forwards packets to an address, and the answers back to who sent them.
-async fn forward_packets(near: Arc<UdpSocket>, address: String) {
-    let mut far: BTreeMap<SocketAddr, Arc<UdpSocket>> = BTreeMap::new();
-    let mut answers = JoinSet::new();
-    let mut packet = [0; 2048];
-    while let Ok((length, from)) = near.recv_from(&mut packet).await {
-        let to = if let Some(known) = far.get(&from) {
-            Arc::clone(known)
-        } else {
-            let socket = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a free port"));
-            far.insert(from, Arc::clone(&socket));
-            answers.spawn(forward_answers(Arc::clone(&socket), Arc::clone(&near), from));
-            socket
-        };
-        let _ = to.send_to(&packet[..length], &address).await;
-    }
-}
-
-async fn forward_answers(far: Arc<UdpSocket>, near: Arc<UdpSocket>, to: SocketAddr) {
-    let mut packet = [0; 2048];
-    while let Ok((length, _)) = far.recv_from(&mut packet).await {
-        let _ = near.send_to(&packet[..length], to).await;
     }
 }

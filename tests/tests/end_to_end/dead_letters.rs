@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::{Cluster, ended, pause};
 
-use super::killed::{pause, serving};
-use super::program::{Place, ended, expect_contains, expect_equal, trial};
+use super::program::{expect_contains, expect_equal, program, serving, trial};
 
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
@@ -36,41 +36,40 @@ INSERT INTO copied SELECT n, share FROM numbers;"
 const WITH_LETTERS: &str = ", 'dead-letter.table' = 'letters'";
 
 async fn once_if_a_worker_dies() -> Result<(), Failed> {
-    let place = Place::new();
-    let (_master, master) = serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
-    let worker = ["worker", "--slots", "2", "--master", &master];
-    let mut first = serving(&place, &worker).await?.0;
-    place.write("copy.sql", &copy("n % 10", WITH_LETTERS));
-    let running = place.start(["run", "copy.sql", "--parallelism", "2", "--master", &master]);
-    let jobs = ["jobs", "--format", "json", "--master", &master];
+    let mut cluster = Cluster::new(program);
+    cluster.start("m").await;
+    let worker = ["worker", "--slots", "2"];
+    let mut first = serving(&cluster, &worker).await.0;
+    cluster.write("copy.sql", &copy("n % 10", WITH_LETTERS));
+    let running = cluster.spawn(["run", "copy.sql", "--parallelism", "2"]);
+    let jobs = ["jobs", "--format", "json"];
     loop {
-        let listed = place.run(jobs).await.success()?;
+        let listed = cluster.run(jobs).await.success()?;
         if listed.contains("\"checkpoint\":") && !listed.contains("\"checkpoint\":0,") {
             break;
         }
         pause(10).await;
     }
     first.kill().await?;
-    let _second = serving(&place, &worker).await?.0;
+    let _second = serving(&cluster, &worker).await.0;
     let ended = ended(running).await;
     expect_contains(&ended.stderr, "failed and is restarting")?;
     ended.success()?;
     let counts =
         r#"[{"source":"numbers","rows_read":6000,"rows_accepted":5400,"rows_rejected":600,"#;
-    expect_contains(&place.run(jobs).await.success()?, counts)?;
-    let arguments = ["--format", "csv", "--master", &master];
-    let counted = Place::new().script(&format!("{LETTERS}{COUNTED}"), &arguments).await?;
+    expect_contains(&cluster.run(jobs).await.success()?, counts)?;
+    let counted = cluster.script(&format!("{LETTERS}{COUNTED}"), &["--format", "csv"]).await?;
     expect_equal(&counted, "n,payloads\n600,600\n")
 }
 
 async fn restored_with_a_table() -> Result<(), Failed> {
-    let place = Place::new();
-    place.write("copy.sql", &copy("n - 4000", ""));
-    expect_contains(&place.run(["run", "copy.sql"]).await.failure()?, "division by zero")?;
-    place.write("copy.sql", &copy("n - 4000", WITH_LETTERS));
-    place.run(["run", "copy.sql", "--restore"]).await.success()?;
+    let cluster = Cluster::new(program);
+    cluster.write("copy.sql", &copy("n - 4000", ""));
+    expect_contains(&cluster.run(["run", "copy.sql"]).await.failure()?, "division by zero")?;
+    cluster.write("copy.sql", &copy("n - 4000", WITH_LETTERS));
+    cluster.run(["run", "copy.sql", "--restore"]).await.success()?;
     let letters = format!("{LETTERS} SELECT payload FROM letters;");
-    let letters = place.script(&letters, &["--format", "json"]).await?;
+    let letters = cluster.script(&letters, &["--format", "json"]).await?;
     expect_equal(&letters, "{\"payload\":\"{\\\"n\\\":4000}\"}\n")
 }
 
@@ -100,7 +99,7 @@ const LATE: [(&str, &str); 6] = [
 
 /// The source is slow, so both inputs of a join have a watermark when the late row arrives.
 async fn late_rows_of_each_operator() -> Result<(), Failed> {
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     let mut script = format!(
         "{LETTERS}
 CREATE TEMPORARY TABLE t (
@@ -124,7 +123,7 @@ SET 'table.exec.late-rows.table' = 'letters';"
     }
     script.push_str("SELECT operator, JSON_VALUE(payload, '$.n') AS n FROM letters ORDER BY 1;");
     expect_equal(
-        &place.script(&script, &["--format", "csv", "--parallelism", "1"]).await?,
+        &cluster.script(&script, &["--format", "csv", "--parallelism", "1"]).await?,
         &expected,
     )
 }

@@ -1,8 +1,9 @@
 //! Every example runs, prints its documented output, and prints the same on a second run.
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::Cluster;
 
-use super::program::{Place, expect_equal, repository, trial};
+use super::program::{expect_equal, program, repository, trial};
 
 pub(crate) fn trials() -> Vec<Trial> {
     let mut files = ["sql-examples", "sql-examples/shop"]
@@ -17,9 +18,9 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 async fn runs_twice(path: std::path::PathBuf) -> Result<(), Failed> {
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     let file = path.to_str().expect("a path of plain characters");
-    let first = place.run(["run", file]).await.success()?;
+    let first = cluster.run(["run", file]).await.success()?;
     if first.trim().is_empty() {
         return Err("the example prints nothing".into());
     }
@@ -27,7 +28,7 @@ async fn runs_twice(path: std::path::PathBuf) -> Result<(), Failed> {
         let lines = said.split_inclusive('\n').map(|line| line.strip_prefix("-- ").unwrap_or(line));
         expect_equal(&first, &lines.collect::<String>())?;
     }
-    let second = place.run(["run", file]).await.success()?;
+    let second = cluster.run(["run", file]).await.success()?;
     expect_equal(&cells(&second), &cells(&first))
 }
 

@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::Cluster;
 use serde::Deserialize;
 
-use super::program::{LocalCluster, Place, expect_contains, repository, trial};
+use super::client::Client;
+use super::program::{expect_contains, program, repository, trial};
 
 const PAGE: &str = "docs/sql/flink-differences.md";
 /// The heading after which the page lists the differences that are not bugs of Flink.
@@ -110,12 +112,12 @@ fn differences_are_rare() -> Result<(), Failed> {
 
 async fn differs_only_as_documented(family: String) -> Result<(), Failed> {
     let (answers, documented) = (answers(&family)?, listed(&page()?));
-    let place = Place::new();
-    let cluster = LocalCluster::start(&place, "1").await?;
+    let cluster = Cluster::local(program, &["--workers", "1"]).await;
+    let mut client = Client::start(&cluster)?;
     let mut differences = BTreeMap::new();
     let mut pending = groups(&answers);
     while let Some(group) = pending.pop() {
-        let found = evaluate(&place, &cluster.master, group).await?;
+        let found = evaluate(&mut client, group).await?;
         if found.is_err() && group.len() > 1 {
             pending.extend(group.chunks(group.len().div_ceil(5)));
             continue;
@@ -129,7 +131,6 @@ async fn differs_only_as_documented(family: String) -> Result<(), Failed> {
             }
         }
     }
-    cluster.kill().await?;
     let new = differences.iter().filter(|(sql, _)| !documented.contains(**sql));
     let gone = answers.iter().map(|answer| &answer.sql);
     let gone = gone.filter(|sql| documented.contains(*sql) && !differences.contains_key(sql));
@@ -148,8 +149,7 @@ fn groups(answers: &[Answer]) -> Vec<&[Answer]> {
 
 /// Returns the rows of each expression, or the error message. A crash fails the test.
 async fn evaluate(
-    place: &Place,
-    master: &str,
+    client: &mut Client<'_>,
     group: &[Answer],
 ) -> Result<Result<Vec<Rows>, String>, Failed> {
     let (mut items, mut from) = (Vec::new(), "");
@@ -160,9 +160,9 @@ async fn evaluate(
     }
     let query = format!("SELECT {}{from}", items.join(", "));
     let zone = format!("table.local-time-zone={}", group[0].zone);
-    let command = ["sql", "-c", &query, "--format", "json", "--master", master];
+    let command = ["sql", "-c", &query, "--format", "json"];
     let settings = ["--set", "table.sql-dialect=flink", "--set", &zone];
-    let ended = place.run(command.into_iter().chain(settings)).await;
+    let ended = client.run(&[&command[..], &settings].concat()).await?;
     if ended.stderr.contains("panicked") || ended.code.is_none() {
         return Err(format!("{query}\ncrashed: {}", ended.stderr).into());
     }

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::{Cluster, ended, pause};
 
 use super::before_end::expect_shown;
+use super::client::Client;
 use super::oracle;
-use super::program::{LocalCluster, Place, ended, expect_equal, repository, trial};
+use super::program::{expect_equal, program, repository, trial};
 
 const EVENTS: u64 = 60_000;
 /// Queries whose results are compared row by row.
@@ -74,8 +76,9 @@ fn showing(query: &str) -> String {
 }
 
 /// Writes the side table of q13 and returns the arguments that a query's script needs.
-fn variables(place: &Place, events: u64) -> Vec<String> {
-    let side = place.write("side.csv", &oracle::side_table());
+fn variables(cluster: &Cluster, events: u64) -> Vec<String> {
+    cluster.write("side.csv", &oracle::side_table());
+    let side = cluster.path("side.csv");
     vec![
         "-D".to_owned(),
         format!("EVENTS={events}"),
@@ -85,22 +88,20 @@ fn variables(place: &Place, events: u64) -> Vec<String> {
 }
 
 async fn agrees_with_batch(query: &'static str) -> Result<(), Failed> {
-    let place = Place::new();
-    let variables = variables(&place, EVENTS);
+    let mut cluster = Cluster::new(program);
+    let variables = variables(&cluster, EVENTS);
     let expected = sorted(&oracle::batch_rows(query, EVENTS).await?);
     for parallelism in ["1", "4"] {
-        let found = show(&place, query, &variables, &["--parallelism", parallelism]).await?;
+        let found = show(&cluster, query, &variables, &["--parallelism", parallelism]).await?;
         expect_equal(&sorted(&found), &expected)?;
     }
-    let cluster = LocalCluster::start(&place, "2").await?;
-    let arguments = ["--parallelism", "3", "--master", &cluster.master];
-    let found = show(&place, query, &variables, &arguments).await?;
-    cluster.kill().await?;
+    cluster.start_with("local", &["--workers", "2", "--data", "local"]).await;
+    let found = show(&cluster, query, &variables, &["--parallelism", "3"]).await?;
     expect_equal(&sorted(&found), &expected)
 }
 
 async fn show(
-    place: &Place,
+    cluster: &Cluster,
     query: &str,
     variables: &[String],
     arguments: &[&str],
@@ -108,71 +109,74 @@ async fn show(
     let mut all = vec!["--format", "csv"];
     all.extend(arguments);
     all.extend(variables.iter().map(String::as_str));
-    place.script(&showing(query), &all).await
+    Ok(cluster.script(&showing(query), &all).await?)
 }
 
 /// Holds the events open after their last and looks at the changes that the query has shown.
 async fn before_the_end(query: &str, events: u64, due: &str) -> Result<(), Failed> {
-    let place = Place::new();
-    let variables = variables(&place, events);
+    let cluster = Cluster::new(program);
+    let variables = variables(&cluster, events);
     let expected = sorted(due);
     if expected.is_empty() {
         return Err("no row is due before the end".into());
     }
     let expected: Vec<&str> = expected.lines().collect();
     let text = showing(query).replace(&source(""), &source("\n  'stays-open-ms' = '3600000',"));
-    let script = place.write("open.sql", &text);
-    let script = script.to_str().expect("a path of plain characters");
-    let arguments = ["run", script, "--format", "changelog", "--parallelism", "3"];
-    let variables = variables.iter().map(String::as_str);
-    let child = place.start(arguments.into_iter().chain(variables));
-    expect_shown(child, &expected).await
+    cluster.write("open.sql", &text);
+    let mut arguments = vec!["run", "open.sql", "--format", "changelog", "--parallelism", "3"];
+    arguments.extend(variables.iter().map(String::as_str));
+    let mut client = Client::start(&cluster)?;
+    client.send(&arguments).await?;
+    expect_shown(&mut client, &expected).await
 }
 
 /// Stops a job that writes a table and restores it at another parallelism, until it has finished.
 async fn survives_a_restart(query: &'static str) -> Result<(), Failed> {
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     let files = "'connector' = 'filesystem', 'path' = 'sdfs:///out', 'format' = 'csv'";
     let text = example(query).replace("'connector' = 'blackhole'", files);
-    run_with_restarts(&place, &text, &variables(&place, EVENTS)).await?;
+    run_with_restarts(&cluster, &text, &variables(&cluster, EVENTS)).await?;
     let listing = example(query);
     let table = listing.split("CREATE TABLE nexmark_").nth(1).ok_or("no table in the example")?;
     let table = format!("CREATE TABLE nexmark_{}", table.split(';').next().unwrap_or_default());
     let read = table.replace("'connector' = 'blackhole'", files);
     let script = format!("{read};\nSELECT * FROM nexmark_{query};");
-    let found = place.script(&script, &["--format", "csv"]).await?;
+    let found = cluster.script(&script, &["--format", "csv"]).await?;
     let expected = oracle::batch_rows(query, EVENTS).await?;
     expect_equal(&sorted(&found), &sorted(&expected))
 }
 
 /// Runs a query slowly as one task, kills it, restores it as three, kills it, restores it as two,
 /// which are as fast as they can be.
-async fn run_with_restarts(place: &Place, text: &str, variables: &[String]) -> Result<(), Failed> {
+async fn run_with_restarts(
+    cluster: &Cluster,
+    text: &str,
+    variables: &[String],
+) -> Result<(), Failed> {
     // So slow that nobody waits for the end, however busy the machine is.
-    let slow = place.write("slow.sql", &(source("\n  'rows-per-second' = '3000',") + text));
-    let fast = place.write("fast.sql", &(source("") + text));
+    cluster.write("slow.sql", &(source("\n  'rows-per-second' = '3000',") + text));
+    cluster.write("fast.sql", &(source("") + text));
     let setting = "execution.checkpointing.interval=100ms";
     // Who asks for files before the engine has opened its directory is the one that opens it.
-    let lock = place.path().join("rainstorm-data/lock");
-    let run = async |script: &Path, tasks: &'static str, restore: &'static [&'static str]| {
+    let lock = cluster.path("rainstorm-data/lock");
+    let run = async |script: &str, tasks: &'static str, restore: &'static [&'static str]| {
         let _ = std::fs::remove_file(&lock);
-        let script = script.to_str().expect("a path of plain characters").to_owned();
-        let fixed = ["run", &script, "--name", "job", "--set", setting, "--parallelism", tasks];
+        let fixed = ["run", script, "--name", "job", "--set", setting, "--parallelism", tasks];
         let fixed = fixed.into_iter().chain(restore.iter().copied());
-        let mut child = place.start(fixed.chain(variables.iter().map(String::as_str)));
+        let mut child = cluster.spawn(fixed.chain(variables.iter().map(String::as_str)));
         let is_open = || std::fs::read_to_string(&lock).is_ok_and(|text| text.lines().count() > 1);
         while !is_open() && matches!(child.try_wait(), Ok(None)) {
-            tokio::task::yield_now().await;
+            pause(5).await;
         }
         child
     };
-    let mut child = run(&slow, "1", &[]).await;
+    let mut child = run("slow.sql", "1", &[]).await;
     let mut epoch = 0;
-    for (script, tasks) in [(&slow, "3"), (&fast, "2")] {
+    for (script, tasks) in [("slow.sql", "3"), ("fast.sql", "2")] {
         // Several checkpoints on, the job is in the midst of its work.
         epoch = tokio::select! {
             ended = child.wait() => return Err(format!("the job ended early: {ended:?}").into()),
-            committed = has_checkpoint_after(place, epoch + 2) => committed?,
+            committed = has_checkpoint_after(cluster, epoch + 2) => committed?,
         };
         child.kill().await?;
         child = run(script, tasks, &["--restore"]).await;
@@ -183,32 +187,31 @@ async fn run_with_restarts(place: &Place, text: &str, variables: &[String]) -> R
 
 /// Writes partitioned files in all four ways and reads them as what they are: files.
 async fn q10_writes_the_files_of_batch() -> Result<(), Failed> {
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     let expected = sorted(&oracle::batch_rows("q10", EVENTS).await?);
     let script = source("") + &example("q10");
     let variables = |output: &str| {
-        let output = place.path().join(output);
+        let output = cluster.here().join(output);
         ["EVENTS=".to_owned() + &EVENTS.to_string(), format!("OUTPUT=file://{}", output.display())]
             .into_iter()
             .flat_map(|variable| ["-D".to_owned(), variable])
             .collect::<Vec<_>>()
     };
-    let elsewhere = Place::new();
-    let cluster = LocalCluster::start(&elsewhere, "2").await?;
+    let elsewhere = Cluster::local(program, &["--workers", "2"]).await;
     let ways: [(&str, &[&str]); 3] = [
         ("one", &["--parallelism", "1"]),
         ("four", &["--parallelism", "4"]),
-        ("processes", &["--parallelism", "3", "--master", &cluster.master]),
+        ("processes", &["--parallelism", "3", "--master", elsewhere.address("local")]),
     ];
     for (output, arguments) in ways {
         let variables = variables(output);
         let arguments = arguments.iter().copied().chain(variables.iter().map(String::as_str));
-        place.script(&script, &arguments.collect::<Vec<_>>()).await?;
-        expect_equal(&partitioned_rows(&place.path().join(output)), &expected)?;
+        cluster.script(&script, &arguments.collect::<Vec<_>>()).await?;
+        expect_equal(&partitioned_rows(&cluster.here().join(output)), &expected)?;
     }
-    cluster.kill().await?;
-    run_with_restarts(&place, &example("q10"), &variables("restarted")).await?;
-    expect_equal(&partitioned_rows(&place.path().join("restarted")), &expected)
+    drop(elsewhere);
+    run_with_restarts(&cluster, &example("q10"), &variables("restarted")).await?;
+    expect_equal(&partitioned_rows(&cluster.path("restarted")), &expected)
 }
 
 /// Reads the CSV files of a partitioned directory: sorted lines, the folders' values at their end.
@@ -239,15 +242,16 @@ fn partitioned_rows(directory: &Path) -> String {
 }
 
 /// Waits until the job has committed a checkpoint of this number or a later one, and returns it.
-async fn has_checkpoint_after(place: &Place, epoch: u64) -> Result<u64, Failed> {
+async fn has_checkpoint_after(cluster: &Cluster, epoch: u64) -> Result<u64, Failed> {
     let wait = async {
         loop {
-            let head = place.run(["fs", "cat", "/jobs/job/steps/1/head"]).await.stdout;
+            let head = cluster.run(["fs", "cat", "/jobs/job/steps/1/head"]).await.stdout;
             let last = head.split("\"last_epoch\":").nth(1).unwrap_or_default().trim_start();
             let digits = last.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
             if let Some(last) = digits.parse().ok().filter(|last| *last >= epoch) {
                 return last;
             }
+            pause(100).await;
         }
     };
     let waited = tokio::time::timeout(Duration::from_mins(1), wait).await;

@@ -5,13 +5,9 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
+use super::program::{expect_contains, expect_equal, program, serving, trial};
 use libtest_mimic::{Failed, Trial};
-
-use rainstorm_engine::time::{Clock as _, SystemClock};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Child;
-
-use super::program::{Place, ended, expect_contains, expect_equal, trial};
+use rainstorm_testing::{Cluster, ended, pause};
 
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
@@ -42,72 +38,52 @@ CREATE TABLE sums (k BIGINT, n BIGINT, total BIGINT) WITH (
 SELECT COUNT(*) AS n, COUNT(DISTINCT n) AS numbers, SUM(n) AS total FROM copied
 UNION ALL SELECT COUNT(*), SUM(n), SUM(total) FROM sums;";
 
-pub(crate) async fn pause(ms: u64) {
-    SystemClock.sleep(Duration::from_millis(ms)).await;
-}
-
-/// Starts a process that serves, and returns where.
-pub(crate) async fn serving(place: &Place, arguments: &[&str]) -> Result<(Child, String), Failed> {
-    let mut child = place.start(arguments);
-    let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
-    let first = lines.next_line().await?.unwrap_or_default();
-    let address = first.rsplit(' ').next().unwrap_or_default().to_owned();
-    Ok((child, address))
-}
-
 async fn a_job_survives_the_loss_of_its_workers() -> Result<(), Failed> {
-    let place = Place::new();
-    let (_master, master) = serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
-    let arguments = ["worker", "--slots", "2", "--master", &master];
+    let mut cluster = Cluster::new(program);
+    cluster.start("m").await;
+    let arguments = ["worker", "--slots", "2"];
     let mut workers = VecDeque::new();
     for _ in 0..3 {
-        workers.push_back(serving(&place, &arguments).await?.0);
+        workers.push_back(serving(&cluster, &arguments).await.0);
     }
-    let sums = place.write("sums.sql", SUMS);
-    let sums = sums.to_str().expect("a path of plain characters");
-    let running = place.start(["run", sums, "--parallelism", "3", "--master", &master]);
+    cluster.write("sums.sql", SUMS);
+    let running = cluster.spawn(["run", "sums.sql", "--parallelism", "3"]);
     for turn in 0..4 {
         pause(600 + turn * 130).await;
         let mut killed = workers.pop_front().expect("a worker");
         killed.kill().await?;
-        workers.push_back(serving(&place, &arguments).await?.0);
+        workers.push_back(serving(&cluster, &arguments).await.0);
     }
     let ended = ended(running).await;
     expect_contains(&ended.stderr, "failed and is restarting")?;
     ended.success()?;
-    let jobs = place.run(["jobs", "--format", "json", "--master", &master]).await.success()?;
+    let jobs = cluster.run(["jobs", "--format", "json"]).await.success()?;
     expect_contains(&jobs, "\"rows_in\":20000,\"rows_out\":20050")?;
-    holds_each_once(&master).await
+    holds_each_once(&cluster).await
 }
 
 /// Checks what [`SUMS`] has written.
-async fn holds_each_once(master: &str) -> Result<(), Failed> {
-    let client = Place::new();
-    let summed = client.write("summed.sql", SUMMED);
-    let summed = summed.to_str().expect("a path of plain characters");
-    let found = client.run(["run", summed, "--format", "csv", "--master", master]).await;
-    let found = found.success()?;
+async fn holds_each_once(cluster: &Cluster) -> Result<(), Failed> {
+    let found = cluster.script(SUMMED, &["--format", "csv"]).await?;
     let mut lines: Vec<_> = found.lines().skip(1).collect();
     lines.sort_unstable();
     expect_equal(&lines.join("\n"), "20000,20000,200010000\n50,20000,200010000")
 }
 
 async fn a_submitted_job_outlives_its_master() -> Result<(), Failed> {
-    let place = Place::new();
-    let (mut serving_master, master) =
-        serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
-    let _worker = serving(&place, &["worker", "--slots", "2", "--master", &master]).await?.0;
-    let sums = place.write("sums.sql", SUMS);
-    let sums = sums.to_str().expect("a path of plain characters");
-    place.run(["submit", sums, "--parallelism", "2", "--master", &master]).await.success()?;
+    let mut cluster = Cluster::new(program);
+    cluster.start("m").await;
+    cluster.start_with("w", &["--slots", "2"]).await;
+    cluster.write("sums.sql", SUMS);
+    cluster.run(["submit", "sums.sql", "--parallelism", "2"]).await.success()?;
     for turn in 0..3 {
         pause(900 + turn * 300).await;
-        serving_master.kill().await?;
-        serving_master = serving(&place, &["master", "--listen", &master]).await?.0;
+        cluster.kill("m").await;
+        cluster.start("m").await;
     }
     let mut jobs = String::new();
     for _ in 0..300 {
-        let listed = place.run(["jobs", "--format", "json", "--master", &master]).await;
+        let listed = cluster.run(["jobs", "--format", "json"]).await;
         jobs = listed.success()?;
         if jobs.contains("\"finished\"") || jobs.contains("\"failed\"") {
             break;
@@ -115,7 +91,7 @@ async fn a_submitted_job_outlives_its_master() -> Result<(), Failed> {
         pause(50).await;
     }
     expect_contains(&jobs, "\"state\":\"finished\"")?;
-    holds_each_once(&master).await
+    holds_each_once(&cluster).await
 }
 
 const TABLES: &str = "CREATE TABLE log (n BIGINT) WITH (
@@ -133,22 +109,21 @@ FROM copied GROUP BY origin ORDER BY origin;";
 const KILLS: u64 = 8;
 
 async fn files_as_they_come_are_copied_once() -> Result<(), Failed> {
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     for directory in ["log", "files"] {
-        std::fs::create_dir(place.path().join(directory))?;
+        std::fs::create_dir(cluster.here().join(directory))?;
     }
     let (stop, stopped) = channel::<()>();
-    let directory = place.path().to_owned();
+    let directory = cluster.here().to_owned();
     let writer = std::thread::spawn(move || write(&directory, &stopped));
-    let copy = place.write("copy.sql", &format!("{TABLES}{COPY}"));
-    let copy = copy.to_str().expect("a path of plain characters");
-    let mut running = place.start(["run", copy]);
-    while !has_commit(place.path()) {
+    cluster.write("copy.sql", &format!("{TABLES}{COPY}"));
+    let mut running = cluster.spawn(["run", "copy.sql"]);
+    while !has_commit(cluster.here()) {
         pause(10).await;
     }
     for turn in 0..KILLS {
         running.kill().await?;
-        running = place.start(["run", copy, "--restore"]);
+        running = cluster.spawn(["run", "copy.sql", "--restore"]);
         pause(100 + turn * 170 % 700).await;
     }
     drop(stop);
@@ -156,9 +131,9 @@ async fn files_as_they_come_are_copied_once() -> Result<(), Failed> {
     let expected: String = [("files", written.files), ("log", written.lines)]
         .map(|(origin, count)| format!("{origin},{count},{count},{count}\n"))
         .concat();
-    let reader = Place::new();
+    let reader = Cluster::new(program);
     let mut found = String::new();
-    let copied = TABLES.replace("'copied'", &format!("'{}/copied'", place.path().display()));
+    let copied = TABLES.replace("'copied'", &format!("'{}/copied'", cluster.here().display()));
     for _ in 0..100 {
         found = reader.script(&format!("{copied}{COPIED}"), &["--format", "csv"]).await?;
         if found.ends_with(&expected) {
@@ -172,8 +147,8 @@ async fn files_as_they_come_are_copied_once() -> Result<(), Failed> {
     expect_equal(&found, &format!("origin,n,numbers,last\n{expected}"))
 }
 
-fn has_commit(place: &Path) -> bool {
-    let Ok(entries) = std::fs::read_dir(place.join("copied/_commits")) else { return false };
+fn has_commit(directory: &Path) -> bool {
+    let Ok(entries) = std::fs::read_dir(directory.join("copied/_commits")) else { return false };
     // The folder also holds records that are not commits. Their names begin with `_`.
     entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with('0'))
 }
@@ -185,9 +160,9 @@ struct Written {
 }
 
 /// Appends numbers to a log, which is renamed now and then, and adds files, until it is told to stop.
-fn write(place: &Path, stopped: &Receiver<()>) -> std::io::Result<Written> {
+fn write(directory: &Path, stopped: &Receiver<()>) -> std::io::Result<Written> {
     use std::io::Write;
-    let log = place.join("log/app.log");
+    let log = directory.join("log/app.log");
     let mut out = std::fs::File::create(&log)?;
     let mut written = Written { lines: 0, files: 0 };
     while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(Duration::from_millis(2)) {
@@ -195,16 +170,16 @@ fn write(place: &Path, stopped: &Receiver<()>) -> std::io::Result<Written> {
         out.write_all(b"{\"n\": ")?;
         out.write_all(format!("{}}}\n", written.lines).as_bytes())?;
         // Files that were rotated before the job started are not part of its table.
-        if written.lines.is_multiple_of(300) && has_commit(place) {
+        if written.lines.is_multiple_of(300) && has_commit(directory) {
             // Eight digits count as a date, so the job finds files rotated while it was down.
             std::fs::rename(&log, log.with_extension(format!("log.{:08}", written.lines)))?;
             out = std::fs::File::create(&log)?;
         }
         if written.lines.is_multiple_of(10) {
             written.files += 1;
-            let file = place.join(format!("files/.{}", written.files));
+            let file = directory.join(format!("files/.{}", written.files));
             std::fs::write(&file, format!("n\n{}\n", written.files))?;
-            std::fs::rename(&file, place.join(format!("files/{}.csv", written.files)))?;
+            std::fs::rename(&file, directory.join(format!("files/{}.csv", written.files)))?;
         }
     }
     Ok(written)

@@ -3,8 +3,10 @@
 use std::fmt::Write;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::Cluster;
 
-use super::program::{LocalCluster, Place, trial};
+use super::client::Client;
+use super::program::{program, trial};
 
 /// Columns of one row, over which expressions are refused by their values alone.
 const COLUMNS: &str = "(k STRING, n BIGINT, i INT, x DOUBLE, d DECIMAL(10, 2), ts TIMESTAMP(3),
@@ -144,23 +146,20 @@ pub(crate) fn trials() -> Vec<Trial> {
 
 /// Selects each expression from a table of one row.
 async fn check(table: &'static str) -> Result<(), Failed> {
-    let place = Place::new();
-    let file = place.write("row.json", ROW);
-    let cluster = LocalCluster::start(&place, "1").await?;
-    let with = format!(
-        "WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'json')",
-        file.display()
-    );
+    let cluster = Cluster::local(program, &["--workers", "1"]).await;
+    let mut client = Client::start(&cluster)?;
+    cluster.write("row.json", ROW);
+    let with = "WITH ('connector' = 'filesystem', 'path' = 'row.json', 'format' = 'json')";
     for create in [
         format!("CREATE TABLE batch {COLUMNS}) {with}"),
         format!("CREATE TABLE stream {COLUMNS}, WATERMARK FOR ts AS ts) {with}"),
     ] {
-        place.run(["sql", "-c", &create, "--master", &cluster.master]).await.success()?;
+        client.run(&["sql", "-c", &create]).await?.success()?;
     }
     let mut wrong = String::new();
     for (expression, said) in FAILING {
         let query = format!("SELECT {expression} AS found FROM {table}");
-        let ended = place.run(["sql", "-c", &query, "--master", &cluster.master]).await;
+        let ended = client.run(&["sql", "-c", &query]).await?;
         // What is answered is no failure; that it is right is tested elsewhere.
         let message = match ended.code {
             Some(0) if said.is_empty() => continue,
@@ -175,6 +174,5 @@ async fn check(table: &'static str) -> Result<(), Failed> {
             writeln!(wrong, "-- {expression}: {said:?} {foreign:?}\n{message}")?;
         }
     }
-    cluster.kill().await?;
     if wrong.is_empty() { Ok(()) } else { Err(wrong.into()) }
 }

@@ -6,6 +6,7 @@
 
 mod before_end;
 mod chaos;
+mod client;
 mod command_line;
 mod dead_letters;
 mod examples;
@@ -32,6 +33,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let arguments = std::env::args_os().collect::<Vec<_>>();
     if arguments.get(1).is_some_and(|argument| argument == program::AS_PROGRAM) {
+        if arguments.get(2).is_some_and(|argument| argument == client::AS_CLIENT) {
+            return client::serve();
+        }
         let prefix = [program::AS_PROGRAM.into()];
         return rainstorm_cluster::cli::main_in(arguments.into_iter().skip(1), &prefix);
     }
@@ -51,7 +55,8 @@ fn main() -> ExitCode {
     trials.extend(memory::trials());
     trials.extend(spilling::trials());
     let mut settings = Arguments::from_args();
-    // Each trial is a cluster of its own; more than there are cores only get in each other's way.
-    settings.test_threads.get_or_insert(2);
+    // libtest-mimic does not read this variable, which `.cargo/config.toml` sets.
+    let threads = std::env::var("RUST_TEST_THREADS").ok().and_then(|text| text.parse().ok());
+    settings.test_threads = settings.test_threads.or(threads);
     libtest_mimic::run(&settings, trials).exit_code()
 }

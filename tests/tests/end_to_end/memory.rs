@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::{Cluster, Ran, ended};
 use tokio::process::Child;
 
-use super::program::{Ended, Place, ended, expect_contains, trial};
+use super::program::{expect_contains, program, trial};
 
 const MIB: u64 = 1 << 20;
 const BUDGET: u64 = 384 * MIB;
@@ -152,11 +153,11 @@ fn script(case: &Case, budget: u64, rows: u64) -> String {
 }
 
 /// What a run took beyond what a process takes that does nothing, and how it ended.
-async fn run(case: &Case, budget: u64, rows: u64) -> Result<(u64, Ended), Failed> {
-    let place = Place::new();
-    let (idle, _) = peak_of(place.start(["sql", "-c", "SHOW TABLES"])).await?;
-    let script = place.write("script.sql", &script(case, budget, rows));
-    let mut command = place.command([std::ffi::OsStr::new("run"), script.as_os_str()]);
+async fn run(case: &Case, budget: u64, rows: u64) -> Result<(u64, Ran), Failed> {
+    let cluster = Cluster::new(program);
+    let (idle, _) = peak_of(cluster.spawn(["sql", "-c", "SHOW TABLES"])).await?;
+    cluster.write("script.sql", &script(case, budget, rows));
+    let mut command = cluster.command(["run", "script.sql"]);
     command.env(LOG.0, LOG.1).env("RAINSTORM_SPILL_LIMIT", "0");
     let (peak, ended) = peak_of(command.spawn()?).await?;
     Ok((peak.saturating_sub(idle), ended))
@@ -169,7 +170,7 @@ const RUNS: usize = 3;
 /// Runs a case until it takes no more than is right, which is computed of how it ended.
 async fn takes_at_most(
     (case, budget, rows): (&Case, u64, u64),
-    right: impl Fn(Ended) -> Result<u64, Failed>,
+    right: impl Fn(Ran) -> Result<u64, Failed>,
 ) -> Result<(), Failed> {
     let mut kept = Ok(());
     for _ in 0..RUNS {
@@ -212,7 +213,7 @@ fn expect_at_most(grown: u64, most: u64) -> Result<(), Failed> {
 }
 
 /// Runs a program to its end; returns the most that it held in memory.
-async fn peak_of(child: Child) -> Result<(u64, Ended), Failed> {
+async fn peak_of(child: Child) -> Result<(u64, Ran), Failed> {
     let id = child.id().ok_or("the program does not run")?;
     let mut peak = 0;
     let run = ended(child);

@@ -1,8 +1,9 @@
 //! The `rainstorm nexmark` command.
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::Cluster;
 
-use super::program::{Place, expect_contains, trial};
+use super::program::{expect_contains, program, trial};
 
 const QUERIES: [&str; 28] = [
     "q0", "q1", "q2", "q3", "q4", "q5", "q6", "q7", "q8", "q9", "q10", "q11", "q12", "q13", "q14",
@@ -18,7 +19,7 @@ pub(crate) fn trials() -> Vec<Trial> {
 
 async fn every_query_is_measured() -> Result<(), Failed> {
     let arguments = ["nexmark", "--queries", "all", "--events", "20000", "--format", "json"];
-    let printed = Place::new().run(arguments).await.success()?;
+    let printed = Cluster::new(program).run(arguments).await.success()?;
     for query in QUERIES {
         let line = printed.lines().find(|line| line.contains(&format!("\"{query}\"")));
         let line = line.ok_or_else(|| Failed::from(format!("no {query} in\n{printed}")))?;
@@ -33,6 +34,6 @@ async fn every_query_is_measured() -> Result<(), Failed> {
 }
 
 async fn an_unknown_query_is_refused() -> Result<(), Failed> {
-    let errors = Place::new().run(["nexmark", "--queries", "q99"]).await.failure()?;
+    let errors = Cluster::new(program).run(["nexmark", "--queries", "q99"]).await.failure()?;
     expect_contains(&errors, "q99")
 }

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow::csv::WriterBuilder;
 use arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef, TimeUnit};
 use datafusion::prelude::{SessionConfig, SessionContext};
@@ -112,11 +113,10 @@ pub(crate) async fn with_views(context: SessionContext) -> Result<SessionContext
         );
         context.sql(&view).await?;
     }
-    let rows =
-        (0..SIDE_ROWS).map(|key| format!("({key}, 'v{key}')")).collect::<Vec<_>>().join(", ");
-    context
-        .sql(&format!("CREATE VIEW side AS SELECT * FROM (VALUES {rows}) AS t(key, value)"))
-        .await?;
+    let keys = Int64Array::from_iter_values(0..SIDE_ROWS as i64);
+    let values = StringArray::from_iter_values((0..SIDE_ROWS).map(|key| format!("v{key}")));
+    let columns: [(_, ArrayRef); 2] = [("key", Arc::new(keys)), ("value", Arc::new(values))];
+    context.register_batch("side", RecordBatch::try_from_iter(columns)?)?;
     Ok(context)
 }
 

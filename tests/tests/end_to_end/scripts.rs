@@ -1,4 +1,5 @@
-//! Runs every sqllogictest file in `tests/sql`, on one worker and in parallel.
+//! Runs every sqllogictest file in `tests/sql`, with one task and with three. Each record has a
+//! session of its own.
 //!
 //! Queries that streaming supports run once more with all tables held open after their last row,
 //! and must show the same rows before the end. Windows and interval joins show only the rows that
@@ -10,10 +11,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::Cluster;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 
 use super::before_end::expect_shown;
-use super::program::{LocalCluster, Place, trial};
+use super::client::Client;
+use super::program::{program, trial};
 
 /// What says in a query which of its rows are due before its input ends.
 const DUE: &str = "-- before the end: ";
@@ -47,21 +50,17 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 async fn check(file: PathBuf, parallelism: &'static str) -> Result<(), Failed> {
-    let place = Place::new();
-    let cluster = LocalCluster::start(&place, "1").await?;
-    let master = &cluster.master;
-    let place = &place;
-    let mut runner =
-        Runner::new(|| async { Ok(Prompt { place, master: master.clone(), parallelism }) });
-    runner.run_file_async(file).await.map_err(|error| error.display(false).to_string())?;
-    cluster.kill().await?;
-    Ok(())
+    let cluster = Cluster::local(program, &["--workers", "1"]).await;
+    let mut runner = Runner::new(|| async {
+        let client = Client::start(&cluster).map_err(Refused::from)?;
+        Ok::<_, Refused>(Prompt { client, parallelism })
+    });
+    runner.run_file_async(file).await.map_err(|error| error.display(false).into())
 }
 
-/// A database that runs the program once per statement.
+/// A database that runs `rainstorm sql -c` for each record.
 struct Prompt<'a> {
-    place: &'a Place,
-    master: String,
+    client: Client<'a>,
     parallelism: &'static str,
 }
 
@@ -70,15 +69,21 @@ struct Prompt<'a> {
 #[error("{0}")]
 struct Refused(String);
 
+impl From<Failed> for Refused {
+    /// Fails the test, because a record that expects an error must not take this for one.
+    fn from(failed: Failed) -> Self {
+        panic!("the client failed: {failed:?}")
+    }
+}
+
 #[async_trait::async_trait]
 impl AsyncDB for Prompt<'_> {
     type Error = Refused;
     type ColumnType = DefaultColumnType;
 
     async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Refused> {
-        let arguments = ["sql", "-c", sql, "--format", "csv", "--master", &self.master];
-        let tasks = ["--parallelism", self.parallelism];
-        let ended = self.place.run(arguments.into_iter().chain(tasks)).await;
+        let arguments = ["sql", "-c", sql, "--format", "csv", "--parallelism", self.parallelism];
+        let ended = self.client.run(&arguments).await?;
         if ended.code != Some(0) {
             return Err(Refused(ended.stderr));
         }
@@ -103,7 +108,7 @@ impl AsyncDB for Prompt<'_> {
 
 impl Prompt<'_> {
     /// Expects of a query that streams can answer the rows of `csv` before its input ends.
-    async fn look_before_the_end(&self, sql: &str, csv: &str) -> Result<(), Refused> {
+    async fn look_before_the_end(&mut self, sql: &str, csv: &str) -> Result<(), Refused> {
         let is_query = ["SELECT", "WITH", "VALUES"].iter().any(|word| sql.starts_with(word));
         let mut expected = csv.lines().skip(1).collect::<Vec<_>>();
         // The client sorts all rows and shows the first of them when it has all.
@@ -111,11 +116,10 @@ impl Prompt<'_> {
         if !is_query || is_cut || expected.is_empty() {
             return Ok(());
         }
-        let tail = ["--master", &self.master, "--parallelism", self.parallelism];
-        let tail = || HELD_OPEN.into_iter().chain(tail);
+        let tail = [&HELD_OPEN[..], &["--parallelism", self.parallelism]].concat();
         let explain = format!("EXPLAIN {sql}");
-        let explain = ["sql", "-c", &explain, "--format", "csv"].into_iter().chain(tail());
-        let plan = self.place.run(explain).await;
+        let explain = [&["sql", "-c", &explain, "--format", "csv"], &tail[..]].concat();
+        let plan = self.client.run(&explain).await?;
         if plan.code != Some(0) || !plan.stdout.contains("== job graph ==") {
             return Ok(());
         }
@@ -134,9 +138,12 @@ impl Prompt<'_> {
             return Ok(());
         }
         expected.sort_unstable();
-        let show = ["sql", "-c", sql, "--format", "changelog"].into_iter().chain(tail());
-        let shown = expect_shown(self.place.start(show), &expected).await;
-        shown.map_err(|failed| Refused(format!("before the end: {failed:?}")))
+        self.client
+            .send(&[&["sql", "-c", sql, "--format", "changelog"], &tail[..]].concat())
+            .await?;
+        let shown = expect_shown(&mut self.client, &expected).await;
+        shown.map_err(|failed| Refused(format!("before the end: {failed:?}")))?;
+        Ok(self.client.cancel().await?)
     }
 }
 

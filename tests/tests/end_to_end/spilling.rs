@@ -1,9 +1,9 @@
 //! State that exceeds the memory budget goes to disk, and the results stay the same.
 
 use libtest_mimic::{Failed, Trial};
+use rainstorm_testing::{Cluster, Ran, ended, pause};
 
-use super::killed::{pause, serving};
-use super::program::{Ended, Place, ended, expect_contains, expect_equal, trial};
+use super::program::{expect_contains, expect_equal, program, serving, trial};
 
 /// 90,000 numbers. `k` repeats after 30,000 rows, and `s` is a text of about 400 bytes.
 const TABLE: &str = "CREATE TEMPORARY TABLE t (n BIGINT, k AS n % 30000,
@@ -110,9 +110,9 @@ fn script(Case { mode, query, .. }: &Case) -> String {
     )
 }
 
-async fn run(case: &Case, spill_limit: &str) -> Result<Ended, Failed> {
-    let place = Place::new();
-    let mut command = place.command(["sql", "--format", "csv", "-c", &script(case)]);
+async fn run(case: &Case, spill_limit: &str) -> Result<Ran, Failed> {
+    let cluster = Cluster::new(program);
+    let mut command = cluster.command(["sql", "--format", "csv", "-c", &script(case)]);
     Ok(ended(command.env("RAINSTORM_SPILL_LIMIT", spill_limit).spawn()?).await)
 }
 
@@ -125,22 +125,22 @@ async fn a_full_disk_is_named() -> Result<(), Failed> {
     for case in [&CASES[1], &CASES[8]] {
         expect_contains(&run(case, "1 kb").await?.failure()?, "raise it with --spill-limit")?;
     }
-    let place = Place::new();
-    place.write("file", "");
-    let refused = place.run(["master", "--spill-dir", "file/below"]).await.failure()?;
+    let cluster = Cluster::new(program);
+    cluster.write("file", "");
+    let refused = cluster.run(["master", "--spill-dir", "file/below"]).await.failure()?;
     expect_contains(&refused, "cannot create a spill file in file/below")
 }
 
 /// The first worker is killed, the second has a disk that is too small, and the third finishes.
 async fn spilled_state_outlives_workers() -> Result<(), Failed> {
-    let place = Place::new();
-    let (_master, master) = serving(&place, &["master", "--listen", "127.0.0.1:0"]).await?;
+    let mut cluster = Cluster::new(program);
+    cluster.start("m").await;
     let worker = async |limit: &str| {
         let flags = ["--weight", "0", "--spill-dir", "spill", "--spill-limit", limit];
-        let arguments = [&["worker", "--slots", "2", "--master", &master], &flags[..]].concat();
-        Ok::<_, Failed>(serving(&place, &arguments).await?.0)
+        let arguments = [&["worker", "--slots", "2"], &flags[..]].concat();
+        serving(&cluster, &arguments).await.0
     };
-    let mut first = worker("10 gb").await?;
+    let mut first = worker("10 gb").await;
     let text = format!(
         "{} SET 'execution.runtime-mode' = 'streaming'; SET 'pipeline.name' = 'large';
          CREATE TABLE latest (k BIGINT, n BIGINT, s STRING) WITH (
@@ -149,30 +149,29 @@ async fn spilled_state_outlives_workers() -> Result<(), Failed> {
          SELECT COUNT(*) AS keys, SUM(n) AS n, MIN(LEFT(s, 7)) AS s FROM latest;",
         TABLE.replace("100000000", "5000")
     );
-    let running = place.start(["sql", "--format", "csv", "--master", &master, "-c", &text]);
+    let running = cluster.spawn(["sql", "--format", "csv", "-c", &text]);
     let has_spilled = |job: &serde_json::Value| {
         job["spilled_bytes"].as_u64() > Some(0) && job["rows_in"].as_u64() > Some(60_000)
     };
-    await_job(&place, &master, has_spilled).await?;
+    await_job(&cluster, has_spilled).await?;
     first.kill().await?;
-    expect_equal(&place.path().join("spill").read_dir()?.count().to_string(), "0")?;
-    let mut second = worker("1 kb").await?;
-    await_job(&place, &master, |job| job["restarts"].as_u64() >= Some(2)).await?;
+    expect_equal(&cluster.path("spill").read_dir()?.count().to_string(), "0")?;
+    let mut second = worker("1 kb").await;
+    await_job(&cluster, |job| job["restarts"].as_u64() >= Some(2)).await?;
     second.kill().await?;
-    let _third = worker("10 gb").await?;
+    let _third = worker("10 gb").await;
     let ended = ended(running).await;
     expect_contains(&ended.stderr, "raise it with --spill-limit")?;
     expect_equal(&ended.success()?, "keys,n,s\n30000,90000,1060000\n")
 }
 
 async fn await_job(
-    place: &Place,
-    master: &str,
+    cluster: &Cluster,
     is_ready: impl Fn(&serde_json::Value) -> bool,
 ) -> Result<(), Failed> {
     let mut jobs = String::new();
     for _ in 0..600 {
-        jobs = place.run(["jobs", "--format", "json", "--master", master]).await.success()?;
+        jobs = cluster.run(["jobs", "--format", "json"]).await.success()?;
         if jobs.lines().filter_map(|line| line.parse().ok()).any(|job| is_ready(&job)) {
             return Ok(());
         }

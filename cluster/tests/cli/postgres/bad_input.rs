@@ -1,9 +1,10 @@
 //! Clients that misbehave get an error or a bounded wait, and do not affect the others.
 
+use rainstorm_testing::pause;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::raw::{Raw, VERSION_3, bind, message, parse, startup};
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::{TICKS, stored};
 
 /// Returns a table of wide rows, whose number `limit` sets.
@@ -17,7 +18,7 @@ fn flood(limit: &str) -> String {
 
 #[tokio::test]
 async fn a_malformed_message_ends_only_its_connection() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut other = server.raw().await;
     for (bytes, state) in [
         (message(b'?', b"abc"), "08P01"),
@@ -39,18 +40,18 @@ async fn a_malformed_message_ends_only_its_connection() {
 
 #[tokio::test]
 async fn a_connection_starts_only_with_a_valid_startup_message() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     for (bytes, replies) in [
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), &["fatal 08P01"][..]),
         (startup(2 << 16, &[]), &["fatal 08P01"]),
         (startup(VERSION_3, &["no_such_setting", "1"]), &["fatal 22023"]),
         (startup(VERSION_3 + 2, &["_pq_.extension", "1"]), &["v", "R", "ready I"]),
     ] {
-        let mut raw = Raw::open(server.port).await;
+        let mut raw = Raw::open(server.port()).await;
         raw.write(&bytes).await;
         assert_eq!(raw.replies().await, replies);
     }
-    let mut raw = Raw::open(server.port).await;
+    let mut raw = Raw::open(server.port()).await;
     raw.write(&[8, 80_877_103_u32].map(u32::to_be_bytes).concat()).await;
     assert_eq!(raw.byte().await, b'N', "TLS is declined");
     raw.write(&startup(VERSION_3, &[])).await;
@@ -59,7 +60,7 @@ async fn a_connection_starts_only_with_a_valid_startup_message() {
 
 #[tokio::test]
 async fn a_session_holds_a_limited_number_of_statements_and_portals() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     let statements: Vec<_> = (0..=10_000).map(|it| parse(&it.to_string(), "BEGIN", &[])).collect();
     assert_eq!(raw.sync(&statements).await[9999..], ["1", "error 54000", "ready I"]);
@@ -71,7 +72,7 @@ async fn a_session_holds_a_limited_number_of_statements_and_portals() {
 
 #[tokio::test]
 async fn clients_that_stop_reading_delay_no_other_query_or_job() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut stalled = Vec::new();
     for _ in 0..2 {
         let mut raw = server.raw().await;
@@ -85,7 +86,9 @@ async fn clients_that_stop_reading_delay_no_other_query_or_job() {
     // A directory without files cannot be read.
     raw.rows("INSERT INTO t VALUES (0)").await;
     raw.rows("INSERT INTO t SELECT n FROM ticks").await;
-    while raw.rows("SELECT SUM(n) FROM t").await != ["6"] {}
+    while raw.rows("SELECT SUM(n) FROM t").await != ["6"] {
+        pause(20).await;
+    }
     raw.rows(&flood("'number-of-rows' = '10000',")).await;
     assert_eq!(raw.rows("SELECT * FROM wide").await.len(), 10_000);
     server.running_jobs(3).await;
@@ -98,14 +101,14 @@ async fn a_thousand_idle_connections_do_not_keep_out_another() {
     let mut descriptors = getrlimit(Resource::Nofile);
     descriptors.current = descriptors.current.max(Some(4096));
     setrlimit(Resource::Nofile, descriptors).unwrap();
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut idle = Vec::new();
     for _ in 0..1000 {
         idle.push(server.raw().await);
     }
     // These have not even started.
     for _ in 0..200 {
-        idle.push(Raw::open(server.port).await);
+        idle.push(Raw::open(server.port()).await);
     }
     assert_eq!(server.raw().await.rows("SELECT 1").await, ["1"]);
     assert_eq!(idle[0].rows("SELECT 2").await, ["2"]);
@@ -113,7 +116,7 @@ async fn a_thousand_idle_connections_do_not_keep_out_another() {
 
 #[tokio::test]
 async fn a_result_larger_than_memory_is_streamed_or_refused() {
-    let server = Server::start_with(&["--memory-limit", "64 mb"]).await;
+    let server = start(&["--memory-limit", "64 mb"]).await;
     let mut raw = server.raw().await;
     raw.rows(&flood("'number-of-rows' = '300000',")).await;
     raw.rows("SET 'execution.runtime-mode' = 'streaming'; SET 'parallelism.default' = '1'").await;

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use futures::SinkExt as _;
+use rainstorm_testing::pause;
 
 use super::raw::{Raw, message};
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::stored;
 
 /// Sends the data of a COPY in pieces that split its lines and characters.
@@ -21,7 +22,7 @@ async fn copy_out(raw: &mut Raw, sql: &str) -> String {
 
 #[tokio::test]
 async fn each_format_reads_what_it_writes() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(&stored("t", "id INT, s STRING")).await;
     let rows = ["1|∅", "2|", "3|a,\"b\"\t\\\r\n'é${X}", "4|\\N"];
@@ -47,7 +48,7 @@ async fn each_format_reads_what_it_writes() {
 
 #[tokio::test]
 async fn copy_takes_the_text_of_every_type() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     let columns = "b BOOLEAN, i TINYINT, l BIGINT, next AS i + 1, f FLOAT, d DECIMAL(38, 2), \
         y BYTES, dt DATE, tm TIME, ts TIMESTAMP(6), z TIMESTAMP_LTZ(3), a ARRAY<STRING>, \
@@ -67,7 +68,7 @@ async fn copy_takes_the_text_of_every_type() {
 
 #[tokio::test]
 async fn a_bad_line_is_named_and_nothing_is_written() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(&stored("t", "id TINYINT NOT NULL, s STRING, r ROW<x INT>")).await;
     for (line, state, message) in [
@@ -116,7 +117,7 @@ async fn a_bad_line_is_named_and_nothing_is_written() {
 
 #[tokio::test]
 async fn a_driver_copies_through_the_extended_protocol_with_one_commit() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     let table = stored("t", "n INT").replace("TABLE", "TEMPORARY TABLE");
     let often = "SET 'execution.checkpointing.interval' = '10 ms'";
@@ -132,15 +133,14 @@ async fn a_driver_copies_through_the_extended_protocol_with_one_commit() {
     assert_eq!(copy(lines).await.unwrap(), 30_000);
     let row = client.query_one("SELECT COUNT(*) FROM t", &[]).await.unwrap();
     assert_eq!(row.get::<_, i64>(0), 30_000);
-    let list = ["fs", "ls", "-r", "/t/_commits", "--master", &server.address];
-    let commits = crate::run(&std::env::temp_dir(), &list).await.stdout;
+    let commits = server.output(&["fs", "ls", "-r", "/t/_commits"]).await;
     // The first entry creates the log.
     assert_eq!(commits.matches("/_commits/0").count(), 2, "{commits}");
 }
 
 #[tokio::test]
 async fn a_large_copy_keeps_the_records_that_span_its_parts_and_writes_all_or_nothing() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows("CREATE TABLE t (id INT, s STRING)").await;
     let text = "é\n".repeat(400);
@@ -161,12 +161,14 @@ async fn a_large_copy_keeps_the_records_that_span_its_parts_and_writes_all_or_no
         assert_eq!(raw.rows(total).await, ["3000|4501500|t|800"]);
     }
     let staged = "SELECT COUNT(*) FROM 'sdfs:///tables/copy-from-stdin/*.json'";
-    while !raw.query(staged).await[0].starts_with("error") {}
+    while !raw.query(staged).await[0].starts_with("error") {
+        pause(20).await;
+    }
 }
 
 #[tokio::test]
 async fn a_saved_file_is_read_by_its_header_and_other_data_by_position() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows("CREATE TABLE t (first_name STRING, city STRING)").await;
     let utf_16 = "\u{feff}First Name,City\nAnn,Oslo\n".encode_utf16().flat_map(u16::to_le_bytes);

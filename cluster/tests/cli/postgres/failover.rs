@@ -1,32 +1,27 @@
 //! A change of leader under a session.
 
+use rainstorm_testing::Cluster;
+
 use super::SLOW;
-use super::server::Server;
-use crate::clusters::serving;
-use crate::masters::roles;
+use super::raw::Raw;
+use crate::program;
 
 #[tokio::test]
 async fn a_query_fails_with_its_leader_and_the_session_survives() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
-    let mut masters: Vec<(&str, Server)> = Vec::new();
-    for name in ["a", "b", "c"] {
-        let mut arguments =
-            vec!["master", "--name", name, "--data", name, "--listen", "127.0.0.1:0"];
-        arguments.extend(masters.first().into_iter().flat_map(|(_, it)| ["--join", &it.address]));
-        let master = Server::spawn(here, &arguments).await;
-        masters.push((name, master));
+    let (mut cluster, mut masters) = (Cluster::new(program), ["a", "b", "c"]);
+    for name in masters {
+        cluster.start_with(name, &["--pg-listen", "127.0.0.1:0"]).await;
     }
-    let leader = roles(here, &masters[2].1.address, &["leader", "voter", "voter"]).await.remove(0);
-    masters.sort_by_key(|(name, _)| *name == leader);
-    let (_worker, _) =
-        serving(here, &["worker", "--join", &masters[0].1.address, "--data", "w"]).await;
+    let leader = cluster.settle(&masters).await;
+    masters.sort_by_key(|name| *name == leader);
+    cluster.start("w").await;
 
-    let (mut busy, mut idle) = (masters[0].1.raw().await, masters[1].1.raw().await);
+    let connect = async |name| Raw::connect(cluster.postgres_ports(name)[0], &[]).await;
+    let (mut busy, mut idle) = (connect(masters[0]).await, connect(masters[1]).await);
     idle.rows("SET TIME ZONE 'Asia/Tokyo'; CREATE TEMPORARY VIEW v AS SELECT '${X}' AS s").await;
     busy.start(SLOW).await;
     busy.until("row 1").await;
-    masters[2].1.process.kill().await.unwrap();
+    cluster.kill(&leader).await;
 
     assert_eq!(busy.replies().await, ["error 08007", "ready I"]);
     assert!(busy.error[&'M'].starts_with("lost the leader"), "{:?}", busy.error);

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::raw::{bind, describe, execute, message, once, parse};
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::stored;
 
 const SEED: u64 = 42;
@@ -38,7 +38,7 @@ impl Outcomes {
 
 #[tokio::test]
 async fn random_parameters_are_decoded_or_refused() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, mut random) = (server.raw().await, StdRng::seed_from_u64(SEED));
     let binary = pieces(
         b"\0\0\0\0|\0\0\0\x01|\0\0\0\x04|\0\0|\0\x01|\x40\0|\xff\xff\xff\xff|\x7f\xff\xff\xff|\x80\0\0\0|a",
@@ -61,7 +61,7 @@ async fn random_parameters_are_decoded_or_refused() {
 
 #[tokio::test]
 async fn random_commands_are_parsed_or_refused() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, mut random) = (server.raw().await, StdRng::seed_from_u64(SEED));
     let firsts = ["COPY ", "COPY t ", "SET ", "SHOW ", "RESET ", "FETCH ", "DECLARE c ", "CLOSE "];
     let words = pieces(
@@ -80,7 +80,7 @@ async fn random_commands_are_parsed_or_refused() {
 
 #[tokio::test]
 async fn random_data_is_copied_or_refused() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, mut random) = (server.raw().await, StdRng::seed_from_u64(SEED));
     let columns =
         "s STRING, d DECIMAL(3, 1), y BYTES, z TIMESTAMP_LTZ(9), a ARRAY<TIME>, r ROW<x INT>";
@@ -102,7 +102,7 @@ async fn random_data_is_copied_or_refused() {
 
 #[tokio::test]
 async fn damaged_messages_never_stop_the_server() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut other, mut random) = (server.raw().await, StdRng::seed_from_u64(SEED));
     let valid = once("SHOW TimeZone", &[23], &[Some("1")]).concat();
     let valid = [valid, describe('S', ""), message(b'S', b""), message(b'Q', b"BEGIN\0")].concat();

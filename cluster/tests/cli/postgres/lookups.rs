@@ -1,12 +1,14 @@
 //! Lookups by key, which an index answers.
 
+use rainstorm_testing::{Cluster, pause};
+
 use super::raw::Raw;
-use super::server::Server;
+use super::server::{Server as _, start};
 
 const FRESH: &str = "FRESHNESS = INTERVAL '0.1' SECOND";
 
 /// Creates the view `v`, whose key is `(id, name)`, and which keeps groups of fewer than three rows.
-async fn with_view(server: &Server) -> Raw {
+async fn with_view(server: &Cluster) -> Raw {
     let mut raw = server.raw().await;
     raw.rows(&format!(
         "CREATE TABLE t (id INT, name STRING, amount DECIMAL(8, 2), at TIMESTAMP_LTZ(3));
@@ -22,7 +24,7 @@ async fn with_view(server: &Server) -> Raw {
 
 #[tokio::test]
 async fn a_lookup_returns_what_a_scan_does_without_reading_the_view() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     raw.rows("SET TimeZone = 'Asia/Tokyo'").await;
     for (query, rows) in [
@@ -68,7 +70,7 @@ async fn a_lookup_returns_what_a_scan_does_without_reading_the_view() {
 
 #[tokio::test]
 async fn a_date_is_a_key() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(
         "CREATE TABLE t (d DATE); INSERT INTO t VALUES (DATE '2026-01-02');
@@ -84,7 +86,7 @@ async fn a_date_is_a_key() {
 
 #[tokio::test]
 async fn a_lookup_is_never_behind_a_scan() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, client) = (with_view(&server).await, server.driver().await);
     let lookup = "SELECT counts FROM v WHERE id = $1 AND name = $2";
     let lookup = client.prepare(lookup).await.unwrap();
@@ -92,7 +94,9 @@ async fn a_lookup_is_never_behind_a_scan() {
         client.query(&lookup, &[&id, &"a\\'${X}"]).await.unwrap();
         let insert = "INSERT INTO t (id, name) VALUES ($1, $2)";
         client.execute(insert, &[&id, &"a\\'${X}"]).await.unwrap();
-        while raw.rows(&format!("SELECT counts FROM v WHERE id = {id}")).await != counts {}
+        while raw.rows(&format!("SELECT counts FROM v WHERE id = {id}")).await != counts {
+            pause(20).await;
+        }
         let found = client.query(&lookup, &[&id, &"a\\'${X}"]).await.unwrap();
         let found = found.iter().map(|row| format!("{{{}}}", row.get::<_, Vec<i64>>(0)[0]));
         assert_eq!(found.collect::<Vec<_>>(), counts);
@@ -102,7 +106,7 @@ async fn a_lookup_is_never_behind_a_scan() {
 
 #[tokio::test]
 async fn a_repeated_lookup_follows_the_definitions() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     let lookup = "SELECT total FROM v WHERE id = 1 AND name = 'a'";
     for (change, rows) in [
@@ -120,7 +124,7 @@ async fn a_repeated_lookup_follows_the_definitions() {
 
 #[tokio::test]
 async fn a_checkpoint_becomes_visible_at_once() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, client) = (server.raw().await, server.driver().await);
     raw.rows(&format!(
         "SET 'parallelism.default' = '1';
@@ -150,7 +154,7 @@ async fn a_checkpoint_becomes_visible_at_once() {
 
 #[tokio::test]
 async fn every_lookup_in_a_suspended_view_has_a_warning() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     for (change, warnings) in [("SUSPEND", 1), ("RESUME", 0)] {
         raw.rows(&format!("ALTER MATERIALIZED VIEW v {change}")).await;

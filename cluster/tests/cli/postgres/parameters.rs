@@ -3,7 +3,7 @@
 use tokio_postgres::types::Type;
 
 use super::raw::once;
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::{TICKS, stored};
 
 const AWKWARD: [&str; 9] =
@@ -11,7 +11,7 @@ const AWKWARD: [&str; 9] =
 
 #[tokio::test]
 async fn a_value_is_never_read_as_sql() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     client.batch_execute(&stored("t", "id INT, s STRING")).await.unwrap();
     let insert = "INSERT INTO t SELECT 1, s FROM UNNEST(CAST($1 AS ARRAY<STRING>)) AS u (s)";
@@ -36,7 +36,7 @@ async fn a_value_is_never_read_as_sql() {
 
 #[tokio::test]
 async fn the_types_of_parameters_follow_from_their_context() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     let columns = "id INT NOT NULL, b BOOLEAN, f DOUBLE, ts TIMESTAMP(3), z TIMESTAMP_LTZ(3)";
     client.batch_execute(&stored("t", columns)).await.unwrap();
@@ -69,7 +69,7 @@ async fn the_types_of_parameters_follow_from_their_context() {
 
 #[tokio::test]
 async fn limit_and_offset_take_parameters_and_null() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     let sql = "SELECT n FROM (VALUES (1), (2), (3)) AS t (n) ORDER BY n LIMIT $1 OFFSET $2";
     for mode in ["streaming", "batch"] {
@@ -90,7 +90,7 @@ async fn limit_and_offset_take_parameters_and_null() {
 
 #[tokio::test]
 async fn a_parameter_does_not_hide_that_a_statement_is_unbounded() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut client = server.driver().await;
     client.batch_execute(&format!("{TICKS}; {}", stored("t", "n BIGINT"))).await.unwrap();
     let job = client.query_one("INSERT INTO t SELECT n FROM ticks WHERE n > $1", &[&1_i64]).await;

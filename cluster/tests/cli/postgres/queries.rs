@@ -1,7 +1,7 @@
 //! Statements, errors, transactions and settings.
 
 use super::raw::{Raw, bind, describe, execute, message, once, parse};
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::{SLOW, stored};
 
 const NUMBERS: &str = "CREATE TEMPORARY TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
@@ -10,7 +10,7 @@ const NUMBERS: &str = "CREATE TEMPORARY TABLE numbers (n BIGINT) WITH ('connecto
 
 #[tokio::test]
 async fn a_simple_query_runs_its_statements_up_to_the_first_error() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     assert_eq!(raw.query(" ; -- nothing").await, ["I", "ready I"]);
     let replies = raw.query(r#"SELECT 1 AS "a ""b"; SELECT nope; SELECT 3"#).await;
@@ -31,7 +31,7 @@ async fn a_simple_query_runs_its_statements_up_to_the_first_error() {
 
 #[tokio::test]
 async fn an_error_has_a_state_and_the_position_of_its_character() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     for (sql, state, found) in [
         ("SELECT 'é';\r\n  SELECT * FROM nowhere", "42P01", "nowhere"),
@@ -53,7 +53,7 @@ async fn an_error_has_a_state_and_the_position_of_its_character() {
 
 #[tokio::test]
 async fn an_updating_query_returns_its_final_rows_in_order() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(NUMBERS).await;
     for mode in ["streaming", "batch"] {
@@ -69,7 +69,7 @@ async fn an_updating_query_returns_its_final_rows_in_order() {
 
 #[tokio::test]
 async fn statements_and_portals_follow_the_extended_protocol() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     let three = "SELECT n FROM (VALUES (1), (2), (3)) AS t (n) ORDER BY n";
     let prepare = [parse("", "SELECT 7", &[]), parse("s", three, &[]), describe('S', "s")];
@@ -99,7 +99,7 @@ async fn statements_and_portals_follow_the_extended_protocol() {
 
 #[tokio::test]
 async fn a_prepared_statement_sees_new_definitions_but_keeps_its_types() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     client.batch_execute("CREATE VIEW v AS SELECT 1 AS a").await.unwrap();
     let statement = client.prepare("SELECT a FROM v").await.unwrap();
@@ -112,7 +112,7 @@ async fn a_prepared_statement_sees_new_definitions_but_keeps_its_types() {
 
 #[tokio::test]
 async fn describe_announces_the_columns_that_execute_returns() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let client = server.driver().await;
     client.batch_execute(&format!("{NUMBERS}; {}", stored("t", "a INT"))).await.unwrap();
     client.batch_execute("INSERT INTO t VALUES (1)").await.unwrap();
@@ -144,7 +144,7 @@ async fn describe_announces_the_columns_that_execute_returns() {
 
 #[tokio::test]
 async fn a_rollback_warns_only_after_a_write() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(&stored("t", "a INT")).await;
     assert_eq!(raw.query("BEGIN ISOLATION LEVEL READ COMMITTED").await, ["BEGIN", "ready T"]);
@@ -160,11 +160,11 @@ async fn a_rollback_warns_only_after_a_write() {
 
 #[tokio::test]
 async fn the_settings_of_drivers_are_accepted_and_reported() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let noon = "SELECT TIMESTAMP_LTZ '2024-07-01 12:00:00Z'";
     let settings =
         ["TimeZone", "Europe/Berlin", "DateStyle", "ISO", "options", "-c lock_timeout=5"];
-    let mut raw = Raw::connect(server.port, &settings).await;
+    let mut raw = Raw::connect(server.port(), &settings).await;
     assert_eq!(raw.settings["standard_conforming_strings"], "on");
     raw.rows("SET extra_float_digits = 3; SET application_name TO 'it''s me'").await;
     assert_eq!(raw.settings["application_name"], "it's me");
@@ -193,18 +193,18 @@ async fn the_settings_of_drivers_are_accepted_and_reported() {
 
 #[tokio::test]
 async fn a_cancel_request_stops_the_query_of_its_key_only() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, mut other) = (server.raw().await, server.raw().await);
     for raw in [&mut raw, &mut other] {
         raw.start(SLOW).await;
         raw.until("row 1").await;
     }
-    Raw::cancel(server.port, &[&other.key[..4], &[0; 4]].concat()).await;
-    Raw::cancel(server.port, &raw.key).await;
+    Raw::cancel(server.port(), &[&other.key[..4], &[0; 4]].concat()).await;
+    Raw::cancel(server.port(), &raw.key).await;
     assert_eq!(raw.replies().await, ["error 57014", "ready I"]);
     server.running_jobs(1).await;
     // A request that finds no statement does not cancel the next one.
-    Raw::cancel(server.port, &raw.key).await;
+    Raw::cancel(server.port(), &raw.key).await;
     assert_eq!(raw.rows("SELECT 1").await, ["1"]);
     drop(other);
     server.running_jobs(0).await;

@@ -1,12 +1,14 @@
 //! Cursors, and statements over unbounded input.
 
+use rainstorm_testing::pause;
+
 use super::raw::Raw;
-use super::server::Server;
+use super::server::{Server as _, start};
 use super::{TICKS, stored};
 
 #[tokio::test]
 async fn an_unbounded_select_is_refused_with_a_hint_unless_it_has_a_limit() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(TICKS).await;
     assert_eq!(raw.state("SELECT n FROM ticks").await, "0A000");
@@ -17,7 +19,7 @@ async fn an_unbounded_select_is_refused_with_a_hint_unless_it_has_a_limit() {
 
 #[tokio::test]
 async fn a_cursor_returns_the_rows_that_are_fetched() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(&format!("{TICKS}; BEGIN; DECLARE c NO SCROLL CURSOR FOR SELECT n FROM ticks")).await;
     let fetched = raw.query("FETCH FORWARD 2 FROM C").await;
@@ -41,7 +43,7 @@ async fn a_cursor_returns_the_rows_that_are_fetched() {
 
 #[tokio::test]
 async fn copy_sends_changes_as_they_happen_until_it_is_cancelled() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(TICKS).await;
     raw.start("COPY (SELECT SUM(n) AS s FROM ticks GROUP BY n > 0) TO STDOUT (FORMAT csv, HEADER)")
@@ -53,14 +55,14 @@ async fn copy_sends_changes_as_they_happen_until_it_is_cancelled() {
     replies.retain(|reply| !reply.starts_with("warning"));
     assert_eq!(replies[..2], ["H", "data op,s\n"]);
     assert!(replies[2].starts_with("data +I,"), "{replies:?}");
-    Raw::cancel(server.port, &raw.key).await;
+    Raw::cancel(server.port(), &raw.key).await;
     assert_eq!(raw.replies().await, ["error 57014", "ready I"]);
     server.running_jobs(0).await;
 }
 
 #[tokio::test]
 async fn an_unbounded_insert_is_a_job_that_outlives_its_session() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows(&format!(
         "{TICKS}; {}; SET 'execution.checkpointing.interval' = '100 ms';
@@ -76,7 +78,9 @@ async fn an_unbounded_insert_is_a_job_that_outlives_its_session() {
     drop(raw);
 
     let mut raw = server.raw().await;
-    while raw.rows("SELECT SUM(n), MAX(s) FROM t").await != ["12|${X}"] {}
+    while raw.rows("SELECT SUM(n), MAX(s) FROM t").await != ["12|${X}"] {
+        pause(20).await;
+    }
     server.running_jobs(1).await;
     assert_eq!(raw.query(&format!("STOP JOB '{job}'")).await, ["STOP JOB", "ready I"]);
     server.running_jobs(0).await;

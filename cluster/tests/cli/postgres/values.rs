@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 
 use super::raw::once;
-use super::server::Server;
+use super::server::{Server as _, start};
 
 /// An expression, with the id, the text and the binary form in hexadecimal that PostgreSQL has for
 /// its value.
@@ -95,7 +95,7 @@ impl ToSql for Binary {
 
 #[tokio::test]
 async fn values_have_the_forms_of_postgresql() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, client) = (server.raw().await, server.driver().await);
     raw.rows("SET TIME ZONE 'Europe/Berlin'").await;
     for (value, oid, text, binary) in VALUES {
@@ -114,7 +114,7 @@ async fn values_have_the_forms_of_postgresql() {
 
 #[tokio::test]
 async fn a_parameter_of_any_type_comes_back_unchanged() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let (mut raw, client) = (server.raw().await, server.driver().await);
     raw.rows("SET TIME ZONE 'Europe/Berlin'").await;
     let intervals = ("", 1187, "{}", "0000000000000000000004a2");
@@ -131,7 +131,7 @@ async fn a_parameter_of_any_type_comes_back_unchanged() {
 
 #[tokio::test]
 async fn the_other_forms_that_drivers_send_are_understood() {
-    let server = Server::start().await;
+    let server = start(&[]).await;
     let mut raw = server.raw().await;
     raw.rows("SET TIME ZONE 'Europe/Berlin'").await;
     for (oid, sent, returned) in [

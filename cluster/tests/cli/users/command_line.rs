@@ -3,10 +3,10 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
-use super::{Cluster, TICKS, USERS, as_user};
-use crate::accounts::Served;
-use crate::quorum::eventually;
-use crate::{Ran, interrupt, rainstorm, run};
+use rainstorm_testing::{Cluster, eventually};
+
+use super::{TICKS, USERS, as_user, command_of, logged, with_users};
+use crate::{Ran, interrupt, program, run};
 
 #[track_caller]
 fn fails(ran: &Ran, words: &str) {
@@ -21,9 +21,10 @@ fn succeeds(ran: Ran) -> String {
 
 #[tokio::test]
 async fn a_user_runs_sql_with_its_role() {
-    let cluster = Cluster::with_users("").await;
-    let sql =
-        async |user, text| cluster.command_of(user, &["sql", "--format", "csv", "-c", text]).await;
+    let cluster = with_users("").await;
+    let sql = async |user, text| {
+        command_of(&cluster, user, &["sql", "--format", "csv", "-c", text]).await
+    };
     let own = "CREATE TABLE own AS SELECT 1 AS n; CREATE TEMPORARY VIEW v AS SELECT n FROM own; SELECT * FROM v";
     assert_eq!(succeeds(sql("wes", own).await), "n\n1\n");
     assert_eq!(succeeds(sql("rae", "SELECT * FROM own").await), "n\n1\n");
@@ -36,47 +37,50 @@ async fn a_user_runs_sql_with_its_role() {
     fails(&sql("bo", "SELECT 1").await, "password authentication failed for user \"bo\"");
     for flags in [["-D", "role of the user=admin"], ["-D", "user of the script=ada"]] {
         let arguments = ["sql", "-D", "file='staff.csv'", "-c", "SELECT * FROM ${file}"];
-        let ran = cluster.command_of("wes", &[&arguments[..], &flags].concat()).await;
+        let ran = command_of(&cluster, "wes", &[&arguments[..], &flags].concat()).await;
         fails(&ran, "only admins may name a path");
     }
     for command in [&["fs", "ls"][..], &["logs"], &["members"], &["masters"]] {
-        fails(&cluster.command_of("ada", command).await, "this command has no login");
+        fails(&command_of(&cluster, "ada", command).await, "this command has no login");
     }
-    fails(&cluster.command_of("ada", &["drain", "any"]).await, "needs the cluster key");
+    fails(&command_of(&cluster, "ada", &["drain", "any"]).await, "needs the cluster key");
 }
 
 #[tokio::test]
 async fn a_writer_submits_cancels_and_restores_only_its_own_jobs() {
-    let cluster = Cluster::with_users(TICKS).await;
+    let cluster = with_users(TICKS).await;
     let script = "CREATE TABLE hole (n INT) WITH ('connector' = 'blackhole');
         INSERT INTO hole SELECT n FROM ticks;";
-    fs::write(cluster.path().join("copy.sql"), script).unwrap();
-    fails(&cluster.command_of("rae", &["submit", "copy.sql"]).await, "user 'rae' is a reader");
-    succeeds(cluster.command_of("wes", &["submit", "copy.sql"]).await);
+    fs::write(cluster.path("copy.sql"), script).unwrap();
+    fails(&command_of(&cluster, "rae", &["submit", "copy.sql"]).await, "user 'rae' is a reader");
+    succeeds(command_of(&cluster, "wes", &["submit", "copy.sql"]).await);
     let savepoint = eventually("a savepoint", async || {
-        let ran = cluster.command(&["savepoint", "copy"]).await;
+        let ran = cluster.run(["savepoint", "copy"]).await;
         (ran.code == Some(0)).then_some(ran.stdout)
     })
     .await;
-    assert!(succeeds(cluster.command_of("rae", &["jobs"]).await).contains("copy"));
-    fails(&cluster.command_of("win", &["cancel", "copy"]).await, "does not own job copy");
-    succeeds(cluster.command_of("wes", &["cancel", "copy"]).await);
+    assert!(succeeds(command_of(&cluster, "rae", &["jobs"]).await).contains("copy"));
+    fails(&command_of(&cluster, "win", &["cancel", "copy"]).await, "does not own job copy");
+    succeeds(command_of(&cluster, "wes", &["cancel", "copy"]).await);
     for (flags, words) in [
         (&["--restore"][..], "does not own job copy"),
         (&["--fresh"], "does not own job copy"),
         (&["--name", "mine", "--from", savepoint.trim()], "only admins may name the place"),
         (&["--name", "mine", "--set", "s3.region=x"], "only admins may set 's3.region'"),
     ] {
-        fails(&cluster.command_of("win", &[&["submit", "copy.sql"], flags].concat()).await, words);
+        fails(
+            &command_of(&cluster, "win", &[&["submit", "copy.sql"], flags].concat()).await,
+            words,
+        );
     }
-    succeeds(cluster.command_of("wes", &["submit", "copy.sql", "--restore"]).await);
-    succeeds(cluster.command_of("ada", &["cancel", "copy"]).await);
+    succeeds(command_of(&cluster, "wes", &["submit", "copy.sql", "--restore"]).await);
+    succeeds(command_of(&cluster, "ada", &["cancel", "copy"]).await);
 }
 
 #[tokio::test]
 async fn wrong_passwords_are_limited_and_none_is_sent_in_the_clear() {
-    let cluster = Cluster::with_users("").await;
-    let (here, url) = (cluster.path(), cluster.master.urls[0].replace("USER", "rae"));
+    let cluster = with_users("").await;
+    let (here, url) = (cluster.here(), cluster.user_urls("m")[0].replace("USER", "rae"));
     let jobs = async |user, url: &str| {
         Ran::from(as_user(here, user, url).arg("jobs").output().await.unwrap())
     };
@@ -84,7 +88,7 @@ async fn wrong_passwords_are_limited_and_none_is_sent_in_the_clear() {
         fails(&jobs("typo", &url).await, "password authentication failed");
     }
     fails(&jobs("rae", &url).await, "too many failed logins");
-    cluster.logged(&["a login failed", "rae", "is_blocked=true"]).await;
+    logged(&cluster, &["a login failed", "rae", "is_blocked=true"]).await;
 
     fails(&jobs("rae", &url.replace("127.0.0.1", "0.0.0.0")).await, "use https://");
     fails(&jobs("rae", &url.replace("rae@", "")).await, "expected https://USER@HOST:PORT");
@@ -98,8 +102,8 @@ async fn wrong_passwords_are_limited_and_none_is_sent_in_the_clear() {
 
 #[tokio::test]
 async fn every_master_of_a_cluster_with_a_key_serves_users_over_tls() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
+    let mut cluster = Cluster::new(program);
+    let here = &cluster.here().to_owned();
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap());
     fs::write(here.join("own.crt"), own.cert.pem()).unwrap();
@@ -111,9 +115,9 @@ async fn every_master_of_a_cluster_with_a_key_serves_users_over_tls() {
         tls-cert-file = 'own.crt'\ntls-key-file = 'own.key'";
     fs::write(here.join("rainstorm.toml"), file).unwrap();
     let key = ["--cluster-key-file", "cluster.key"];
-    let mut local = rainstorm(here, &["local", "--masters", "3", "--workers", "1"]);
-    let mut cluster = Served::start(local.args(key), 3).await;
-    succeeds(run(here, &["sql", "--master", &cluster.address, key[0], key[1], "-c", USERS]).await);
+    cluster.start_with("local", &["--masters", "3", "--workers", "1", key[0], key[1]]).await;
+    cluster.output(&["sql", key[0], key[1], "-c", USERS]).await;
+    let urls = cluster.user_urls("local");
 
     let select = async |url: &str, trusted| {
         let mut command = as_user(here, "rae", &url.replace("USER", "rae"));
@@ -122,12 +126,12 @@ async fn every_master_of_a_cluster_with_a_key_serves_users_over_tls() {
             command.args(["sql", "--format", "csv", "-c", "SELECT 1 AS n"]).output().await.unwrap(),
         )
     };
-    assert_eq!(cluster.urls.len(), 3);
-    for url in &cluster.urls {
+    assert_eq!(urls.len(), 3);
+    for url in &urls {
         assert_eq!(succeeds(select(url, "own.crt").await), "n\n1\n");
     }
-    fails(&select(&cluster.urls[0], "other.crt").await, "invalid peer certificate");
-    assert_eq!(select(&cluster.urls[0].replace("https", "http"), "own.crt").await.code, Some(1));
-    interrupt(&cluster.child).await;
-    cluster.child.wait().await.unwrap();
+    fails(&select(&urls[0], "other.crt").await, "invalid peer certificate");
+    assert_eq!(select(&urls[0].replace("https", "http"), "own.crt").await.code, Some(1));
+    interrupt(&cluster.running["local"]).await;
+    cluster.running.remove("local").unwrap().wait().await.unwrap();
 }

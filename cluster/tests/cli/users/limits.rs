@@ -1,9 +1,10 @@
 //! The limits on queries and subscriptions, which keep one user from stopping the others.
 
+use rainstorm_testing::{Cluster, eventually};
 use tokio_postgres::Client;
 
-use super::{Cluster, TICKS, USERS, error_of, rows};
-use crate::quorum::eventually;
+use super::{TICKS, USERS, command_of, error_of, log_in, logged, rows, start};
+use crate::program;
 
 const SUBSCRIBE: &str = "SUBSCRIBE v";
 const UNBOUNDED: &str = "SELECT n FROM ticks";
@@ -21,7 +22,7 @@ async fn hold(client: &Client, cursor: &str, query: &str) {
 
 async fn refused(cluster: &Cluster, user: &str, query: &str, words: &str) {
     let sql = format!("BEGIN; DECLARE c CURSOR FOR {query}");
-    let error = error_of(cluster.login(user).await.batch_execute(&sql).await, &sql);
+    let error = error_of(log_in(cluster, user).await.batch_execute(&sql).await, &sql);
     assert!(error.message().contains(words), "{user}: {query}: {error}");
 }
 
@@ -30,10 +31,13 @@ async fn queries_and_subscriptions_are_limited_apart_for_each_user_with_room_for
     let limits = "--subscription-limit=4 --user-subscription-limit=2 --query-limit=3 \
                   --user-query-limit=1";
     let flags: Vec<_> = limits.split(' ').collect();
-    let cluster = Cluster::start(tempfile::tempdir().unwrap(), &flags).await;
-    cluster.as_owner(&format!("{USERS}{TICKS}{OBJECTS}")).await;
-    let (ada, rae, wes) =
-        (cluster.login("ada").await, cluster.login("rae").await, cluster.login("wes").await);
+    let cluster = start(Cluster::new(program), &flags).await;
+    cluster.csv(&format!("{USERS}{TICKS}{OBJECTS}")).await;
+    let (ada, rae, wes) = (
+        log_in(&cluster, "ada").await,
+        log_in(&cluster, "rae").await,
+        log_in(&cluster, "wes").await,
+    );
 
     hold(&rae, "one", SUBSCRIBE).await;
     hold(&rae, "two", UNBOUNDED).await;
@@ -41,9 +45,9 @@ async fn queries_and_subscriptions_are_limited_apart_for_each_user_with_room_for
         "2 are open for user 'rae', which is the limit for one user (--user-subscription-limit";
     refused(&cluster, "rae", SUBSCRIBE, own).await;
     refused(&cluster, "rae", UNBOUNDED, own).await;
-    let ran = cluster.command_of("rae", &["sql", "-c", SUBSCRIBE]).await;
+    let ran = command_of(&cluster, "rae", &["sql", "-c", SUBSCRIBE]).await;
     assert!(ran.stderr.contains(own), "{}", ran.stderr);
-    cluster.logged(&["a request was refused", "user=rae", "too many subscriptions"]).await;
+    logged(&cluster, &["a request was refused", "user=rae", "too many subscriptions"]).await;
     hold(&wes, "one", SUBSCRIBE).await;
     let reserved = "only admins may use the rest of the 4 (--subscription-limit";
     refused(&cluster, "win", SUBSCRIBE, reserved).await;
@@ -70,7 +74,7 @@ async fn queries_and_subscriptions_are_limited_apart_for_each_user_with_room_for
         rows(&wes, &format!("STOP JOB '{id}'; DROP JOB '{id}'")).await;
     }
     rows(&ada, "CLOSE one").await;
-    let win = cluster.login("win").await;
+    let win = log_in(&cluster, "win").await;
     for query in [SUBSCRIBE, BOUNDED] {
         let sql = format!("ROLLBACK; BEGIN; DECLARE c CURSOR FOR {query}");
         eventually("a place is free", async || win.batch_execute(&sql).await.ok()).await;

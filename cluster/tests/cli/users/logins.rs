@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use rainstorm_planner::passwords::Passwords;
+use rainstorm_testing::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
@@ -15,21 +16,24 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use super::{Cluster, TICKS, USERS, connect, denied, error_of, rows};
-use crate::run;
+use super::{
+    TICKS, USERS, config_of, connect, denied, error_of, log_in, logged, restart, rows, start,
+    with_users,
+};
+use crate::{program, run};
 
 #[tokio::test]
 async fn the_first_user_makes_passwords_necessary() {
-    let cluster = Cluster::start(tempfile::tempdir().unwrap(), &[]).await;
-    let owner = cluster.login("anyone").await;
+    let cluster = start(Cluster::new(program), &[]).await;
+    let owner = log_in(&cluster, "anyone").await;
     rows(&owner, USERS).await;
     for (user, password) in [("anyone", "x"), ("ada", "wes-hunter2")] {
-        let error = error_of(connect(cluster.config(user).password(password)).await, user);
+        let error = error_of(connect(config_of(&cluster, user).password(password)).await, user);
         assert_eq!(*error.code(), SqlState::INVALID_PASSWORD);
         assert_eq!(error.message(), format!("password authentication failed for user \"{user}\""));
     }
-    let cluster = cluster.restart().await;
-    let ada = connect(cluster.config("ADA").password("ada-hunter2")).await.unwrap();
+    let cluster = restart(cluster).await;
+    let ada = connect(config_of(&cluster, "ADA").password("ada-hunter2")).await.unwrap();
     assert_eq!(
         rows(&ada, "SHOW USERS").await,
         ["ada,admin", "rae,reader", "wes,writer", "win,writer"]
@@ -50,52 +54,52 @@ async fn the_first_user_makes_passwords_necessary() {
         assert!(error.message().contains(words), "{sql}: {error}");
     }
     rows(&ada, "CREATE USER IF NOT EXISTS rae PASSWORD 'other'; DROP USER IF EXISTS bo").await;
-    cluster.login("rae").await;
+    log_in(&cluster, "rae").await;
 }
 
 #[tokio::test]
 async fn a_user_changes_only_its_own_password() {
-    let cluster = Cluster::with_users("").await;
-    let rae = cluster.login("rae").await;
+    let cluster = with_users("").await;
+    let rae = log_in(&cluster, "rae").await;
     let others = ["ALTER USER wes PASSWORD 'mine'", "ALTER USER rae ROLE admin", "SHOW USERS"];
     denied(&rae, "only admins may manage users", &others).await;
     // SASLprep turns the ligature into two letters.
     rows(&rae, "ALTER USER rae PASSWORD 'it''s ﬁne'").await;
-    error_of(connect(&cluster.config("rae")).await, "the old password");
-    connect(cluster.config("rae").password("it's fine")).await.unwrap();
+    error_of(connect(&config_of(&cluster, "rae")).await, "the old password");
+    connect(config_of(&cluster, "rae").password("it's fine")).await.unwrap();
     // The verifier of the example in RFC 7677.
     let verifier = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$\
                     WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:\
                     wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=";
     rows(&rae, &format!("ALTER USER rae PASSWORD '{verifier}'")).await;
-    connect(cluster.config("rae").password("pencil")).await.unwrap();
+    connect(config_of(&cluster, "rae").password("pencil")).await.unwrap();
 }
 
 #[tokio::test]
 async fn failed_logins_are_logged_and_then_refused_for_a_while() {
-    let cluster = Cluster::with_users("").await;
+    let cluster = with_users("").await;
     for _ in 0..5 {
-        let error = error_of(connect(cluster.config("rae").password("typo")).await, "a typo");
+        let error = error_of(connect(config_of(&cluster, "rae").password("typo")).await, "a typo");
         assert_eq!(*error.code(), SqlState::INVALID_PASSWORD);
     }
-    let error = error_of(connect(&cluster.config("rae")).await, "the sixth login");
+    let error = error_of(connect(&config_of(&cluster, "rae")).await, "the sixth login");
     assert!(error.message().starts_with("too many failed logins; try again in "), "{error}");
-    cluster.login("wes").await;
-    cluster.logged(&["a login failed", "rae", "127.0.0.1", "is_blocked=true"]).await;
-    let log = cluster.logged(&["a user logged in", "user=wes", "port=postgres"]).await;
+    log_in(&cluster, "wes").await;
+    logged(&cluster, &["a login failed", "rae", "127.0.0.1", "is_blocked=true"]).await;
+    let log = logged(&cluster, &["a user logged in", "user=wes", "port=postgres"]).await;
     assert!(!log.contains("typo") && !log.contains("hunter2"), "{log}");
 }
 
 #[tokio::test]
 async fn dropped_and_demoted_users_lose_their_rights_in_open_sessions() {
-    let cluster = Cluster::with_users(TICKS).await;
-    let (ada, wes) = (cluster.login("ada").await, cluster.login("wes").await);
+    let cluster = with_users(TICKS).await;
+    let (ada, wes) = (log_in(&cluster, "ada").await, log_in(&cluster, "wes").await);
     rows(&ada, "CREATE TEMPORARY VIEW pay AS SELECT * FROM 'staff.csv'").await;
     let prepared = ada.prepare("SELECT name FROM 'staff.csv'").await.unwrap();
     let mut running = pin!(ada.copy_out("COPY (SELECT n FROM ticks) TO STDOUT").await.unwrap());
     running.next().await.unwrap().unwrap();
 
-    cluster.as_owner("ALTER USER ada ROLE reader; DROP USER wes").await;
+    cluster.csv("ALTER USER ada ROLE reader; DROP USER wes").await;
     let error = loop {
         if let Err(error) = running.next().await.unwrap() {
             break error;
@@ -103,14 +107,14 @@ async fn dropped_and_demoted_users_lose_their_rights_in_open_sessions() {
     };
     assert_eq!(error.code(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:?}");
     denied(&ada, "user 'ada' is a reader", &["SELECT * FROM pay"]).await;
-    cluster.as_owner("ALTER USER ada ROLE writer").await;
+    cluster.csv("ALTER USER ada ROLE writer").await;
     denied(&ada, "only admins may name a path", &["SELECT * FROM pay"]).await;
     assert_eq!(rows(&ada, "DROP VIEW pay; SELECT 1").await, ["1"]);
     let error = error_of(ada.query(&prepared, &[]).await, "the prepared query");
     assert_eq!(*error.code(), SqlState::INSUFFICIENT_PRIVILEGE);
 
     // A new user of the same name is another user.
-    cluster.as_owner("CREATE USER wes PASSWORD 'other' ROLE admin").await;
+    cluster.csv("CREATE USER wes PASSWORD 'other' ROLE admin").await;
     for sql in ["SELECT 1", "DISCARD ALL; SELECT 1", "SET TIME ZONE 'Asia/Tokyo'; SELECT 1"] {
         let error = error_of(wes.batch_execute(sql).await, sql);
         assert_eq!(error.message(), "user 'wes' has been dropped");
@@ -119,11 +123,11 @@ async fn dropped_and_demoted_users_lose_their_rights_in_open_sessions() {
 
 #[tokio::test]
 async fn passwords_are_neither_stored_nor_shown() {
-    let cluster = Cluster::with_users("").await;
+    let cluster = with_users("").await;
     let script = "CREATE USER bo PASSWORD 'bo-hunter2';
         CREATE TABLE hole (n INT) WITH ('connector' = 'blackhole'); INSERT INTO hole VALUES (1);";
-    fs::write(cluster.path().join("users.sql"), script).unwrap();
-    let ran = cluster.command(&["submit", "users.sql"]).await;
+    fs::write(cluster.path("users.sql"), script).unwrap();
+    let ran = cluster.run(["submit", "users.sql"]).await;
     assert!(ran.stderr.contains("a submitted script cannot manage users"), "{}", ran.stderr);
     for sql in [
         "CREATE USER bo PASSWORD 'hunter2' ROLE king",
@@ -138,33 +142,33 @@ async fn passwords_are_neither_stored_nor_shown() {
         "ALTER USER rae\n  PASSWORD -- new\n'hunter2",
         "ALTER USER rae PASSWORD 'hunter2'; SELECT nothing",
     ] {
-        let ran = cluster.command(&["sql", "-c", sql]).await;
+        let ran = cluster.run(["sql", "-c", sql]).await;
         assert!(ran.code == Some(1) && !ran.stderr.contains("hunter2"), "{sql}: {}", ran.stderr);
         assert!(!Passwords::find(sql).masked().contains("hunter2"), "{sql}");
     }
     let in_history = Passwords::find("create user bo password 'a' role admin; SELECT 'b'").masked();
     assert_eq!(in_history, "create user bo password '******' role admin; SELECT 'b'");
 
-    let log = cluster.logged(&["DDL", "user rae created with the role reader"]).await;
-    let stored = cluster.command(&["fs", "cat", "/catalog/_users"]).await.stdout;
+    let log = logged(&cluster, &["DDL", "user rae created with the role reader"]).await;
+    let stored = cluster.run(["fs", "cat", "/catalog/_users"]).await.stdout;
     assert!(stored.contains("SCRAM-SHA-256$4096:"), "{stored}");
     assert!(!log.contains("hunter2") && !stored.contains("hunter2"), "{log}{stored}");
     let read = "CREATE TEMPORARY TABLE t (line STRING) WITH ('connector' = 'filesystem',
         'path' = 'sdfs:///catalog/_users', 'format' = 'raw'); SELECT * FROM t";
-    let ran = cluster.command(&["sql", "-c", read]).await;
+    let ran = cluster.run(["sql", "-c", read]).await;
     assert!(ran.code == Some(1) && ran.stderr.contains("system data"), "{}", ran.stderr);
 }
 
 #[tokio::test]
 async fn nobody_logs_in_while_the_users_have_a_newer_format() {
-    let cluster = Cluster::with_users("").await;
-    fs::write(cluster.path().join("newer"), r#"{"version": 4}"#).unwrap();
-    let ran = cluster.command(&["fs", "put", "--force", "newer", "/catalog/_users"]).await;
+    let cluster = with_users("").await;
+    fs::write(cluster.path("newer"), r#"{"version": 4}"#).unwrap();
+    let ran = cluster.run(["fs", "put", "--force", "newer", "/catalog/_users"]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    let cluster = cluster.restart().await;
-    let error = error_of(connect(&cluster.config("ada")).await, "the login");
+    let cluster = restart(cluster).await;
+    let error = error_of(connect(&config_of(&cluster, "ada")).await, "the login");
     assert_eq!(*error.code(), SqlState::CANNOT_CONNECT_NOW);
-    let ran = cluster.command(&["sql", "-c", "CREATE USER bo PASSWORD 'other'"]).await;
+    let ran = cluster.run(["sql", "-c", "CREATE USER bo PASSWORD 'other'"]).await;
     assert!(ran.stderr.contains("it has version 4 of the format 'users'"), "{}", ran.stderr);
 }
 
@@ -175,7 +179,8 @@ async fn login_with_tls(
     certificate: &CertificateDer<'static>,
     user: &str,
 ) -> Result<Client, Error> {
-    let mut socket = TcpStream::connect(("127.0.0.1", cluster.master.ports[0])).await.unwrap();
+    let mut socket =
+        TcpStream::connect(("127.0.0.1", cluster.postgres_ports("m")[0])).await.unwrap();
     let ssl_request = [8_u32, 80_877_103].map(u32::to_be_bytes).concat();
     socket.write_all(&ssl_request).await.unwrap();
     assert_eq!(socket.read_u8().await.unwrap(), b'S');
@@ -185,15 +190,15 @@ async fn login_with_tls(
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
     let tls = TlsConnector::from(Arc::new(tls.with_no_client_auth()));
     let stream = tls.connect("localhost".try_into().unwrap(), socket).await.unwrap();
-    let (client, connection) = cluster.config(user).connect_raw(stream, NoTls).await?;
+    let (client, connection) = config_of(cluster, user).connect_raw(stream, NoTls).await?;
     tokio::spawn(connection);
     Ok(client)
 }
 
 #[tokio::test]
 async fn off_loopback_tls_and_passwords_are_required() {
-    let directory = tempfile::tempdir().unwrap();
-    let here = directory.path();
+    let cluster = Cluster::new(program);
+    let here = cluster.here();
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["localhost".into()]).unwrap());
     fs::write(here.join("own.crt"), own.cert.pem()).unwrap();
@@ -216,11 +221,11 @@ async fn off_loopback_tls_and_passwords_are_required() {
         }
     }
 
-    let cluster = Cluster::start(directory, &with("own.crt", "own.key")).await;
+    let cluster = start(cluster, &with("own.crt", "own.key")).await;
     let error = error_of(login_with_tls(&cluster, own.cert.der(), "rae").await, "no user");
     assert_eq!(*error.code(), SqlState::INVALID_PASSWORD);
-    cluster.as_owner(USERS).await;
-    let error = error_of(connect(&cluster.config("rae")).await, "a login without TLS");
+    cluster.csv(USERS).await;
+    let error = error_of(connect(&config_of(&cluster, "rae")).await, "a login without TLS");
     assert!(error.message().contains("requires TLS"), "{error}");
     let rae = login_with_tls(&cluster, own.cert.der(), "rae").await.unwrap();
     assert_eq!(rows(&rae, "SELECT repeat('x', 3000000)").await[0].len(), 3_000_000);
@@ -228,7 +233,7 @@ async fn off_loopback_tls_and_passwords_are_required() {
 
 #[tokio::test]
 async fn a_malformed_login_gets_an_error_and_no_session() {
-    let cluster = Cluster::with_users("").await;
+    let cluster = with_users("").await;
     let framed =
         |kind: &[u8], body: &[u8]| [kind, &(body.len() as u32 + 4).to_be_bytes(), body].concat();
     let first = |text: &[u8]| {
@@ -243,7 +248,8 @@ async fn a_malformed_login_gets_an_error_and_no_session() {
         (first("né".as_bytes()), "C08P01"),
         ([first(b"n,,n=,r=a"), framed(b"p", b"c=biws,r=a,p=")].concat(), "C28P01"),
     ] {
-        let mut socket = TcpStream::connect(("127.0.0.1", cluster.master.ports[0])).await.unwrap();
+        let mut socket =
+            TcpStream::connect(("127.0.0.1", cluster.postgres_ports("m")[0])).await.unwrap();
         socket.write_all(&[framed(b"", b"\0\x03\0\0user\0rae\0\0"), sent].concat()).await.unwrap();
         let mut answer = Vec::new();
         // The socket is reset after the answer if the server has left some bytes unread.
@@ -251,5 +257,5 @@ async fn a_malformed_login_gets_an_error_and_no_session() {
         let answer = String::from_utf8_lossy(&answer);
         assert!(answer.contains("SFATAL") && answer.contains(state), "{answer:?}");
     }
-    cluster.login("rae").await;
+    log_in(&cluster, "rae").await;
 }

@@ -9,17 +9,14 @@ mod routes;
 
 use std::path::Path;
 
-use tempfile::TempDir;
-use tokio::process::{Child, Command};
+use rainstorm_testing::{Cluster, eventually};
+use tokio::process::Command;
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
 
-use crate::accounts::Served;
-use crate::clusters::serving;
-use crate::quorum::eventually;
-use crate::{Ran, rainstorm, run};
+use crate::{Ran, program, rainstorm};
 
-/// The users of [`Cluster::with_users`]. Each password is the name followed by `-hunter2`.
+/// The users of [`with_users`]. Each password is the name followed by `-hunter2`.
 const USERS: &str = "CREATE USER ada PASSWORD 'ada-hunter2' ROLE admin;
     CREATE USER wes WITH ROLE writer PASSWORD 'wes-hunter2';
     CREATE USER win PASSWORD 'win-hunter2' ROLE writer;
@@ -28,79 +25,54 @@ const USERS: &str = "CREATE USER ada PASSWORD 'ada-hunter2' ROLE admin;
 const TICKS: &str =
     "CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '50');";
 
-/// A master that serves PostgreSQL clients, and a worker.
-struct Cluster {
-    master: Served,
-    worker: Child,
-    directory: TempDir,
+/// Starts the master `m`, which serves users, and a worker.
+async fn start(mut cluster: Cluster, flags: &[&str]) -> Cluster {
+    cluster.variables =
+        vec![("RAINSTORM_PG_LISTEN", "127.0.0.1:0"), ("RAINSTORM_HTTP_LISTEN", "127.0.0.1:0")];
+    cluster.start_with("m", flags).await;
+    cluster.start_with("w", &["--slots", "2"]).await;
+    cluster
 }
 
-impl Cluster {
-    async fn start(directory: TempDir, flags: &[&str]) -> Self {
-        let here = directory.path();
-        let mut master = rainstorm(here, &["master", "--listen", "127.0.0.1:0"]);
-        master.env("RAINSTORM_PG_LISTEN", "127.0.0.1:0").args(flags);
-        master.env("RAINSTORM_HTTP_LISTEN", "127.0.0.1:0");
-        let master = Served::start(&mut master, 1).await;
-        let (worker, _) =
-            serving(here, &["worker", "--slots", "2", "--master", &master.address]).await;
-        Self { master, worker, directory }
-    }
+/// Starts a cluster with [`USERS`], in which the owner has run `sql`.
+async fn with_users(sql: &str) -> Cluster {
+    let cluster = start(Cluster::new(program), &[]).await;
+    cluster.write("staff.csv", "name,salary\nann,7\n");
+    cluster.csv(&format!("{USERS}{sql}")).await;
+    cluster
+}
 
-    /// Starts a cluster with [`USERS`], in which the owner has run `sql`.
-    async fn with_users(sql: &str) -> Self {
-        let cluster = Self::start(tempfile::tempdir().unwrap(), &[]).await;
-        std::fs::write(cluster.path().join("staff.csv"), "name,salary\nann,7\n").unwrap();
-        cluster.as_owner(&format!("{USERS}{sql}")).await;
-        cluster
-    }
+async fn restart(mut cluster: Cluster) -> Cluster {
+    cluster.kill("m").await;
+    cluster.kill("w").await;
+    start(cluster, &[]).await
+}
 
-    async fn restart(mut self) -> Self {
-        self.master.child.kill().await.unwrap();
-        self.worker.kill().await.unwrap();
-        Self::start(self.directory, &[]).await
-    }
+/// Runs the program as a user.
+async fn command_of(cluster: &Cluster, user: &str, arguments: &[&str]) -> Ran {
+    let url = cluster.user_urls("m")[0].replace("USER", user);
+    as_user(cluster.here(), user, &url).args(arguments).output().await.unwrap().into()
+}
 
-    fn path(&self) -> &Path {
-        self.directory.path()
-    }
+/// Waits until a line of the log has all of these words, and returns the whole log.
+async fn logged(cluster: &Cluster, words: &[&str]) -> String {
+    eventually(&format!("a line with {words:?}"), async || {
+        let log = cluster.run(["logs"]).await.stdout;
+        let is_there = log.lines().any(|line| words.iter().all(|word| line.contains(word)));
+        is_there.then_some(log)
+    })
+    .await
+}
 
-    async fn command(&self, arguments: &[&str]) -> Ran {
-        run(self.path(), &[arguments, &["--master", &self.master.address]].concat()).await
-    }
+fn config_of(cluster: &Cluster, user: &str) -> Config {
+    let mut config = Config::new();
+    config.host("127.0.0.1").port(cluster.postgres_ports("m")[0]).user(user);
+    config.password(format!("{user}-hunter2"));
+    config
+}
 
-    /// Runs the program as a user.
-    async fn command_of(&self, user: &str, arguments: &[&str]) -> Ran {
-        let url = self.master.urls[0].replace("USER", user);
-        as_user(self.path(), user, &url).args(arguments).output().await.unwrap().into()
-    }
-
-    async fn as_owner(&self, sql: &str) -> String {
-        let ran = self.command(&["sql", "--format", "csv", "-c", sql]).await;
-        assert_eq!(ran.code, Some(0), "{sql}: {}", ran.stderr);
-        ran.stdout
-    }
-
-    /// Waits until a line of the log has all of these words, and returns the whole log.
-    async fn logged(&self, words: &[&str]) -> String {
-        eventually(&format!("a line with {words:?}"), async || {
-            let log = self.command(&["logs"]).await.stdout;
-            let is_there = log.lines().any(|line| words.iter().all(|word| line.contains(word)));
-            is_there.then_some(log)
-        })
-        .await
-    }
-
-    fn config(&self, user: &str) -> Config {
-        let mut config = Config::new();
-        config.host("127.0.0.1").port(self.master.ports[0]).user(user);
-        config.password(format!("{user}-hunter2"));
-        config
-    }
-
-    async fn login(&self, user: &str) -> Client {
-        connect(&self.config(user)).await.unwrap()
-    }
+async fn log_in(cluster: &Cluster, user: &str) -> Client {
+    connect(&config_of(cluster, user)).await.unwrap()
 }
 
 fn as_user(directory: &Path, user: &str, url: &str) -> Command {

@@ -4,25 +4,25 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use futures::SinkExt as _;
+use rainstorm_testing::eventually;
 use tokio_postgres::error::SqlState;
 
-use super::{Cluster, TICKS, denied, error_of, rows};
-use crate::quorum::eventually;
+use super::{
+    TICKS, command_of, denied, error_of, log_in, logged, restart, rows, start, with_users,
+};
 
 #[tokio::test]
 async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
-    let cluster = Cluster::with_users("CREATE TABLE theirs AS SELECT 1 AS n").await;
+    let cluster = with_users("CREATE TABLE theirs AS SELECT 1 AS n").await;
     let created = "CREATE TABLE first AS SELECT 1 AS n; ALTER TABLE first RENAME TO own;
         CREATE VIEW seen AS SELECT * FROM own; CREATE VIEW taken AS SELECT 1 AS n;
         CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x";
-    rows(&cluster.login("wes").await, created).await;
-    cluster.logged(&["DDL", "user=wes", "relation own created"]).await;
-    cluster
-        .as_owner("ALTER TABLE own ADD m INT; CREATE OR REPLACE VIEW taken AS SELECT 2 AS n")
-        .await;
+    rows(&log_in(&cluster, "wes").await, created).await;
+    logged(&cluster, &["DDL", "user=wes", "relation own created"]).await;
+    cluster.csv("ALTER TABLE own ADD m INT; CREATE OR REPLACE VIEW taken AS SELECT 2 AS n").await;
 
-    let cluster = cluster.restart().await;
-    let (wes, win) = (cluster.login("wes").await, cluster.login("win").await);
+    let cluster = restart(cluster).await;
+    let (wes, win) = (log_in(&cluster, "wes").await, log_in(&cluster, "win").await);
     let changes = [
         "INSERT INTO own (n) VALUES (2)",
         "INSERT OVERWRITE OWN (n) VALUES (3)",
@@ -52,14 +52,14 @@ async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
         SELECT * FROM copied; DROP TABLE copied PURGE";
     assert_eq!(rows(&wes, copied).await, ["6"]);
 
-    cluster.as_owner("DROP USER win; CREATE USER win PASSWORD 'win-hunter2' ROLE writer").await;
-    denied(&cluster.login("win").await, "does not own", &["DROP TABLE own"]).await;
-    rows(&cluster.login("ada").await, "DROP TABLE own").await;
+    cluster.csv("DROP USER win; CREATE USER win PASSWORD 'win-hunter2' ROLE writer").await;
+    denied(&log_in(&cluster, "win").await, "does not own", &["DROP TABLE own"]).await;
+    rows(&log_in(&cluster, "ada").await, "DROP TABLE own").await;
 }
 
 #[tokio::test]
 async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
-    let cluster = Cluster::with_users(TICKS).await;
+    let cluster = with_users(TICKS).await;
     let start = |name: &str| {
         format!(
             "CREATE TABLE {name}_out (n INT) WITH ('connector' = 'blackhole');
@@ -68,15 +68,15 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
         )
     };
     for name in ["ada", "wes"] {
-        assert_eq!(rows(&cluster.login(name).await, &start(name)).await, [name]);
+        assert_eq!(rows(&log_in(&cluster, name).await, &start(name)).await, [name]);
     }
-    let cluster = cluster.restart().await;
-    let (wes, win) = (cluster.login("wes").await, cluster.login("win").await);
+    let cluster = restart(cluster).await;
+    let (wes, win) = (log_in(&cluster, "wes").await, log_in(&cluster, "win").await);
     eventually("both jobs have resumed", async || {
         let jobs =
             "SELECT name FROM rainstorm.jobs WHERE state = 'running' AND name IN ('ada', 'wes')";
         let is_running = rows(&win, jobs).await.len() == 2;
-        (is_running && cluster.command(&["savepoint", "wes"]).await.code == Some(0)).then_some(())
+        (is_running && cluster.run(["savepoint", "wes"]).await.code == Some(0)).then_some(())
     })
     .await;
     denied(&wes, "does not own job ada", &["STOP JOB 'ada'"]).await;
@@ -94,7 +94,7 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
     .await;
     let twice = "CREATE TABLE own (n INT); SET 'pipeline.name' = 'win';
         INSERT INTO own VALUES (1); INSERT INTO hole SELECT n FROM own";
-    assert_eq!(cluster.command_of("win", &["sql", "-c", twice]).await.code, Some(0));
+    assert_eq!(command_of(&cluster, "win", &["sql", "-c", twice]).await.code, Some(0));
 
     let listed = async |name: &str| {
         let mut jobs = rows(&win, "SHOW JOBS").await;
@@ -105,8 +105,8 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
         assert_eq!(listed(name).await.as_deref(), Some(name));
     }
     denied(&win, "does not own job", &["DROP JOB wes", "DROP JOB IF EXISTS 'ada'"]).await;
-    cluster.logged(&["a request was refused", "user=win", "does not own job ada"]).await;
-    let ada = cluster.login("ada").await;
+    logged(&cluster, &["a request was refused", "user=win", "does not own job ada"]).await;
+    let ada = log_in(&cluster, "ada").await;
     for (sql, words) in [
         ("DROP JOB ada", "is running: stop it first"),
         ("DROP JOB 'win-2'", "is a step of the script win"),
@@ -116,31 +116,31 @@ async fn a_writer_changes_only_its_own_jobs_even_after_a_restart() {
         let error = error_of(ada.batch_execute(sql).await, sql);
         assert!(error.message().contains(words), "{sql}: {error}");
     }
-    assert_eq!(cluster.command(&["fs", "put", "staff.csv", "/jobs/win/a.csv"]).await.code, Some(0));
-    assert_eq!(cluster.command_of("win", &["jobs", "remove", "win"]).await.code, Some(0));
+    assert_eq!(cluster.run(["fs", "put", "staff.csv", "/jobs/win/a.csv"]).await.code, Some(0));
+    assert_eq!(command_of(&cluster, "win", &["jobs", "remove", "win"]).await.code, Some(0));
     rows(&ada, "DROP JOB wes; DROP JOB IF EXISTS wes; STOP JOB ada; DROP JOB ada").await;
     for name in ["ada", "wes", "win"] {
         assert_eq!(listed(name).await, None);
     }
-    let files = cluster.command(&["fs", "ls", "-r", "/jobs"]).await.stdout;
+    let files = cluster.run(["fs", "ls", "-r", "/jobs"]).await.stdout;
     assert!(files.contains("a.csv") && !files.contains("_record"), "{files}");
     rows(&win, "SET 'pipeline.name' = 'wes'; INSERT INTO hole VALUES (1)").await;
 }
 
 #[tokio::test]
 async fn copy_and_lookups_run_with_the_rights_of_their_user() {
-    let cluster = Cluster::with_users(
+    let cluster = with_users(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
          CREATE MATERIALIZED VIEW v AS SELECT n, COUNT(*) AS c FROM t GROUP BY n",
     )
     .await;
-    let win = cluster.login("win").await;
+    let win = log_in(&cluster, "win").await;
     rows(&win, "CREATE TABLE own (s STRING)").await;
     let mut sink = pin!(win.copy_in("COPY own FROM STDIN").await.unwrap());
     sink.send(Bytes::from(format!("{}\n", "x".repeat(999)).repeat(2000))).await.unwrap();
     assert_eq!(sink.finish().await.unwrap(), 2000);
     for user in ["rae", "wes"] {
-        let client = cluster.login(user).await;
+        let client = log_in(&cluster, user).await;
         let copied = async {
             let mut sink = pin!(client.copy_in("COPY t FROM STDIN").await?);
             sink.send(Bytes::from_static(b"1\n")).await?;
@@ -148,11 +148,11 @@ async fn copy_and_lookups_run_with_the_rights_of_their_user() {
         };
         assert_eq!(*error_of(copied.await, user).code(), SqlState::INSUFFICIENT_PRIVILEGE);
         // The driver sends a second Sync after a refused COPY, and is confused by its answer.
-        let client = cluster.login(user).await;
+        let client = log_in(&cluster, user).await;
         let lookup = "SELECT c FROM v WHERE n = 1";
         let repeated = format!("{lookup}; SELECT 2; SELECT 2; SELECT 3; SELECT 2");
         assert_eq!(rows(&client, &repeated).await, ["1", "2", "2", "3", "2"]);
-        cluster.as_owner(&format!("DROP USER {user}")).await;
+        cluster.csv(&format!("DROP USER {user}")).await;
         for sql in [lookup, "SELECT 2"] {
             let error = error_of(client.batch_execute(sql).await, sql);
             assert_eq!(*error.code(), SqlState::INVALID_AUTHORIZATION_SPECIFICATION);

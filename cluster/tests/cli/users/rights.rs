@@ -3,7 +3,7 @@
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use super::{Cluster, TICKS, connect, denied, error_of, rows};
+use super::{TICKS, config_of, connect, denied, error_of, log_in, rows, with_users};
 
 /// Objects of the admins, which use what others may not name.
 const SHARED: &str = "CREATE TABLE staff WITH ('path' = 'staff.csv');
@@ -12,8 +12,8 @@ const SHARED: &str = "CREATE TABLE staff WITH ('path' = 'staff.csv');
 
 #[tokio::test]
 async fn a_reader_queries_the_catalog_and_changes_nothing() {
-    let cluster = Cluster::with_users(&format!("{TICKS}{SHARED}")).await;
-    let rae = cluster.login("rae").await;
+    let cluster = with_users(&format!("{TICKS}{SHARED}")).await;
+    let rae = log_in(&cluster, "rae").await;
     assert_eq!(
         rows(&rae, "SELECT twice(salary) FROM staff; SELECT * FROM names").await,
         ["14", "ann"]
@@ -47,10 +47,10 @@ async fn a_reader_queries_the_catalog_and_changes_nothing() {
 
 #[tokio::test]
 async fn only_admins_name_paths() {
-    let cluster = Cluster::with_users(&format!("{TICKS}{SHARED}")).await;
-    let (ada, wes) = (cluster.login("ada").await, cluster.login("wes").await);
+    let cluster = with_users(&format!("{TICKS}{SHARED}")).await;
+    let (ada, wes) = (log_in(&cluster, "ada").await, log_in(&cluster, "wes").await);
     rows(&wes, "CREATE TABLE own AS SELECT 1 AS n").await;
-    let file = cluster.path().canonicalize().unwrap().join("staff.csv").display().to_string();
+    let file = cluster.here().canonicalize().unwrap().join("staff.csv").display().to_string();
     let statements = [
         "SELECT * FROM 'staff.csv'",
         "SELECT * FROM 'missing.csv'",
@@ -80,7 +80,7 @@ async fn only_admins_name_paths() {
         "ALTER TABLE own SET ('sink.partition-commit.success-file.name' = 'x')",
     ];
     denied(&wes, "only admins may name a path", &statements).await;
-    assert!(!cluster.path().join("out.csv").exists() && !cluster.path().join("out").exists());
+    assert!(!cluster.path("out.csv").exists() && !cluster.path("out").exists());
     assert_eq!(rows(&ada, "SELECT salary FROM 'staff.csv'").await, ["7"]);
 
     // Preparing a statement reveals neither the columns of a file nor whether it exists.
@@ -104,8 +104,8 @@ async fn only_admins_use_the_credentials_and_files_of_the_nodes() {
              {option});"
         )
     };
-    let cluster = Cluster::with_users(&kafka("theirs", "'properties.group.id' = 'g'")).await;
-    let wes = cluster.login("wes").await;
+    let cluster = with_users(&kafka("theirs", "'properties.group.id' = 'g'")).await;
+    let wes = log_in(&cluster, "wes").await;
     rows(&wes, &kafka("own", "'properties.group.id' = 'g'")).await;
     rows(&wes, "ALTER TABLE own SET ('topic' = 'u'); CREATE TABLE copy LIKE own").await;
     for option in [
@@ -135,16 +135,15 @@ async fn only_admins_use_the_credentials_and_files_of_the_nodes() {
     rows(&wes, "CREATE TABLE new WITH ('connector' = 'blackhole') LIKE theirs (EXCLUDING OPTIONS)")
         .await;
 
-    cluster.as_owner("ALTER TABLE own SET ('properties.client.id' = '{{secret:theirs}}')").await;
+    cluster.csv("ALTER TABLE own SET ('properties.client.id' = '{{secret:theirs}}')").await;
     let moved = ["ALTER TABLE own SET ('topic' = 'v')", "CREATE TABLE second LIKE own"];
     denied(&wes, "only admins may refer to a secret", &moved).await;
 }
 
 #[tokio::test]
 async fn only_admins_see_logs_and_files_and_manage_the_cluster() {
-    let cluster =
-        Cluster::with_users("CREATE VIEW lines AS SELECT level FROM rainstorm.logs").await;
-    let wes = cluster.login("wes").await;
+    let cluster = with_users("CREATE VIEW lines AS SELECT level FROM rainstorm.logs").await;
+    let wes = log_in(&cluster, "wes").await;
     let statements = [
         "SELECT * FROM rainstorm.logs",
         "SELECT * FROM `Rainstorm.Files`",
@@ -169,7 +168,7 @@ async fn only_admins_see_logs_and_files_and_manage_the_cluster() {
     denied(&wes, "only admins may", &statements).await;
     rows(&wes, "SELECT count(*) FROM lines").await;
 
-    let mut config = cluster.config("wes");
+    let mut config = config_of(&cluster, "wes");
     let wes = connect(config.options("-c s3.instance-credentials=true")).await.unwrap();
     denied(&wes, "only admins may set 's3.instance-credentials'", &["SELECT 1"]).await;
     assert_eq!(rows(&wes, "RESET 's3.instance-credentials'; SELECT 1").await, ["1"]);

@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
 
-use super::Cluster;
+use super::{logged, with_users};
 use crate::accounts::as_other_account;
 
 const ROUTES: [&str; 3] = ["/metrics", "/healthz", "/readyz"];
@@ -80,15 +80,15 @@ async fn call(channel: &Channel, path: &str, user: Option<&str>) -> Code {
 
 #[tokio::test]
 async fn every_method_is_closed_unless_it_is_meant_for_readers() {
-    let cluster = Cluster::with_users("").await;
-    let public = channel(&cluster.master.urls[0]).await;
+    let cluster = with_users("").await;
+    let public = channel(&cluster.user_urls("m")[0]).await;
     for path in methods().iter().map(String::as_str).chain(ROUTES) {
         assert_eq!(call(&public, path, None).await, Code::Unauthenticated, "{path}");
         let expected = if FOR_READERS.contains(&path) { Code::Ok } else { Code::PermissionDenied };
         assert_eq!(call(&public, path, Some("rae")).await, expected, "{path}");
     }
     // The port of the nodes takes no passwords.
-    let Some([nodes, _]) = as_other_account(&cluster.master, LocalAccess::Owner).await else {
+    let Some([nodes, _]) = as_other_account(&cluster, LocalAccess::Owner).await else {
         return;
     };
     let nodes = channel(&nodes).await;
@@ -101,10 +101,10 @@ async fn every_method_is_closed_unless_it_is_meant_for_readers() {
 
 #[tokio::test]
 async fn a_restricted_token_gains_no_other_credentials() {
-    let cluster = Cluster::with_users("").await;
-    let token = cluster.as_owner("CREATE TOKEN t FOR ada RESTRICTED").await;
+    let cluster = with_users("").await;
+    let token = cluster.csv("CREATE TOKEN t FOR ada RESTRICTED").await;
     let token = token.lines().last().unwrap();
-    let mut client = ClientClient::new(channel(&cluster.master.urls[0]).await);
+    let mut client = ClientClient::new(channel(&cluster.user_urls("m")[0]).await);
     let mut state_of = async |text: &str| {
         let mut request = Request::new(ExecuteRequest { text: text.into(), ..Default::default() });
         request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
@@ -127,14 +127,14 @@ async fn a_restricted_token_gains_no_other_credentials() {
     ] {
         assert_eq!(state_of(sql).await.as_deref(), Some("42501"), "{sql}");
     }
-    let log = cluster.logged(&["a request was refused", "user=ada", "restricted token"]).await;
+    let log = logged(&cluster, &["a request was refused", "user=ada", "restricted token"]).await;
     assert!(!log.contains(token), "{log}");
 
     // A master of release 0.2 reads no version 3, and does not send `accepts_restricted`.
-    let stored = cluster.command(&["fs", "cat", "/catalog/_users"]).await.stdout;
+    let stored = cluster.run(["fs", "cat", "/catalog/_users"]).await.stdout;
     let stored: serde_json::Value = serde_json::from_str(&stored).unwrap();
     assert_eq!(stored["version"], 3);
-    let mut leader = UsersClient::new(channel(&cluster.master.address).await);
+    let mut leader = UsersClient::new(channel(cluster.address("m")).await);
     for accepts_restricted in [false, true] {
         let token_hash = stored["users"]["ada"]["tokens"]["t"]["hash"].as_str().unwrap().to_owned();
         let asked = GetLoginRequest { user: String::new(), token_hash, accepts_restricted };
@@ -146,11 +146,11 @@ async fn a_restricted_token_gains_no_other_credentials() {
 
 #[tokio::test]
 async fn a_session_belongs_to_its_user_and_a_restored_one_gains_no_rights() {
-    let cluster = Cluster::with_users("").await;
-    let channel = channel(&cluster.master.urls[0]).await;
+    let cluster = with_users("").await;
+    let channel = channel(&cluster.user_urls("m")[0]).await;
     let (mut sessions, mut client) =
         (SessionsClient::new(channel.clone()), ClientClient::new(channel));
-    let file = cluster.path().join("staff.csv");
+    let file = cluster.path("staff.csv");
     let temporary_objects =
         format!("CREATE TEMPORARY VIEW pay AS SELECT * FROM '{}'", file.display());
     let (session, state) =

@@ -1,20 +1,18 @@
 //! Views stay exact through failures, restarts and changes that cannot be followed.
 
-use super::{Cluster, FRESH};
-use crate::masters::{Masters, roles};
+use rainstorm_testing::Cluster;
+
+use super::FRESH;
 use crate::monitor::get;
-use crate::{Ran, run};
+use crate::{Ran, program, run};
 
 #[tokio::test]
 async fn views_on_views_are_exact_after_the_loss_of_a_worker_and_the_leader() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut masters = Masters::start(directory.path()).await;
-    let addresses: Vec<_> = masters.processes.iter().map(|(.., address)| address.clone()).collect();
-    let leader =
-        roles(directory.path(), &addresses[2], &["leader", "voter", "voter"]).await.remove(0);
-    let mut cluster = Cluster { directory, address: addresses.join(","), processes: Vec::new() };
-    cluster.add_worker("w1").await;
-    cluster.add_worker("w2").await;
+    let mut cluster = Cluster::of_three(program).await;
+    let leader = cluster.settle(&["a", "b", "c"]).await;
+    for name in ["w1", "w2"] {
+        cluster.start_with(name, &["--slots", "2"]).await;
+    }
     let definitions = format!(
         "SET 'parallelism.default' = '2';
          CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000',
@@ -24,13 +22,13 @@ async fn views_on_views_are_exact_after_the_loss_of_a_worker_and_the_leader() {
          CREATE MATERIALIZED VIEW total {FRESH} AS SELECT COUNT(*) AS k, SUM(c) AS c, SUM(s) AS s FROM groups"
     );
     cluster.sql(&definitions).await;
-    std::fs::write(cluster.here().join("fill.sql"), "INSERT INTO t SELECT n FROM numbers").unwrap();
+    cluster.write("fill.sql", "INSERT INTO t SELECT n FROM numbers");
     let often = "execution.checkpointing.interval=200 ms";
-    assert_eq!(cluster.run(&["submit", "fill.sql", "--set", often]).await.code, Some(0));
+    assert_eq!(cluster.run(["submit", "fill.sql", "--set", often]).await.code, Some(0));
     cluster.shows("SELECT c > 1000 FROM total", &["true"]).await;
-    cluster.processes[0].kill().await.unwrap();
+    cluster.kill("w1").await;
     cluster.shows("SELECT c > 5000 FROM total", &["true"]).await;
-    masters.kill(&leader).await;
+    cluster.kill(&leader).await;
     cluster.shows("SELECT * FROM total", &["7,20000,200010000"]).await;
     let builds = "SELECT state, RIGHT(job_id, 2) FROM rainstorm.materialized_views";
     cluster.shows(builds, &["running,-1", "running,-1"]).await;
@@ -38,7 +36,7 @@ async fn views_on_views_are_exact_after_the_loss_of_a_worker_and_the_leader() {
 
 #[tokio::test]
 async fn a_view_is_rebuilt_when_rows_are_removed_and_never_mixes_old_and_new_rows() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2);
          CREATE MATERIALIZED VIEW a {FRESH} AS SELECT n FROM t;
@@ -66,7 +64,7 @@ async fn a_view_is_rebuilt_when_rows_are_removed_and_never_mixes_old_and_new_row
 
 #[tokio::test]
 async fn a_failing_view_shows_its_error_and_its_last_rows() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (2);
          CREATE MATERIALIZED VIEW v {FRESH} AS SELECT 10 / n AS q FROM t;
@@ -88,7 +86,7 @@ async fn a_failing_view_shows_its_error_and_its_last_rows() {
         let Ran { stderr, .. } = cluster.attempt(read).await;
         assert!(stderr.contains(warning) && stderr.contains("zero"), "{read}: {stderr}");
     }
-    let metrics = get(&cluster.address, "/metrics").await;
+    let metrics = get(cluster.address("m"), "/metrics").await;
     for sample in [
         r#"rainstorm_materialized_view_state{view="v",state="failed"} 1"#,
         r#"rainstorm_materialized_view_state{view="v",state="running"} 0"#,
@@ -111,12 +109,12 @@ async fn a_view_of_slow_bounded_input_is_created_with_its_whole_result() {
          CREATE MATERIALIZED VIEW v {FRESH} AS SELECT COUNT(*) AS c FROM g; SELECT * FROM v"
     );
     let ran = run(directory.path(), &["sql", "--format", "csv", "-c", &text]).await;
-    assert_eq!(super::rows_of(&ran), ["20"], "{}", ran.stderr);
+    assert_eq!(ran.rows(), ["20"], "{}", ran.stderr);
 }
 
 #[tokio::test]
 async fn a_view_never_shows_a_part_of_a_large_join() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let rows = "SELECT 1, i FROM UNNEST(GENERATE_SERIES(1, 2000)) AS u (i)";
     let create = format!(
         "CREATE TABLE a (k INT, id BIGINT); CREATE TABLE b (k INT, id BIGINT);
@@ -126,7 +124,7 @@ async fn a_view_never_shows_a_part_of_a_large_join() {
          SELECT * FROM v"
     );
     let ran = cluster.attempt(&create).await;
-    assert_eq!(super::rows_of(&ran), ["4000000,0"], "{}", ran.stderr);
+    assert_eq!(ran.rows(), ["4000000,0"], "{}", ran.stderr);
     assert!(
         ran.stderr.contains("keeps every row") && !ran.stderr.contains("ttl"),
         "{}",
@@ -151,5 +149,5 @@ async fn the_embedded_cluster_maintains_its_views_while_a_session_uses_it() {
     assert_eq!(sql("INSERT INTO t VALUES (2)").await.code, Some(0));
     let ran =
         sql("SELECT n FROM v /*+ OPTIONS('source.monitor-interval' = '100 ms') */ LIMIT 2").await;
-    assert_eq!(super::rows_of(&ran), ["1", "2"], "{}", ran.stderr);
+    assert_eq!(ran.rows(), ["1", "2"], "{}", ran.stderr);
 }

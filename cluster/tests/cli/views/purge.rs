@@ -1,21 +1,22 @@
 //! DROP TABLE … PURGE.
 
-use std::fs;
+use rainstorm_testing::Cluster;
 
-use super::{Cluster, FRESH};
+use super::FRESH;
+use crate::program;
 
 const DIRECTORIES: &str = "SELECT DISTINCT SPLIT_INDEX(SPLIT_INDEX(path, '/', 2), '-', 0)
     FROM rainstorm.files WHERE path LIKE '/tables/%'";
 
 #[tokio::test]
 async fn a_directory_is_deleted_only_when_nothing_needs_it() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let tables =
         ["a", "b", "c", "d", "e"].map(|name| format!("CREATE TABLE {name} AS SELECT 'x' AS s;"));
     cluster.sql(&tables.concat()).await;
     let job = "INSERT INTO b SELECT * FROM a /*+ OPTIONS('source.monitor-interval' = '1 s') */";
-    fs::write(cluster.here().join("copier.sql"), job).unwrap();
-    assert_eq!(cluster.run(&["submit", "copier.sql"]).await.code, Some(0));
+    cluster.write("copier.sql", job);
+    assert_eq!(cluster.run(["submit", "copier.sql"]).await.code, Some(0));
     cluster.shows("SELECT state FROM rainstorm.jobs WHERE name = 'copier'", &["running"]).await;
     for table in ["a", "b"] {
         cluster
@@ -40,9 +41,9 @@ async fn a_directory_is_deleted_only_when_nothing_needs_it() {
         WHERE path LIKE '/tables/%' AND path NOT LIKE '/tables/c-%' AND path NOT LIKE '/tables/v-%'";
     for name in cluster.sql(names).await {
         let version = if name.starts_with("b-") { 2 } else { 1 };
-        fs::write(cluster.here().join("mark"), format!("rainstorm purge {version}\n")).unwrap();
+        cluster.write("mark", &format!("rainstorm purge {version}\n"));
         let mark = format!("/catalog/_purges/{name}");
-        assert_eq!(cluster.run(&["fs", "put", "--force", "mark", &mark]).await.code, Some(0));
+        assert_eq!(cluster.run(["fs", "put", "--force", "mark", &mark]).await.code, Some(0));
     }
     let marks = "SELECT COUNT(*) FROM rainstorm.files WHERE path LIKE '/catalog/_purges/%'";
     cluster.shows(marks, &["1"]).await;

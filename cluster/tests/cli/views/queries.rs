@@ -1,6 +1,9 @@
 //! A view has the rows that its query returns.
 
-use super::{Cluster, FRESH};
+use rainstorm_testing::Cluster;
+
+use super::FRESH;
+use crate::program;
 
 /// Queries with a natural key, with a NULL or floating-point key, without one, and append-only.
 const QUERIES: &[&str] = &[
@@ -19,7 +22,7 @@ const QUERIES: &[&str] = &[
 
 #[tokio::test]
 async fn views_equal_their_queries_after_each_change() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let tables = "
         CREATE TABLE orders (id INT PRIMARY KEY NOT ENFORCED, city STRING, amount DOUBLE);
         CREATE TABLE visits (city STRING, page STRING);
@@ -46,21 +49,21 @@ async fn views_equal_their_queries_after_each_change() {
 
 #[tokio::test]
 async fn a_view_of_bounded_input_is_complete_until_it_is_refreshed() {
-    let cluster = Cluster::start().await;
-    std::fs::write(cluster.here().join("in.csv"), "k,n\na,1\na,2\nb,5\n").unwrap();
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    cluster.write("in.csv", "k,n\na,1\na,2\nb,5\n");
     let create =
         "CREATE MATERIALIZED VIEW sums (k, total) AS SELECT k, SUM(n) FROM 'in.csv' GROUP BY k";
     let ran = cluster.attempt(create).await;
     assert!(ran.stderr.contains("is complete and will not change"), "{}", ran.stderr);
     assert_eq!(cluster.sql("SELECT k, total FROM sums").await, ["a,3", "b,5"]);
     assert_eq!(cluster.sql("SELECT state FROM rainstorm.materialized_views").await, ["complete"]);
-    std::fs::write(cluster.here().join("in.csv"), "k,n\nc,7\n").unwrap();
+    cluster.write("in.csv", "k,n\nc,7\n");
     assert_eq!(cluster.sql("REFRESH MATERIALIZED VIEW sums; SELECT * FROM sums").await, ["c,7"]);
 }
 
 #[tokio::test]
 async fn rows_expire_and_appear_as_time_passes() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let views = format!(
         "SET 'table.local-time-zone' = 'Asia/Tokyo';
          CREATE TABLE events (name STRING, ts TIMESTAMP_LTZ(3));
@@ -87,7 +90,7 @@ async fn rows_expire_and_appear_as_time_passes() {
 
 #[tokio::test]
 async fn an_idle_view_writes_nothing() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let script = format!(
         "CREATE TABLE t (k INT); INSERT INTO t VALUES (1), (1);
          CREATE MATERIALIZED VIEW v {FRESH} AS SELECT COUNT(*) AS n FROM t GROUP BY k"
@@ -106,12 +109,12 @@ async fn an_idle_view_writes_nothing() {
             break;
         }
     }
-    let files = cluster.files("/jobs").await;
+    let files = cluster.run(["fs", "ls", "-r", "/jobs"]).await.stdout;
     let mut times = std::collections::BTreeSet::new();
     while times.len() < 5 {
         let (time, checkpoint) = status().await;
         assert_eq!(checkpoint, first.1);
         times.insert(time);
     }
-    assert_eq!(cluster.files("/jobs").await, files);
+    assert_eq!(cluster.run(["fs", "ls", "-r", "/jobs"]).await.stdout, files);
 }

@@ -1,10 +1,13 @@
 //! The statements that create, list, suspend and drop views.
 
-use super::{Cluster, FRESH};
+use rainstorm_testing::Cluster;
+
+use super::FRESH;
+use crate::program;
 
 #[tokio::test]
 async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(
         "CREATE TABLE t (n INT); CREATE FUNCTION twice(x INT) RETURNS INT RETURN 2 * x;
          CREATE VIEW plain AS SELECT twice(n) AS n FROM t;
@@ -44,13 +47,14 @@ async fn nothing_that_a_view_uses_can_be_dropped_or_changed() {
 
     cluster.sql("DROP VIEW plain CASCADE").await;
     assert_eq!(cluster.sql("SHOW TABLES").await, ["t,table,filesystem"]);
-    let left = cluster.files("/").await + &cluster.run(&["jobs"]).await.stdout;
+    let left =
+        cluster.run(["fs", "ls", "-r", "/"]).await.stdout + &cluster.run(["jobs"]).await.stdout;
     assert!(left.contains("/tables/t-") && !left.contains("view-"), "{left}");
 }
 
 #[tokio::test]
 async fn a_suspended_view_keeps_its_rows_and_resumes_exactly() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(
         "CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
          CREATE MATERIALIZED VIEW v {FRESH} AS SELECT n FROM t;
@@ -70,7 +74,7 @@ async fn a_suspended_view_keeps_its_rows_and_resumes_exactly() {
     // Without its checkpoints, the job must not write its rows again.
     cluster.sql("ALTER MATERIALIZED VIEW v SUSPEND").await;
     let job = cluster.sql("SELECT job_id FROM rainstorm.materialized_views WHERE name = 'v'").await;
-    assert_eq!(cluster.run(&["jobs", "remove", &job[0]]).await.code, Some(0));
+    assert_eq!(cluster.run(["jobs", "remove", &job[0]]).await.code, Some(0));
     cluster.sql("ALTER MATERIALIZED VIEW v RESUME").await;
     cluster.shows(status, &["running,-2"]).await;
     assert_eq!(cluster.sql("SELECT * FROM v").await, ["1", "2"]);
@@ -78,12 +82,12 @@ async fn a_suspended_view_keeps_its_rows_and_resumes_exactly() {
 
 #[tokio::test]
 async fn a_view_that_cannot_be_built_is_not_created() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     cluster.sql("CREATE TABLE t (n INT); INSERT INTO t VALUES (0)").await;
     let create = "CREATE MATERIALIZED VIEW v AS SELECT 1 / n AS q FROM t";
     cluster.refuses(create, "cannot build materialized view 'v'").await;
     assert_eq!(cluster.sql("SHOW MATERIALIZED VIEWS").await, [""; 0]);
-    std::fs::write(cluster.here().join("view.sql"), create).unwrap();
-    let ran = cluster.run(&["run", "view.sql"]).await;
+    cluster.write("view.sql", create);
+    let ran = cluster.run(["run", "view.sql"]).await;
     assert!(ran.stderr.contains("belongs to the catalog"), "{}", ran.stderr);
 }

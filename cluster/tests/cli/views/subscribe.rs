@@ -1,10 +1,11 @@
 //! SUBSCRIBE.
 
+use rainstorm_testing::{Cluster, TIMEOUT};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout};
 
-use super::{Cluster, FRESH, TIMEOUT};
-use crate::{Ran, rainstorm};
+use super::FRESH;
+use crate::{Ran, program};
 
 struct Subscriber {
     child: Child,
@@ -14,9 +15,8 @@ struct Subscriber {
 
 impl Subscriber {
     async fn start(cluster: &Cluster, view: &str, header: &str) -> Self {
-        let statement = format!("SUBSCRIBE {view}");
-        let arguments = ["sql", "--format", "csv", "-c", &statement, "--master", &cluster.address];
-        let mut child = rainstorm(cluster.here(), &arguments).spawn().unwrap();
+        let mut child =
+            cluster.spawn(["sql", "--format", "csv", "-c", &format!("SUBSCRIBE {view}")]);
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut subscriber = Self { child, lines, checkpoint: 0 };
         assert_eq!(subscriber.line().await, header);
@@ -43,7 +43,7 @@ impl Subscriber {
 
 #[tokio::test]
 async fn a_subscriber_gets_the_rows_and_then_each_change() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
     let definitions = format!(
         "SET 'parallelism.default' = '1';
          CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, k STRING); CREATE TABLE log (line STRING);

@@ -11,10 +11,11 @@ use std::path::Path;
 use libtest_mimic::Failed;
 use rainstorm_planner::script::Script;
 use rainstorm_planner::session::Session;
+use rainstorm_testing::Cluster;
 
 use super::markdown::{Example, Page};
 use super::{files_under, report, root, with_planner};
-use crate::program::Place;
+use crate::program::program;
 
 /// A query that runs after each block, so that the script's output can be split by block.
 const SEPARATOR_QUERY: &str = "SELECT 0 AS end_of_example;";
@@ -24,16 +25,16 @@ const SEPARATOR_LINES: usize = 3;
 
 pub(super) async fn check(page: &Page) -> Result<(), Failed> {
     let mut examples = page.examples()?;
-    let place = Place::new();
+    let cluster = Cluster::new(program);
     if examples.iter().any(|example| !example.runs) {
-        plan(page, &examples, place.path())?;
+        plan(page, &examples, cluster.here())?;
     }
     examples.retain(|example| example.runs);
     if examples.is_empty() {
         return Ok(());
     }
-    copy_sql_examples(place.path())?;
-    let printed = place.script(&script(&examples), &[]).await?;
+    copy_sql_examples(cluster.here())?;
+    let printed = cluster.script(&script(&examples), &[]).await?;
     compare(page, &examples, &printed)
 }
 

@@ -13,34 +13,43 @@ use tokio_util::io::InspectReader;
 
 /// Forwards connections and packets. While it is cut, packets are dropped and connections stall
 /// silently.
-pub(crate) struct Proxy {
-    /// What the node is to advertise,
-    pub(crate) front: SocketAddr,
-    /// and where it is to listen.
+pub struct Proxy {
+    /// The address that the node advertises.
+    pub front: SocketAddr,
+    /// The address that the node listens at.
     pub(crate) back: SocketAddr,
-    pub(crate) is_cut: watch::Sender<bool>,
+    /// Whether the proxy is cut.
+    pub is_cut: watch::Sender<bool>,
+    resets: watch::Sender<()>,
     sent: Arc<AtomicUsize>,
     _forwarding: JoinSet<()>,
 }
 
 impl Proxy {
-    pub(crate) async fn start() -> Self {
+    /// Starts a proxy between two free ports.
+    pub async fn start() -> Self {
         let (listener, socket) = bind().await;
         let (front, back) = (socket.local_addr().unwrap(), bind().await.0.local_addr().unwrap());
         let (is_cut, mut forwarding) = (watch::Sender::new(false), JoinSet::new());
-        let sent = Arc::default();
+        let (resets, sent) = (watch::Sender::new(()), Arc::default());
         forwarding.spawn(forward_connections(
             listener,
             back,
             is_cut.subscribe(),
+            resets.subscribe(),
             Arc::clone(&sent),
         ));
         forwarding.spawn(forward_packets(Arc::new(socket), back, is_cut.subscribe()));
-        Self { front, back, is_cut, sent, _forwarding: forwarding }
+        Self { front, back, is_cut, resets, sent, _forwarding: forwarding }
+    }
+
+    /// Closes all connections. New ones can be made at once.
+    pub fn reset(&self) {
+        self.resets.send_replace(());
     }
 
     /// Returns how much has gone to the node over connections.
-    pub(crate) fn bytes_sent(&self) -> usize {
+    pub fn bytes_sent(&self) -> usize {
         self.sent.load(Ordering::Relaxed)
     }
 }
@@ -59,12 +68,14 @@ async fn forward_connections(
     front: TcpListener,
     back: SocketAddr,
     is_cut: watch::Receiver<bool>,
+    resets: watch::Receiver<()>,
     sent: Arc<AtomicUsize>,
 ) {
     let mut connections = JoinSet::new();
     while let Ok((near, _)) = front.accept().await {
         let Ok(mut far) = TcpStream::connect(back).await else { continue };
-        let (mut is_cut, sent) = (is_cut.clone(), Arc::clone(&sent));
+        let (mut is_cut, mut resets, sent) = (is_cut.clone(), resets.clone(), Arc::clone(&sent));
+        resets.mark_unchanged();
         connections.spawn(async move {
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
             let mut near = InspectReader::new(near, |bytes| {
@@ -74,6 +85,7 @@ async fn forward_connections(
             while is_cut.wait_for(|is_cut| !is_cut).await.is_ok() {
                 tokio::select! {
                     _ = &mut copy => return,
+                    _ = resets.changed() => return,
                     _ = is_cut.changed() => {}
                 }
             }
