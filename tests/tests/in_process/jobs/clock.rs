@@ -54,8 +54,8 @@ async fn members(address: &str) -> Vec<MemberStatus> {
 async fn a_wall_clock_that_is_set_by_hours_disturbs_nobody() {
     const ROWS: u64 = 60_000;
     let clock = Arc::new(ClockThatIsSet::default());
-    let testbed = Testbed::with_clock(2, Arc::clone(&clock) as _).await;
-    let address = testbed.cluster.address();
+    let testbed = Testbed::with(|config| config.clock = Arc::clone(&clock) as _).await;
+    let address = testbed.address();
     let beside = node::Config {
         master: false,
         join: vec![address.clone()],
@@ -85,5 +85,5 @@ async fn a_wall_clock_that_is_set_by_hours_disturbs_nobody() {
     assert!(ended.checkpoints.iter().all(|it| it.error.is_empty()), "{:?}", ended.checkpoints);
     testbed.holds_each_once(ROWS as i64).await;
     beside.stop().await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

@@ -59,7 +59,7 @@ async fn an_insert_with_a_limit_commits_and_finishes_though_its_source_has_no_en
         assert_eq!(numbers(&answer), [5000], "at parallelism {parallelism}");
         testbed.wait_for(&answer.jobs[0], &["finished"]).await;
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,7 +72,7 @@ async fn a_slow_source_ends_with_the_last_row_that_is_wanted() {
     assert_eq!(numbers(&answer), [4]);
     let waited_ms = SystemClock.now_ms() - begun;
     assert!(waited_ms >= 300, "the eighth row is not there before that: {waited_ms} ms");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,7 +93,7 @@ async fn a_select_with_a_limit_ends_and_what_follows_it_runs() {
     let answer = run(&testbed, script(&text)).await;
     assert_eq!(numbers(&answer), [2]);
     assert_eq!(answer.messages[2..], ["INSERT 2 INTO taken", "INSERT 0 INTO taken"]);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,7 +110,7 @@ async fn windows_that_are_open_when_there_is_enough_are_not_written() {
            SELECT count(*) AS c, count(DISTINCT c) AS d, max(c) AS m FROM counts;";
     let answer = run(&testbed, script(text)).await;
     assert_eq!(numbers(&answer), [100, 1, 10], "whole windows of ten rows each");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,5 +134,5 @@ async fn the_count_continues_after_a_restore_at_another_parallelism() {
     let count = "SELECT count(*) AS c, count(DISTINCT n) AS d FROM taken;";
     let answer = run(&testbed, script(&(slow + count))).await;
     assert_eq!(numbers(&answer), [3000, 3000]);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Scripts on an embedded cluster, from a client's point of view.
+//! Scripts on a cluster in this process, from a client's point of view.
 
 mod clock;
 mod limit;
@@ -13,6 +13,7 @@ mod testbed;
 
 use std::collections::BTreeMap;
 
+use rainstorm_cluster::embedded::{Cluster, Config};
 use rainstorm_proto::client::{CancelJobRequest, ExecuteRequest, ListJobsRequest, Progress};
 
 use testbed::{Answer, Testbed, numbers, script};
@@ -33,7 +34,7 @@ async fn a_statement_that_reads_what_an_insert_writes_waits_for_it() {
     ");
     let job = testbed.wait_for(&answer.jobs[0], &["finished"]).await;
     assert_eq!((job.rows_in, job.rows_out), (1000, 1000));
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,7 +50,7 @@ async fn sql_errors_come_back_before_anything_starts() {
         .collect();
     assert_eq!(errors, [("unknown_table", 8, 21)]);
     assert_eq!((answer.jobs.len(), answer.messages.len()), (0, 0));
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +62,7 @@ async fn a_query_whose_client_goes_away_is_cancelled() {
     let seen = |answer: &Answer, _: &Progress| !answer.batches.is_empty();
     let answer = testbed.run_until(script(text), seen).await;
     testbed.wait_for(&answer.jobs[0], &["cancelled"]).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,7 +73,7 @@ async fn a_detached_script_is_cancelled_by_its_name() {
     let answer = testbed.run(request).await;
     assert_eq!(answer.jobs, ["background"]);
     assert!(answer.finished, "{answer:?}");
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     loop {
         // The job appears a moment after the answer.
         let request = CancelJobRequest { job_id: "background".into() };
@@ -83,7 +84,7 @@ async fn a_detached_script_is_cancelled_by_its_name() {
     let jobs = client.list_jobs(ListJobsRequest::default()).await.expect("jobs").into_inner().jobs;
     let states: BTreeMap<_, _> = jobs.iter().map(|job| (&*job.name, &*job.state)).collect();
     assert_eq!(states, [("background", "cancelled")].into());
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,5 +103,14 @@ async fn a_malformed_row_fails_the_job_with_its_place() {
     let message = answer.failed.expect("failed").message;
     assert!(message.contains("bad.csv:3"), "{message}");
     testbed.wait_for(&answer.jobs[0], &["failed"]).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_embedded_cluster_serves_its_client() {
+    let data = tempfile::tempdir().expect("directory");
+    let cluster = Cluster::start(Config::new(data.path().join("data"))).await.expect("cluster");
+    let jobs = cluster.client().list_jobs(ListJobsRequest::default()).await.expect("jobs");
+    assert_eq!(jobs.into_inner().jobs, []);
+    cluster.stop().await;
 }

@@ -57,12 +57,12 @@ async fn files_that_are_added_are_read_once_over_restarts() {
         ExecuteRequest { restore, ..copy(&directory) },
         &[("execution.checkpointing.interval", "50 ms")],
     );
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     let running = client.execute(request).await.expect("execute").into_inner();
     while testbed.count().await < 2000 {}
     drop(running);
     testbed.holds_each_once(2000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,12 +97,12 @@ async fn a_log_is_read_once_while_it_grows_and_rotates_over_restarts() {
     let written = writer.join().expect("written");
     let request = ExecuteRequest { job_name: "copy".into(), restore, ..script(&text) };
     let request = with(request, &[("execution.checkpointing.interval", "50 ms")]);
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     let running = client.execute(request).await.expect("execute").into_inner();
     while testbed.count().await < written {}
     drop(running);
     testbed.holds_each_once(written).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 /// Writes numbers into a log until it is told to stop, in pieces that end anywhere, and renames it

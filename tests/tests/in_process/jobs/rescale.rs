@@ -37,5 +37,5 @@ async fn a_running_job_gets_other_numbers_of_tasks_and_loses_nothing() {
     let answer = testbed.run(script("ALTER JOB sums SET PARALLELISM = 2")).await;
     let message = answer.failed.expect("it has ended").message;
     assert_eq!(message, "there is no running INSERT job sums");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

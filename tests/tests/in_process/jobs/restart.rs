@@ -33,7 +33,7 @@ async fn a_restarted_overwrite_leaves_every_row_once() {
     let answer = testbed.run(named).await;
     assert!(answer.finished && answer.kept == [kept], "{answer:?}");
     testbed.holds_each_once(6000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +67,7 @@ async fn a_job_that_did_not_finish_is_started_again_only_on_purpose() {
         let answer = testbed.run(fast.clone()).await;
         assert!(answer.finished && answer.restored == [0], "{answer:?}");
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -95,7 +95,7 @@ async fn a_restarted_script_takes_no_later_step_of_the_run_before() {
     assert!(answer.finished, "{answer:?}");
     assert!(answer.restored[0] > 0 && answer.restored[1] == 0, "{answer:?}");
     assert_eq!(testbed.wait_for(&answer.jobs[1], &["finished"]).await.rows_in, 4000);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,7 +105,7 @@ async fn queries_run_side_by_side_under_one_name() {
         'rows-per-second' = '1000', 'fields.n.kind' = 'random');
         SELECT n FROM numbers;";
     let named = ExecuteRequest { job_name: "look".into(), ..script(text) };
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     let first = client.execute(named.clone()).await.expect("execute").into_inner();
     let seen = |answer: &Answer, _: &Progress| !answer.batches.is_empty();
     let mut jobs = Vec::new();
@@ -121,7 +121,7 @@ async fn queries_run_side_by_side_under_one_name() {
     for job in jobs {
         testbed.wait_for(&job, &["cancelled"]).await;
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,7 +136,7 @@ async fn an_overwrite_that_goes_back_to_an_older_checkpoint_leaves_every_row_onc
     let answer = testbed.run(ExecuteRequest { restore: older, ..named }).await;
     assert!(answer.finished, "{answer:?}");
     testbed.holds_each_once(6000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -164,7 +164,7 @@ async fn a_job_that_was_stopped_resumes_at_another_parallelism() {
     let answer = testbed.run(request).await;
     assert!(answer.finished, "{answer:?}");
     testbed.holds_each_once(2000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -186,7 +186,7 @@ async fn a_job_that_goes_back_to_an_older_checkpoint_counts_nothing_twice() {
     let answer = testbed.run(ExecuteRequest { restore: unknown, ..named }).await;
     let message = answer.failed.expect("refused").message;
     assert!(message.starts_with("cannot restore checkpoint 999: it is not retained"), "{message}");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -222,7 +222,7 @@ async fn a_script_resumes_with_the_step_that_was_interrupted() {
     | 3000 | 2000 |
     +------+------+
     ");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -244,14 +244,14 @@ async fn a_query_that_does_not_fit_the_checkpoint_is_refused() {
     let other = ExecuteRequest { restore, job_name: "never-run".into(), ..named };
     let message = testbed.run(other).await.failed.expect("refused").message;
     assert_eq!(message, "job 'never-run' has no checkpoint to restore; job 'changed' has one");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 /// Starts a worker beside that of the testbed.
 async fn worker(testbed: &Testbed, data: &Path) -> Node {
     let config = Config {
         master: false,
-        join: vec![testbed.cluster.address()],
+        join: vec![testbed.address()],
         slots: Some(1),
         ..Config::new(data.to_owned(), "127.0.0.1:0".parse().expect("address"))
     };
@@ -287,7 +287,7 @@ async fn tasks_move_when_a_worker_leaves() {
     // One checkpoint for the move, and the last.
     assert_eq!((job.restarts, job.epoch, job.rows_in), (1, 2, 2000), "{job:?}");
     testbed.holds_each_once(2000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -318,7 +318,7 @@ async fn a_job_resumes_by_itself_when_a_worker_is_lost() {
     let told = answer.warnings.concat();
     assert!(told.contains("job lost failed and is restarting"), "{told}");
     testbed.holds_each_once(2000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -347,7 +347,7 @@ async fn one_file_is_read_by_all_and_resumes_at_another_parallelism() {
     let answer = testbed.run(again).await;
     assert!(answer.finished && answer.restored[0] > 0, "{answer:?}");
     testbed.holds_each_once(60_000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -355,7 +355,7 @@ async fn another_job_starts_from_a_savepoint() {
     let testbed = Testbed::start().await;
     let settings = [("execution.checkpointing.interval", "1 h")];
     let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 2000)) };
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     let saved = tokio::spawn(async move {
         let path = loop {
             let request = SavepointRequest { job_id: "first".into() };
@@ -381,12 +381,12 @@ async fn another_job_starts_from_a_savepoint() {
     let third = ExecuteRequest { job_name, from, ..script(&text) };
     let message = testbed.run(third).await.failed.expect("refused").message;
     assert_eq!(message, "cannot restore savepoint /none: it does not exist");
-    let mut client = testbed.cluster.client();
+    let mut client = testbed.client();
     let remove = RemoveSavepointRequest { path: path.clone() };
     client.remove_savepoint(remove.clone()).await.expect("removed");
     let gone = client.remove_savepoint(remove).await.expect_err("gone");
     assert_eq!(gone.message(), format!("there is no savepoint {path}"));
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -410,7 +410,7 @@ async fn a_checkpoint_that_does_not_fit_is_refused_to_whoever_submits() {
     let again = ExecuteRequest { detached: true, restore: Some(Restore::default()), ..other };
     let message = testbed.run(again).await.failed.expect("refused").message;
     assert!(message.contains("does not fit the query"), "{message}");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
@@ -419,7 +419,7 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
     let own = |rate| ExecuteRequest { job_name: "own".into(), ..script(&text(rate)) };
     let save = async || loop {
         let request = SavepointRequest { job_id: job.into() };
-        match testbed.cluster.client().savepoint(request).await {
+        match testbed.client().savepoint(request).await {
             Ok(reply) => break reply.into_inner().path,
             Err(status) => assert!(status.message().contains("no job"), "{status}"),
         }
@@ -438,5 +438,5 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
     let message = forward.failed.expect("refused").message;
     assert!(message.contains("has since been restored to an earlier checkpoint"), "{message}");
     testbed.holds_each_once(3000).await;
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

@@ -37,5 +37,5 @@ async fn only_a_setting_that_changes_the_meaning_of_state_is_refused() {
     let refused = run(&testbed, true, &[(DIALECT, "default")]).await.expect("refused");
     let expected = "table.sql-dialect was 'flink' and is now 'default', which changes the meaning";
     assert!(refused.contains(expected), "{refused}");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

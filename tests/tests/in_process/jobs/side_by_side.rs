@@ -82,7 +82,7 @@ async fn unbounded_inserts_with_a_setting_between_them_run_side_by_side() {
     for table in ["one", "two"] {
         assert_eq!(holds_each_once(&testbed, table).await, ALL_ONCE, "{table}");
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,12 +97,12 @@ async fn jobs_side_by_side_are_cancelled_by_the_name_of_their_script() {
         testbed.wait_for(job, &["running"]).await;
     }
     let request = CancelJobRequest { job_id: "first".into() };
-    testbed.cluster.client().cancel_job(request).await.expect("cancelled");
+    testbed.client().cancel_job(request).await.expect("cancelled");
     for job in ["first", "second"] {
         let job = testbed.job(job).await.expect("a job");
         assert_eq!((job.state.as_str(), job.name.as_str()), ("cancelled", "first"));
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,5 +139,5 @@ async fn a_bounded_insert_runs_to_its_end_beside_an_unbounded_one() {
     assert_eq!(holds_each_once(&testbed, "one").await, ALL_ONCE);
     let text = format!("{TABLES} SELECT count(*) = 7 AS seven FROM two;");
     assert!(testbed.run(script(&text)).await.rows().contains("true"));
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

@@ -27,7 +27,7 @@ async fn the_timeout_stops_queries_and_bounded_inserts() {
             assert!(message.contains("statement-timeout of 300ms"), "{text}: {message}");
         }
     }
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,14 +40,14 @@ async fn the_timeout_spares_submitted_jobs_and_its_own_reset() {
     testbed.wait_for("copy", &["finished"]).await;
     let reset = testbed.run(with(script("RESET 'statement-timeout'; SELECT 1"), &tiny)).await;
     assert!(reset.finished, "{reset:?}");
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_beyond_the_limit_is_refused_until_another_ends() {
     let testbed = Testbed::with_slots(1).await;
     let text = format!("{SLOW} SET 'execution.runtime-mode' = 'batch'; SELECT max(n) FROM slow");
-    let (mut client, mut running) = (testbed.cluster.client(), Vec::new());
+    let (mut client, mut running) = (testbed.client(), Vec::new());
     for _ in 0..256 {
         let mut events = client.execute(script(&text)).await.expect("execute").into_inner();
         loop {
@@ -65,7 +65,7 @@ async fn a_query_beyond_the_limit_is_refused_until_another_ends() {
     running.pop();
     while !testbed.run(script("SELECT 1")).await.finished {}
     drop(running);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +79,7 @@ async fn concurrent_sessions_lose_no_definition() {
     assert_eq!(answers.iter().filter(|answer| answer.finished).count(), 8, "one per name");
     let tables = testbed.run(in_session("reader", "SHOW VIEWS")).await;
     assert_eq!(tables.batches[0].num_rows(), 8);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -92,5 +92,5 @@ async fn a_session_outlives_a_thousand_others() {
         assert!(answers.iter().all(|answer| answer.finished));
     }
     assert!(testbed.run(in_session("prompt", "DESCRIBE slow")).await.finished);
-    testbed.cluster.stop().await;
+    testbed.stop().await;
 }

@@ -1,18 +1,19 @@
-//! An embedded cluster for running scripts.
+//! A cluster inside the test's process: one node that is both master and worker.
 
 use std::io::Cursor;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::pretty::pretty_format_batches;
-use rainstorm_cluster::embedded::{Cluster, Config};
-use rainstorm_engine::time::{Clock as _, ClockRef, SystemClock};
+use rainstorm_cluster::node::{Config, Node};
+use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, ListJobsRequest, Progress, RowsStarted};
+use tonic::transport::Channel;
 
 /// The result of a script.
 #[derive(Debug, Default)]
@@ -37,7 +38,8 @@ impl Answer {
 }
 
 pub(crate) struct Testbed {
-    pub(crate) cluster: Cluster,
+    node: Node,
+    config: Config,
     pub(crate) data: tempfile::TempDir,
 }
 
@@ -47,14 +49,34 @@ impl Testbed {
     }
 
     pub(crate) async fn with_slots(slots: usize) -> Self {
-        Self::with_clock(slots, Arc::new(SystemClock)).await
+        Self::with(|config| config.slots = Some(slots)).await
     }
 
-    pub(crate) async fn with_clock(slots: usize, clock: ClockRef) -> Self {
+    /// Starts a node with two slots, unless `configure` changes that.
+    pub(crate) async fn with(configure: impl FnOnce(&mut Config)) -> Self {
         let data = tempfile::tempdir().expect("directory");
-        let config = Config { slots: Some(slots), clock, ..Config::new(data.path().join("data")) };
-        let cluster = Cluster::start(config).await.expect("cluster");
-        Self { cluster, data }
+        let listen = "127.0.0.1:0".parse().expect("address");
+        let mut config = Config { slots: Some(2), ..Config::new(data.path().join("data"), listen) };
+        configure(&mut config);
+        Self { node: Node::start(config.clone()).await.expect("node"), config, data }
+    }
+
+    pub(crate) async fn restart(self) -> Self {
+        self.node.stop().await;
+        Self { node: Node::start(self.config.clone()).await.expect("node"), ..self }
+    }
+
+    pub(crate) async fn stop(self) {
+        self.node.stop().await;
+    }
+
+    pub(crate) fn address(&self) -> String {
+        self.node.address().to_owned()
+    }
+
+    pub(crate) fn client(&self) -> ClientClient<Channel> {
+        let endpoint = Channel::from_shared(format!("http://{}", self.address())).expect("address");
+        ClientClient::new(endpoint.connect_lazy()).max_decoding_message_size(usize::MAX)
     }
 
     /// Runs a script until it ends or `until` has seen enough, and drops the stream.
@@ -63,7 +85,7 @@ impl Testbed {
         request: ExecuteRequest,
         until: impl Fn(&Answer, &Progress) -> bool,
     ) -> Answer {
-        let mut client = self.cluster.client();
+        let mut client = self.client();
         let mut events = client.execute(request).await.expect("execute").into_inner();
         let mut answer = Answer::default();
         while let Some(event) = events.message().await.expect("event") {
@@ -120,7 +142,7 @@ impl Testbed {
     }
 
     pub(crate) async fn job(&self, id: &str) -> Option<rainstorm_proto::client::Job> {
-        let mut client = self.cluster.client();
+        let mut client = self.client();
         let jobs =
             client.list_jobs(ListJobsRequest::default()).await.expect("jobs").into_inner().jobs;
         jobs.into_iter().find(|job| job.id == id)
