@@ -62,6 +62,23 @@ fn every_crate_has_a_place_in_the_order() {
 }
 
 #[test]
+fn a_crate_turns_off_only_the_kinds_of_tests_that_it_does_not_have() {
+    for directory in CRATES {
+        let mut paths = Vec::new();
+        files_under(&root().join(directory).join("src"), "rs", &mut paths);
+        let code: String = paths.iter().flat_map(fs::read_to_string).collect();
+        let manifest = manifest(directory);
+        let library = manifest.split("\n\n").find(|part| part.starts_with("[lib]")).unwrap_or("");
+        let has_tests = code.contains("#[test]") || code.contains("#[tokio::test");
+        assert!(!(has_tests && library.contains("\ntest = false")), "{directory} has unit tests");
+        let fences = code.lines().filter_map(|line| line.trim().strip_prefix("//")?.get(1..));
+        let mut languages = fences.filter_map(|text| text.trim().strip_prefix("```")).step_by(2);
+        let has_examples = languages.any(|language| ["", "rust", "no_run"].contains(&language));
+        assert!(!(has_examples && library.contains("doctest = false")), "{directory} has examples");
+    }
+}
+
+#[test]
 fn crates_depend_only_on_earlier_crates() {
     let mut complaints = Vec::new();
     for (position, directory) in CRATES.iter().enumerate() {
