@@ -294,11 +294,15 @@ fn aggregate_functions_return_the_types_that_are_planned() {
     let mut faults = BTreeSet::new();
     for name in registry.names() {
         let Some(udf) = registry.aggregate(name) else { continue };
+        let mut seen = BTreeSet::new();
         for types in argument_lists().iter().filter(|types| types.len() <= 2) {
             let field = |data_type: &DataType| Arc::new(Field::new("c", data_type.clone(), true));
             let fields: Vec<FieldRef> = types.iter().map(field).collect();
             let Ok(fields) = fields_with_udf(&fields, udf.as_ref()) else { continue };
             let types: Vec<_> = fields.iter().map(|field| field.data_type().clone()).collect();
+            if !seen.insert(types.clone()) {
+                continue;
+            }
             for case in cases(&types) {
                 if let Some(Err(fault)) = aggregate_result(&udf, &case) {
                     faults.insert(format!("{} {fault}", case.text(name)));

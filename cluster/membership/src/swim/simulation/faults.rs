@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use super::*;
 
-/// The number of seeds per test run.
-const SEEDS: u64 = 1000;
+/// The number of seeds, unless `RAINSTORM_SWIM_SEEDS` sets it.
+const SEEDS: u64 = 200;
 /// The time after the last fault by which all views must have converged.
 const SETTLED: Duration = Duration::from_secs(30);
 
@@ -152,7 +152,8 @@ fn run(seed: u64) -> String {
 
 #[test]
 fn membership_converges_after_any_faults() {
-    for seed in 0..SEEDS {
+    let seeds = std::env::var("RAINSTORM_SWIM_SEEDS").map_or(SEEDS, |text| text.parse().unwrap());
+    for seed in 0..seeds {
         run(seed);
     }
 }

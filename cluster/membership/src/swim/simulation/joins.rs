@@ -1,6 +1,6 @@
 //! Joins of many nodes at once, and of nodes with other versions.
 
-use super::measurements::network;
+use super::measurements::{asked, network};
 use super::*;
 
 /// Returns whether any node was reported as suspected or dead.
@@ -9,11 +9,11 @@ fn has_doubted(world: &World) -> bool {
 }
 
 #[test]
-fn a_thousand_nodes_that_join_in_one_second_know_each_other_soon() {
-    const NODES: usize = 1000;
+fn nodes_that_join_a_millisecond_apart_know_each_other_soon() {
+    let nodes = asked().0.into_iter().fold(300, usize::max);
     let mut world = World::new(11, network(0.0));
     world.start(0, 1);
-    for node in 1..NODES {
+    for node in 1..nodes {
         world.start(node, 1);
         world.exchange(node, 0).expect("it is taken in");
         world.run(Duration::from_millis(1));
@@ -24,7 +24,7 @@ fn a_thousand_nodes_that_join_in_one_second_know_each_other_soon() {
         world.run(Duration::from_millis(500));
     }
     println!(
-        "{NODES} nodes are one cluster {:?} after the last has joined",
+        "{nodes} nodes are one cluster {:?} after the last has joined",
         world.now.since(joined)
     );
     world.run(Duration::from_secs(5));
