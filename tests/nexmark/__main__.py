@@ -9,7 +9,7 @@ from pathlib import Path
 
 import duckdb
 from ask import FLINK_VERSION
-from broker import CACHE
+from host import CACHE
 
 from . import agreement, report
 from .comparison import Comparison

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmark import QUERIES as KAFKA_QUERIES
-from broker import CACHE
+from host import CACHE
 
 from .queries import NAMES, PATTERN_NAMES
 

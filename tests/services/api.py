@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import requests
-from broker import TIMEOUT_SECONDS
+from host import TIMEOUT_SECONDS
 from program import Rainstorm
 
 Event = tuple[str, Any]

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ask import install_flink
-from broker import HERE, Broker, maven_jars
+from broker import Broker, maven_jars
+from host import HERE
 from latency import measure_latency
 from program import Rainstorm
 

@@ -1,66 +1,35 @@
 """One Apache Kafka broker on loopback, and an independent client for it."""
 
-import os
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 import uuid
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+from host import CACHE, HERE, TIMEOUT_SECONDS, free_ports, locked, wait_until
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 
-HERE = Path(__file__).resolve().parent
-CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "rainstorm"
 KAFKA_VERSION = "4.4.0"
 USER, PASSWORD = "test", "testtest1"
-TIMEOUT_SECONDS = 240
 # Tests are short, so the broker's start matters more than its speed.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-
-
-def wait_until(description: str, condition: Callable[[], object]) -> None:
-    """Polls a condition until it holds."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"gave up waiting until {description}")
-        time.sleep(0.2)
-
-
-def free_ports(count: int) -> list[int]:
-    """Returns unused ports below the range that outgoing connections use.
-
-    A server that is killed and restarted therefore finds its port free.
-    """
-    ports: list[int] = []
-    with ExitStack() as stack:
-        while len(ports) < count:
-            port = 20_000 + uuid.uuid4().int % 12_000
-            try:
-                stack.enter_context(socket.create_server(("127.0.0.1", port)))
-            except OSError:
-                continue
-            ports.append(port)
-    return ports
 
 
 def maven_jars(name: str, *arguments: str) -> Path:
     """Returns a cached directory of jars, which Maven downloads the first time."""
     jars = CACHE / name
-    if not jars.exists():
-        CACHE.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=CACHE) as download:
-            output = Path(download, "jars")
-            command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={output}"]
-            # Maven prints escape codes, which would end up in the tables of a benchmark.
-            subprocess.run(command, cwd=download, check=True, stdout=sys.stderr)
-            output.rename(jars)
+    with locked(jars):
+        if not jars.exists():
+            with tempfile.TemporaryDirectory(dir=CACHE) as download:
+                output = Path(download, "jars")
+                command = ["mvn", "-q", "-B", *arguments, f"-DoutputDirectory={output}"]
+                # Maven prints escape codes, which would end up in the tables of a benchmark.
+                subprocess.run(command, cwd=download, check=True, stdout=sys.stderr)
+                output.rename(jars)
     return jars
 
 
@@ -171,3 +140,14 @@ class Broker:
             ends = consumer.end_offsets(list(consumer.assignment()))
             wait_until(f"{topic} is read to its end", is_at_end)
         return records
+
+
+@contextmanager
+def kafka_broker(directory: Path, java_options: Iterable[str] = QUICK_START) -> Iterator[Broker]:
+    """Runs a broker until the block ends."""
+    broker = Broker(directory, java_options)
+    try:
+        broker.start()
+        yield broker
+    finally:
+        broker.kill()

@@ -1,38 +1,64 @@
-"""Fixtures: one broker for all tests, and a working directory and a database for each."""
+"""Fixtures. Tests run in several processes, which share one broker and one S3 server."""
 
 import os
+from contextlib import closing
 from pathlib import Path
 
 import pytest
-from broker import Broker
-from postgres import postgres_server
+from broker import kafka_broker
+from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
+from seaweedfs import SeaweedFs
+from sharing import SharedServers
+
+# A test mostly waits for checkpoints, timeouts and restarts.
+TESTS_PER_CORE = 3
+
+
+def pytest_xdist_auto_num_workers():
+    return min(TESTS_PER_CORE * len(os.sched_getaffinity(0)), 12)
+
+
+def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: not item.get_closest_marker("long"))
 
 
 @pytest.fixture(scope="session")
-def shared_broker(tmp_path_factory):
-    broker = Broker(tmp_path_factory.mktemp("kafka"))
-    yield broker
-    broker.kill()
+def shared(tmp_path_factory, worker_id):
+    own = tmp_path_factory.getbasetemp()
+    with closing(SharedServers(own if worker_id == "master" else own.parent)) as servers:
+        yield servers
+
+
+@pytest.fixture(scope="session")
+def broker(shared):
+    return shared.get("kafka", kafka_broker)
 
 
 @pytest.fixture
-def broker(shared_broker):
-    """A running broker. A test may kill it."""
-    if shared_broker.process is None:
-        shared_broker.start()
-    return shared_broker
+def own_broker(tmp_path_factory):
+    """A broker that the test may kill."""
+    with kafka_broker(tmp_path_factory.mktemp("kafka")) as broker:
+        yield broker
+
+
+@pytest.fixture(scope="session")
+def s3(shared):
+    return shared.get("s3", lambda directory: closing(SeaweedFs(directory)))
+
+
+@pytest.fixture
+def postgres(shared):
+    """A server of the test's own, because slots, roles and the log belong to a whole server.
+
+    It starts from a copy of an empty data directory, and loses nothing if its processes crash.
+    """
+    empty = shared.get("postgres", lambda _: stopped_postgres())
+    with postgres_server("wal_level=logical", "fsync=off", stored=empty.data) as server:
+        yield server
 
 
 @pytest.fixture
 def rainstorm(tmp_path):
-    program = Rainstorm(Path(os.environ["TEST_PROGRAM"]).resolve(), tmp_path)
-    yield program
-    program.close()
-
-
-@pytest.fixture
-def postgres():
-    """A server of the test's own. It loses nothing in a crash of its processes."""
-    with postgres_server("wal_level=logical", "fsync=off") as server:
-        yield server
+    with closing(Rainstorm(Path(os.environ["TEST_PROGRAM"]).resolve(), tmp_path)) as program:
+        yield program

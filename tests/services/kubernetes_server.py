@@ -1,12 +1,11 @@
 """A Kubernetes API server on loopback. It validates and stores objects, but runs no pods."""
 
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from broker import CACHE, free_ports, wait_until
+from host import conda_program, free_ports, wait_until
 
 VERSION = "1.34"
 PACKAGES = [
@@ -20,13 +19,7 @@ PACKAGES = [
 
 def tool(name: str) -> str:
     """Returns a program of `PACKAGES`, which micromamba installs the first time."""
-    prefix = CACHE / f"kubernetes-{VERSION}"
-    if not (prefix / "bin" / name).exists():
-        if not shutil.which("micromamba"):
-            raise RuntimeError("the tests of the Helm chart need `micromamba` in PATH")
-        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix)]
-        subprocess.run([*create, "--override-channels", "-c", "conda-forge", *PACKAGES], check=True)
-    return str(prefix / "bin" / name)
+    return conda_program(name, f"kubernetes-{VERSION}", PACKAGES)
 
 
 @contextmanager

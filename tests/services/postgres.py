@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
-from broker import free_ports
+from host import free_ports
 
 # The server refuses to run as root.
 ACCOUNT = "postgres" if os.getuid() == 0 else None
@@ -95,4 +95,13 @@ def postgres_server(*settings: str, stored: Path | None = None) -> Iterator[Post
         try:
             yield server
         finally:
-            server.run("pg_ctl", "--mode=immediate", "stop", check=False)
+            if (server.data / "postmaster.pid").exists():
+                server.run("pg_ctl", "--mode=immediate", "stop", check=False)
+
+
+@contextmanager
+def stopped_postgres() -> Iterator[Postgres]:
+    """Yields a new server that has shut down. Copying its data is quicker than `initdb`."""
+    with postgres_server("fsync=off") as server:
+        server.stop("fast")
+        yield server

@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from broker import TIMEOUT_SECONDS, free_ports, wait_until
+from host import TIMEOUT_SECONDS, free_ports, wait_until
 
 Row = dict[str, Any]
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from threading import Event
 
 import psycopg
-from broker import free_ports, wait_until
+from host import free_ports, wait_until
 from program import Rainstorm
 
 MASTERS, WORKERS = ["m1", "m2", "m3"], ["w1", "w2", "w3"]

@@ -68,7 +68,7 @@ def main(binary: Path, rows: int) -> None:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         (directory / "s3").mkdir()
         server = SeaweedFs(directory / "s3")
-        stack.callback(server.kill)
+        stack.callback(server.close)
         proxy = Proxy(server)
         stack.callback(proxy.close)
         program = Rainstorm(binary, directory)

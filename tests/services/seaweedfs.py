@@ -19,11 +19,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from broker import CACHE, TIMEOUT_SECONDS, free_ports, wait_until
+from host import TIMEOUT_SECONDS, conda_program, free_ports, wait_until
 
 VERSION = "4.18"
 ACCESS_KEY, SECRET_KEY = "writer", "not-a-real-secret"
 READER_KEY = "reader"
+KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 PORT_FLAGS = [
     *(
         f"-{part}.port{kind}"
@@ -36,16 +37,8 @@ PORT_FLAGS = [
 
 def weed() -> str:
     """Returns the server's program. The first time, micromamba installs it from conda-forge."""
-    prefix = CACHE / f"seaweedfs-{VERSION}"
-    found = shutil.which("weed") or shutil.which(str(prefix / "bin" / "weed"))
-    if found:
-        return found
-    if not shutil.which("micromamba"):
-        raise RuntimeError("the S3 tests need `weed` (SeaweedFS) or `micromamba` in PATH")
-    channel = ["--override-channels", "-c", "conda-forge"]
-    create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), *channel]
-    subprocess.run([*create, f"seaweedfs={VERSION}"], check=True)
-    return str(prefix / "bin" / "weed")
+    packages = [f"seaweedfs={VERSION}"]
+    return shutil.which("weed") or conda_program("weed", f"seaweedfs-{VERSION}", packages)
 
 
 def isolated(environment: dict[str, str], endpoint: str) -> dict[str, str]:
@@ -89,7 +82,7 @@ class SeaweedFs:
         try:
             wait_until("SeaweedFS stores an object", self._is_ready)
         except BaseException:
-            self.kill()
+            self.close()
             raise
 
     def _is_ready(self) -> bool:
@@ -135,7 +128,7 @@ class SeaweedFs:
         listing = self.request("GET", bucket, query="list-type=2").decode()
         return re.findall("<Key>(.*?)</Key>", listing)
 
-    def kill(self) -> None:
+    def close(self) -> None:
         with self.process as process:
             process.kill()
 

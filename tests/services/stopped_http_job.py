@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 from api import Api, json_lines, result
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm
 
 REQUESTS, ROWS_PER_REQUEST = 300, 20

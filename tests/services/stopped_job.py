@@ -12,7 +12,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from broker import Broker, wait_until
+from broker import Broker
+from host import wait_until
 from kafka.admin import ConfigResource, ConfigResourceType, NewTopic
 from program import Rainstorm
 

@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from broker import wait_until
+from host import wait_until
 from postgres import Postgres, postgres_server
 from program import Rainstorm
 

@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 
 from api import Api, json_lines, result
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm
 
 STORED = "SELECT * FROM posted /*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"

@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from broker import TIMEOUT_SECONDS, wait_until
+from host import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm, Row
 
 TICK_SECONDS = 0.002

@@ -5,12 +5,11 @@ import subprocess
 import threading
 
 import pytest
-from broker import TIMEOUT_SECONDS, wait_until
+from host import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm
-from seaweedfs import ACCESS_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
+from seaweedfs import KEYS, Proxy, isolated
 from test_kafka_sink import copy, numbers, written
 
-KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 TOTALS = "SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids FROM t"
 NUMBERS = """SET 'execution.checkpointing.interval' = '200 ms';
 CREATE TEMPORARY TABLE numbers (id BIGINT) WITH (
@@ -19,12 +18,10 @@ CREATE TEMPORARY TABLE numbers (id BIGINT) WITH (
 
 
 @pytest.fixture
-def proxy(tmp_path_factory):
-    server = SeaweedFs(tmp_path_factory.mktemp("s3"))
-    proxy = Proxy(server)
+def proxy(s3):
+    proxy = Proxy(s3)
     yield proxy
     proxy.close()
-    server.kill()
 
 
 @pytest.fixture

@@ -5,7 +5,8 @@ import random
 from collections import Counter
 from typing import Any
 
-from broker import Broker, wait_until
+from broker import Broker
+from host import wait_until
 
 Row = dict[str, int]
 COLUMNS = "id INT, shop INT, v INT NOT NULL"

@@ -1,7 +1,7 @@
 """Restores of jobs whose files were compacted and deleted while they were stopped."""
 
 import pytest
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm, Row
 
 ROWS = 40_000

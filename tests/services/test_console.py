@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from api import Api, result
-from broker import TIMEOUT_SECONDS, wait_until
+from host import TIMEOUT_SECONDS, wait_until
 from playwright.sync_api import expect, sync_playwright
 from test_view_history import STORED
 

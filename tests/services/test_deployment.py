@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from api import Api
-from broker import HERE, free_ports, wait_until
+from host import HERE, free_ports, wait_until
 from kubernetes_server import api_server, tool
 
 DEPLOY = HERE.parents[1] / "cluster" / "deploy"

@@ -5,7 +5,7 @@ import subprocess
 from collections import Counter
 from datetime import date, timedelta
 
-from broker import HERE, free_ports, wait_until
+from host import HERE, free_ports, wait_until
 from postgres import tool
 
 EXAMPLES = HERE.parents[1] / "sql-examples"

@@ -11,7 +11,8 @@ import time
 from collections import Counter
 from typing import Any
 
-from broker import wait_until
+import pytest
+from host import wait_until
 
 FAULTS = int(os.environ.get("FAULTS", "100"))
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
@@ -183,9 +184,10 @@ def assert_each_once(found, expected):
     assert (extra, lost) == ([], []), f"SEED={SEED}"
 
 
-def test_each_row_arrives_once_through_random_faults(broker, rainstorm):
+@pytest.mark.long
+def test_each_row_arrives_once_through_random_faults(own_broker, rainstorm):
     print(f"SEED={SEED}")
-    shop = Shop(broker, rainstorm)
+    shop = Shop(own_broker, rainstorm)
     rainstorm.wait_for_state("shop", "running")
     for number, fault in zip(range(FAULTS), shop.faults(), strict=False):
         # Two thirds of the faults hit a job that has caught up, and the rest one that recovers.

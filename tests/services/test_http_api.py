@@ -8,7 +8,7 @@ from pathlib import Path
 import pyarrow
 import pytest
 from api import Api, refusal, result
-from broker import HERE, wait_until
+from host import HERE, wait_until
 
 NUMBERS = """CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen',
     'rows-per-second' = '50', 'fields.n.min' = '1', 'fields.n.max' = '1');"""

@@ -9,7 +9,7 @@ from threading import Event
 import pytest
 import requests
 from api import Api, json_lines, refusal, result
-from broker import HERE, free_ports, wait_until
+from host import HERE, free_ports, wait_until
 
 FAST = "SET 'execution.checkpointing.interval' = '200 ms';"
 STORED = "/*+ OPTIONS('scan.bounded.mode' = 'latest-offset') */"

@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 import pytest
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm
 
 MODES = ["batch", "streaming"]

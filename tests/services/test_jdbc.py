@@ -4,7 +4,7 @@ import time
 
 import psycopg
 import pytest
-from broker import wait_until
+from host import wait_until
 
 # The name, the server's type, the declared type and a value of each column.
 TYPES = [

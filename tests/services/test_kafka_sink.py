@@ -6,7 +6,8 @@ import uuid
 from typing import Any
 
 import pytest
-from broker import USER, Broker, wait_until
+from broker import USER, Broker
+from host import wait_until
 from kafka.admin import ConfigResource, ConfigResourceType
 from kafka.partitioner.default import murmur2
 from program import Rainstorm
@@ -240,7 +241,9 @@ def test_a_rejected_message_suspends_the_job_until_the_limit_is_raised(broker, r
     assert written(broker, topic) == list(range(1, 101))
 
 
-def test_rows_survive_an_outage_a_cancellation_and_a_paused_worker(broker, rainstorm):
+@pytest.mark.long
+def test_rows_survive_an_outage_a_cancellation_and_a_paused_worker(own_broker, rainstorm):
+    broker = own_broker
     topic = broker.topic(partitions=2)
     rainstorm.start_cluster(workers=2)
     script = copy(broker, topic, numbers(4000, per_second=200))
@@ -267,7 +270,9 @@ def test_rows_survive_an_outage_a_cancellation_and_a_paused_worker(broker, rains
     assert ".chunk" not in rainstorm.run("fs", "ls", "--recursive", "/jobs/copy")
 
 
-def test_a_direct_sink_waits_for_its_broker_at_the_start_and_at_a_restart(broker, rainstorm):
+@pytest.mark.long
+def test_a_direct_sink_waits_for_its_broker_at_the_start_and_at_a_restart(own_broker, rainstorm):
+    broker = own_broker
     first, second = broker.topic(), broker.topic()
     options = {"sink.delivery-guarantee": "at-least-once"}
     rainstorm.start_cluster()

@@ -5,9 +5,10 @@ from collections.abc import Iterable
 from typing import Any
 
 import pytest
-from broker import TIMEOUT_SECONDS, Broker, free_ports, wait_until
+from broker import Broker
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+from host import TIMEOUT_SECONDS, free_ports, wait_until
 from program import Rainstorm
 
 EARLIEST = {"scan.startup.mode": "earliest-offset"}
@@ -202,7 +203,8 @@ def test_new_partitions_and_topics_are_read_from_their_beginning(broker, rainsto
     copy.expect([1, 2, 3])
 
 
-def test_a_job_waits_for_a_dead_broker_and_fails_for_a_deleted_topic(broker, rainstorm):
+def test_a_job_waits_for_a_dead_broker_and_fails_for_a_deleted_topic(own_broker, rainstorm):
+    broker = own_broker
     topic = broker.topic()
     broker.send(topic, messages([1]))
     copy = Copy(broker, rainstorm, {"topic": topic})

@@ -6,7 +6,8 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from broker import Broker, wait_until
+from broker import Broker
+from host import wait_until
 from kafka import KafkaConsumer, TopicPartition
 from kafka.admin import NewPartitions, NewTopic
 from program import Rainstorm
@@ -116,6 +117,7 @@ def test_a_bounded_job_commits_its_last_offsets_before_the_program_exits(broker,
     assert committed(broker, events, 2) == [5, 7]
 
 
+@pytest.mark.long
 def test_alignment_pauses_a_partition_on_another_worker(broker, rainstorm):
     events, counts, rows = broker.topic(2), broker.topic(), 60_000
     send(broker, events, 0, range(rows))
@@ -153,7 +155,8 @@ def test_the_latest_offsets_survive_a_failover_without_a_checkpoint(broker, rain
     assert numbers(broker, copies, 1) == [2]
 
 
-def test_a_job_that_waits_for_its_broker_says_so_and_can_be_cancelled(broker, rainstorm):
+def test_a_job_that_waits_for_its_broker_says_so_and_can_be_cancelled(own_broker, rainstorm):
+    broker = own_broker
     script = table("events", broker, broker.topic())
     script += "CREATE TEMPORARY TABLE nothing (n BIGINT) WITH ('connector' = 'blackhole');"
     broker.kill()

@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.dataset as ds
 import pyarrow.parquet as pq
 import pytest
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm
 
 Row = tuple[Any, ...]

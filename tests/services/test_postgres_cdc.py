@@ -5,7 +5,7 @@ import subprocess
 
 import psycopg
 import pytest
-from broker import wait_until
+from host import wait_until
 from postgres import postgres_server
 
 FAST = "SET 'execution.checkpointing.interval' = '200 ms';"

@@ -11,10 +11,14 @@ import pandas
 import psycopg
 import pytest
 import sqlalchemy
-from broker import HERE, TIMEOUT_SECONDS, free_ports, maven_jars
+from broker import maven_jars
+from host import HERE, TIMEOUT_SECONDS, free_ports
 from program import Rainstorm
 from psycopg import errors
 from psycopg.types import TypeInfo
+
+# One process runs these tests, because they share a cluster.
+pytestmark = pytest.mark.xdist_group("postgres_clients")
 
 JDBC_VERSION = "42.7.8"
 PASSWORD = "testtest1"

@@ -10,7 +10,8 @@ import subprocess
 import threading
 import time
 
-from broker import wait_until
+import pytest
+from host import wait_until
 from postgres import tool
 
 FAULTS = int(os.environ.get("FAULTS", "50"))
@@ -135,6 +136,7 @@ class Bank:
             time.sleep(self.random.uniform(0.2, 2.5))
 
 
+@pytest.mark.long
 def test_views_and_written_tables_equal_the_database_after_faults(postgres, rainstorm):
     print(f"SEED={SEED}")
     bank = Bank(postgres, rainstorm)

@@ -9,20 +9,12 @@ from urllib.parse import unquote
 
 import pyarrow
 import pytest
-from broker import TIMEOUT_SECONDS, wait_until
+from host import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm
 from pyarrow import parquet
-from seaweedfs import ACCESS_KEY, READER_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
+from seaweedfs import ACCESS_KEY, KEYS, READER_KEY, SECRET_KEY, Proxy, isolated
 
-KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 TOTALS = "SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS ids, MAX(id) AS top FROM t"
-
-
-@pytest.fixture(scope="module")
-def s3(tmp_path_factory):
-    server = SeaweedFs(tmp_path_factory.mktemp("s3"))
-    yield server
-    server.kill()
 
 
 @pytest.fixture

@@ -9,7 +9,8 @@ import subprocess
 
 import pytest
 from api import Api, result
-from broker import HERE, Broker, wait_until
+from broker import Broker
+from host import HERE, wait_until
 from postgres import postgres_server
 from stopped_http_job import COUNT, REQUESTS, ROWS, ROWS_PER_REQUEST, post
 from stopped_job import create_topics, send_events, send_price, wait_for_total

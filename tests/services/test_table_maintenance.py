@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm, Row
 
 FAST = "SET 'execution.checkpointing.interval' = '50 ms';"

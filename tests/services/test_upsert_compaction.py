@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from broker import wait_until
+from host import wait_until
 from program import Rainstorm
 from test_other_tools import feed, numbers, table
 

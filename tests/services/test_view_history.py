@@ -1,8 +1,8 @@
 """Views over logs: a build reads the backlog, and no rebuild loses rows that have expired."""
 
 from api import Api, json_lines, result
-from broker import wait_until
 from confluent_kafka import TopicPartition
+from host import wait_until
 from test_kafka_source import administer
 
 FRESH = "FRESHNESS = INTERVAL '0.1' SECOND"

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import psycopg
-from broker import free_ports, wait_until
+from host import free_ports, wait_until
 from postgres import postgres_server, tool
 
 CLIENTS = 8
