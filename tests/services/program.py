@@ -3,16 +3,21 @@
 import json
 import os
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
+from subprocess import CompletedProcess
 from typing import Any
 
 from host import TIMEOUT_SECONDS, free_ports, wait_until
 
 Row = dict[str, Any]
+Variables = dict[str, str]
 
 
 class Rainstorm:
     """Commands use an embedded cluster until `start_cluster` is called."""
+
+    timeout_seconds = TIMEOUT_SECONDS
 
     def __init__(self, binary: Path, directory: Path) -> None:
         self.binary = binary
@@ -20,30 +25,38 @@ class Rainstorm:
         self.environment = {
             name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
         }
+        self.slots = 2
         self.master_flags: list[str] = []
         self.own_flags: dict[str, list[str]] = {}
         self.addresses: dict[str, str] = {}
         self.nodes: dict[str, subprocess.Popen[bytes]] = {}
 
-    def attempt(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Runs a command that may fail."""
+    def execute(self, arguments: Sequence[str], variables: Variables) -> CompletedProcess[bytes]:
         return subprocess.run(
             [self.binary, *arguments],
             cwd=self.directory,
-            env=self.environment,
+            env=self.environment | variables,
             stdin=subprocess.DEVNULL,
             capture_output=True,
-            text=True,
-            timeout=TIMEOUT_SECONDS,
+            timeout=self.timeout_seconds,
             check=False,
         )
 
-    def run(self, *arguments: str) -> str:
+    def attempt(self, *arguments: str) -> CompletedProcess[str]:
+        """Runs a command that may fail."""
+        done = self.execute(arguments, {})
+        output, errors = done.stdout.decode(), done.stderr.decode()
+        return CompletedProcess(done.args, done.returncode, output, errors)
+
+    def run_bytes(self, *arguments: str) -> bytes:
         """Runs a command that must succeed, and returns its output."""
-        result = self.attempt(*arguments)
+        result = self.execute(arguments, {})
         if result.returncode != 0:
-            raise RuntimeError(f"rainstorm {arguments[0]} failed:\n{result.stderr}")
+            raise RuntimeError(f"rainstorm {' '.join(arguments)} failed:\n{result.stderr.decode()}")
         return result.stdout
+
+    def run(self, *arguments: str) -> str:
+        return self.run_bytes(*arguments).decode()
 
     def rows(self, *arguments: str) -> list[Row]:
         return [json.loads(line) for line in self.run(*arguments, "--format", "json").splitlines()]
@@ -60,7 +73,7 @@ class Rainstorm:
         return result.stderr
 
     def start_cluster(self, masters: int = 1, workers: int = 1) -> None:
-        """Starts the masters m1, m2, … and the workers w1, w2, …, each with two slots."""
+        """Starts the masters m1, m2, … and the workers w1, w2, …."""
         names = [f"m{n + 1}" for n in range(masters)] + [f"w{n + 1}" for n in range(workers)]
         ports = free_ports(len(names))
         self.addresses = {it: f"127.0.0.1:{port}" for it, port in zip(names, ports, strict=True)}
@@ -69,28 +82,39 @@ class Rainstorm:
         self.environment["RAINSTORM_MASTER"] = ",".join(list(self.addresses.values())[:masters])
         for name in names:
             self.start_node(name)
+        self.wait_for_voters(masters)
 
+    def wait_for_voters(self, count: int) -> None:
         def voters() -> int:
             return sum(row["role"] in ("leader", "voter") for row in self.rows("masters"))
 
-        wait_until("all masters vote", lambda: voters() == masters)
+        wait_until("all masters vote", lambda: voters() == count)
+
+    def leader(self) -> str:
+        (name,) = (str(row["name"]) for row in self.rows("masters") if row["role"] == "leader")
+        return name
 
     def start_node(self, name: str) -> None:
         """Starts a node, with the data and the port that it had before, and waits until it runs."""
-        node = self.spawn_node(name)
-        if node.stdout is None or not node.stdout.readline():
+        self.spawn_node(name)
+        self.wait_for_node(name)
+
+    def wait_for_node(self, name: str) -> str:
+        """Returns the line that a node prints once it runs."""
+        output = self.nodes[name].stdout
+        if output is None or not (line := output.readline()):
             raise RuntimeError(f"{name} did not start:\n{self.log(name)[-4000:]}")
+        return line.decode()
 
     def spawn_node(self, name: str) -> subprocess.Popen[bytes]:
-        role = (
-            ["master", *self.master_flags] if name.startswith("m") else ["worker", "--slots", "2"]
-        )
+        worker = ["worker", "--slots", str(self.slots)]
+        role = ["master", *self.master_flags] if name.startswith("m") else worker
         place = ["--name", name, "--data", name, "--listen", self.addresses[name]]
         join = ["--join", self.environment["RAINSTORM_MASTER"]]
         return self.spawn(name, [*role, *place, *join, *self.own_flags.get(name, [])], {})
 
     def spawn(
-        self, name: str, arguments: list[str], variables: dict[str, str]
+        self, name: str, arguments: list[str], variables: Variables
     ) -> subprocess.Popen[bytes]:
         """Starts the process of a node, which logs to NAME.log."""
         with (self.directory / f"{name}.log").open("ab") as log:
@@ -129,5 +153,8 @@ class Rainstorm:
         return self.job(name)
 
     def close(self) -> None:
+        """Ends all nodes at once, as a power failure would."""
+        for node in self.nodes.values():
+            node.kill()
         for name in list(self.nodes):
             self.kill_node(name)

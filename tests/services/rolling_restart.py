@@ -110,7 +110,7 @@ def upgrade(rainstorm: Rainstorm, new: Path) -> None:
             )
             watched = pool.submit(watch_view, ports, has_ended)
             rainstorm.binary = new
-            (leader,) = (it["name"] for it in rainstorm.rows("masters") if it["role"] == "leader")
+            leader = rainstorm.leader()
             for name in [*WORKERS, *sorted(MASTERS, key=lambda it: it == leader)]:
                 restart(rainstorm, name)
         finally:

@@ -261,9 +261,7 @@ def test_retried_requests_count_once_while_leaders_and_workers_are_killed(rainst
         try:
             for worker in ("w1", None, "w2"):
                 await_requests()
-                (leader,) = (
-                    it["name"] for it in rainstorm.rows("masters") if it["role"] == "leader"
-                )
+                leader = rainstorm.leader()
                 victims = [leader, worker] if worker else [leader]
                 for name in victims:
                     rainstorm.kill_node(name)

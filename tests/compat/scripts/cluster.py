@@ -1,30 +1,25 @@
 """Runs a cluster of one release's binary in a working directory."""
 
-import json
-import os
-import signal
-import subprocess
-import tempfile
-import time
+import sys
 import urllib.request
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
+from subprocess import CompletedProcess
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "services"))
+
+import host
+from program import Rainstorm, Variables
 
 # Masters remember each other's addresses. No test listens on this one, so a restarted master
 # cannot reach another test's cluster at a remembered port.
 LISTEN = "127.77.0.1:0"
 TIMEOUT_SECONDS = 900
 
-
-def wait_until(description: str, condition: Callable[[], bool]) -> None:
-    """Polls a condition until it holds."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"gave up waiting until {description}")
-        time.sleep(0.5)
+wait_until = partial(host.wait_until, seconds=TIMEOUT_SECONDS)
 
 
 def checkpoint_of(job: dict[str, Any]) -> int:
@@ -32,17 +27,13 @@ def checkpoint_of(job: dict[str, Any]) -> int:
     return job.get("checkpoint") or 0
 
 
-class Cluster:
-    """Masters and one worker. Each node's data directory is named after the node."""
+class Cluster(Rainstorm):
+    """The test cluster, started with flags that every release has, and the steps of scenarios."""
+
+    timeout_seconds = TIMEOUT_SECONDS
 
     def __init__(self, binary: Path, directory: Path) -> None:
-        self.binary = binary
-        self.directory = directory
-        self.environment = {
-            name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
-        }
-        self.nodes: list[subprocess.Popen[str]] = []
-        self.addresses: list[str] = []
+        super().__init__(binary, directory)
         # Where the first master serves users, with USER in place of a name.
         self.user_url = ""
         # Nodes of adb8e90 have no names, and its workers have no data directory.
@@ -50,37 +41,23 @@ class Cluster:
 
     def start(self, masters: Sequence[str], has_users: bool) -> None:
         """Starts the masters and the worker `w1`."""
-        self.nodes, self.addresses, self.user_url = [], [], ""
+        first = ""
         for name in masters:
-            join = ["--join", self.addresses[0]] if self.addresses else []
+            join = ["--join", first] if first else []
             named = ["--name", name] if self.has_names else []
             public = ["--http-listen", LISTEN] if has_users else []
-            self.start_node("master", "--data", name, *named, *join, *public)
-        self.environment["RAINSTORM_MASTER"] = self.addresses[0]
+            flags = ["--data", name, "--listen", LISTEN, *named, *join, *public]
+            self.spawn(name, ["master", *flags], {})
+            address = self.wait_for_node(name).split()[1]
+            first = first or address
+        words = reversed(self.log(masters[0]).split())
+        self.user_url = next((word for word in words if "USER@" in word), "")
+        self.environment["RAINSTORM_MASTER"] = first
         named = ["--name", "w1", "--data", "w1"] if self.has_names else []
-        self.start_node("worker", "--slots", "2", *named)
+        self.spawn("w1", ["worker", "--slots", "2", "--listen", LISTEN, *named], {})
+        self.wait_for_node("w1")
         if len(masters) > 1:
-            wait_until("all masters vote", lambda: self.voters() == len(masters))
-
-    def start_node(self, *arguments: str) -> None:
-        with tempfile.NamedTemporaryFile() as errors:
-            node = subprocess.Popen(
-                [self.binary, *arguments, "--listen", LISTEN, "--end-with-stdin"],
-                cwd=self.directory,
-                env=self.environment,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                text=True,
-            )
-            self.nodes.append(node)
-            assert node.stdout is not None
-            line = node.stdout.readline()
-            urls = (word for word in Path(errors.name).read_text().split() if "USER@" in word)
-            self.user_url = self.user_url or next(urls, "")
-        if not line:
-            raise RuntimeError(f"rainstorm {' '.join(arguments)} did not start")
-        self.addresses.append(line.split()[1])
+            self.wait_for_voters(len(masters))
 
     @contextmanager
     def in_the_future(self) -> Iterator[None]:
@@ -92,47 +69,24 @@ class Cluster:
         for name in faked:
             del self.environment[name]
 
-    def voters(self) -> int:
-        return sum(row["role"] in ("leader", "voter") for row in self.json_rows("masters"))
-
     def stop(self) -> None:
         """Stops the masters before the worker, so that jobs are not moved first."""
-        for node in self.nodes:
-            node.communicate(timeout=TIMEOUT_SECONDS)
+        for name in list(self.nodes):
+            self.nodes[name].communicate(timeout=TIMEOUT_SECONDS)
+            del self.nodes[name]
         del self.environment["RAINSTORM_MASTER"]
 
-    def kill(self) -> None:
-        """Ends all nodes as a power failure would."""
-        for node in self.nodes:
-            node.send_signal(signal.SIGKILL)
-        for node in self.nodes:
-            node.wait()
-
-    def attempt(self, *arguments: str) -> subprocess.CompletedProcess[bytes]:
-        """Runs a command that may fail. After a first word `@NAME`, it runs as that user."""
-        environment = dict(self.environment)
+    def execute(self, arguments: Sequence[str], variables: Variables) -> CompletedProcess[bytes]:
+        """Runs a command, as a user after `@NAME`, or the request `POST PATH BODY HEADER…`."""
+        if arguments[0] == "POST":
+            return CompletedProcess(arguments, 0, self.post(*arguments[1:]), b"")
         if arguments[0].startswith("@"):
             user, arguments = arguments[0][1:], arguments[1:]
-            environment["RAINSTORM_MASTER"] = self.user_url.replace("USER", user)
-            environment["RAINSTORM_PASSWORD"] = f"{user}-password"
-        return subprocess.run(
-            [self.binary, *arguments],
-            cwd=self.directory,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=TIMEOUT_SECONDS,
-            check=False,
-        )
-
-    def run_bytes(self, *arguments: str) -> bytes:
-        """Runs a command that must succeed, or a request `POST PATH BODY HEADER…`."""
-        if arguments[0] == "POST":
-            return self.post(*arguments[1:])
-        result = self.attempt(*arguments)
-        if result.returncode != 0:
-            raise RuntimeError(f"rainstorm {' '.join(arguments)}: {result.stderr.decode()}")
-        return result.stdout
+            variables = variables | {
+                "RAINSTORM_MASTER": self.user_url.replace("USER", user),
+                "RAINSTORM_PASSWORD": f"{user}-password",
+            }
+        return super().execute(arguments, variables)
 
     def post(self, path: str, body: str, *headers: str) -> bytes:
         url = self.user_url.replace("USER@", "") + path
@@ -140,15 +94,6 @@ class Cluster:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(urllib.request.Request(url, body.encode(), fields)) as response:
             return bytes(response.read())
-
-    def run(self, *arguments: str) -> str:
-        return self.run_bytes(*arguments).decode()
-
-    def json_rows(self, *arguments: str) -> list[dict[str, Any]]:
-        return [json.loads(line) for line in self.run(*arguments, "--format", "json").splitlines()]
-
-    def sql(self, text: str) -> None:
-        self.run("sql", "-c", text)
 
     def write(self, path: str, text: str, encoding: str = "utf-8") -> None:
         """Writes a file in the working directory."""
@@ -184,7 +129,7 @@ class Cluster:
 
     def jobs(self) -> list[dict[str, Any]]:
         """Lists the jobs, none of which may have failed."""
-        jobs = self.json_rows("jobs")
+        jobs = self.rows("jobs")
         for job in jobs:
             if job["state"] == "failed":
                 raise RuntimeError(f"job {job['job']} failed: {job['error']}")

@@ -84,7 +84,7 @@ def main(binary: Path, entry: Path) -> None:
         try:
             item = make(cluster)
         finally:
-            cluster.kill()
+            cluster.close()
         entry.mkdir(exist_ok=True)
         check_neutral(cluster.directory, binary)
         archive(cluster.directory, ["saved", "masters.bak"], entry / "backups.tar.xz")

@@ -37,7 +37,7 @@ def started(binary: Path, scenario: Scenario) -> Iterator[Cluster]:
             cluster.start(scenario.masters, scenario.has_users)
             yield cluster
         finally:
-            cluster.kill()
+            cluster.close()
 
 
 def record(cluster: Cluster, checks: dict[str, Command]) -> dict[str, dict[str, list[str]]]:
@@ -101,7 +101,7 @@ def make_item(binary: Path, scenario: Scenario, entry: Path) -> None:
         for command in scenario.last_commands():
             cluster.run(*command)
         if scenario.crashes:
-            cluster.kill()
+            cluster.close()
         else:
             cluster.stop()
         check_neutral(cluster.directory, binary)

@@ -607,7 +607,7 @@ class Views(Scenario):
         return checks | {"builds": query(views.BUILDS)}
 
     def state(self, cluster: Cluster) -> dict[str, list[str]]:
-        rows = cluster.json_rows("sql", "-c", "SELECT * FROM rainstorm.materialized_views")
+        rows = cluster.rows("sql", "-c", "SELECT * FROM rainstorm.materialized_views")
         builds = {it["name"]: Job(it["job_id"], self.operators[it["name"]], []) for it in rows}
         return {name: self.state_of(cluster, job) for name, job in builds.items()}
 
