@@ -1,7 +1,5 @@
 """Runs the selected parts, stores the results after each step, and prints the report."""
 
-import json
-import subprocess
 import sys
 import tempfile
 from datetime import UTC, datetime
@@ -9,17 +7,15 @@ from pathlib import Path
 
 import duckdb
 from ask import FLINK_VERSION
-from host import CACHE
 
-from . import agreement, report
+from . import agreement, compat, report
 from .comparison import Comparison
-from .engines.rainstorm import Rainstorm
+from .engines.rainstorm import Runner
 from .hardware import hardware
 from .measures import MEASURES
 from .options import Options, command_line, parse_options
-from .process import UnfinishedError
-from .queries import ROOT
-from .results import Call, Kafka, Measure, Results, build_of
+from .process import UnfinishedError, cargo_build
+from .results import Call, Measure, Results, build_of
 
 
 def progress(message: str) -> None:
@@ -41,14 +37,6 @@ def load_results(options: Options) -> Results:
     return results
 
 
-def release_build() -> Path:
-    command = ["cargo", "build", "--release", "--bin", "rainstorm"]
-    command += ["--message-format", "json-render-diagnostics"]
-    output = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout
-    messages = map(json.loads, output.splitlines())
-    return Path(next(it["executable"] for it in messages if it.get("executable")))
-
-
 def compare_engines(comparison: Comparison, results: Results) -> None:
     options = comparison.options
     for name in options.queries:
@@ -65,21 +53,11 @@ def compare_engines(comparison: Comparison, results: Results) -> None:
         progress(f"{name}: {', '.join(cells)}")
 
 
-def kafka_benchmark(options: Options, program: Path, call: Call) -> Kafka:
-    """Runs tests/services/benchmark.py."""
-    events = options.size_of("kafka")
-    command = [sys.executable, "-m", "benchmark", str(program), *options.kafka]
-    done = subprocess.run([*command, "--events", str(events)], stdout=subprocess.PIPE, text=True)
-    if done.returncode != 0:
-        sys.exit(f"{done.stdout}the Kafka benchmark failed with exit status {done.returncode}")
-    return Kafka(call, events, done.stdout)
-
-
-def run_parts(options: Options, results: Results) -> None:
-    program = options.program or release_build()
+def run_parts(options: Options, results: Results, command: str) -> None:
+    program = options.program or cargo_build("--bin", "rainstorm")
     now = datetime.now(UTC).isoformat(timespec="seconds")
-    call = Call(now, build_of(program), command_line(sys.argv[1:]))
-    rainstorm = Rainstorm(options, program, options.checkpoint_interval)
+    call = Call(now, build_of(program), command)
+    rainstorm = Runner(options, program, options.checkpoint_interval)
     if options.engines:
         compare_engines(Comparison(rainstorm, call), results)
     for name in options.measures:
@@ -89,22 +67,18 @@ def run_parts(options: Options, results: Results) -> None:
             results.measures[name].figures.append(figure)
             results.save(options.results)
             progress(f"{name}: {' '.join(report.figure_cells(figure))}")
-    if options.kafka:
-        progress("running the Kafka benchmark")
-        results.kafka = kafka_benchmark(options, program, call)
-        results.save(options.results)
 
 
 def main() -> None:
-    options = parse_options(sys.argv[1:])
+    arguments = compat.options_of(sys.argv[1], sys.argv[2:])
+    options = parse_options(arguments)
     results = load_results(options)
     if not options.report:
-        # The system's temporary directory may be in memory, where nothing can be spilled.
-        (CACHE / "nexmark").mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=CACHE / "nexmark") as scratch:
+        options.scratch.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=options.scratch.resolve()) as scratch:
             options.scratch = Path(scratch)
             try:
-                run_parts(options, results)
+                run_parts(options, results, command_line(arguments))
             except UnfinishedError as error:
                 sys.exit(f"cannot prepare the input: {error}")
         progress(f"the results are in {options.results}\n")

@@ -6,7 +6,7 @@ from typing import TextIO
 from . import agreement
 from .engines import duckdb
 from .engines.flink import Flink
-from .engines.rainstorm import Rainstorm
+from .engines.rainstorm import Runner
 from .events import Events
 from .process import UnfinishedError, Usage
 from .queries import BLACKHOLE, CLOCK_QUERY, PRINT, Query
@@ -14,7 +14,7 @@ from .results import Call, Checksum, Timing
 
 
 class Comparison:
-    def __init__(self, rainstorm: Rainstorm, call: Call) -> None:
+    def __init__(self, rainstorm: Runner, call: Call) -> None:
         self.rainstorm, self.call = rainstorm, call
         self.options = options = rainstorm.options
         self.flink = Flink(options)

@@ -10,7 +10,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Literal
 
-from .engines.rainstorm import Rainstorm
+from .engines.rainstorm import Runner
 from .queries import Query, example, generator
 from .row_files import write_row_files
 
@@ -22,7 +22,7 @@ class Events:
     """The same events in each format."""
 
     count: int
-    writer: Rainstorm
+    writer: Runner
 
     @cached_property
     def directory(self) -> Path:

@@ -8,26 +8,28 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmark import QUERIES as KAFKA_QUERIES
 from host import CACHE
 
 from .queries import NAMES, PATTERN_NAMES
 
-COMMAND = "tests/services/run nexmark"
+COMMAND = "tests/services/run bench"
 PARALLELISM = 2
 ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
-MEASURES += ["hot-key", "subtasks", "growth", "spill"]
+MEASURES += ["hot-key", "subtasks", "growth", "spill", "json-functions", "kafka", "postgres"]
+MEASURES += ["views", "tables", "s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
-KAFKA_PARTS = [*KAFKA_QUERIES, "latency"]
+KAFKA_PARTS = ["q0", "q3", "q5", "q7", "q8", "latency"]
 # The default input of each measure, as a multiple of --events.
 SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", "growth"], 1.0)
 SIZES |= {"json-lines": 1.2, "checkpoints": 5, "delay": 0.05, "hot-key": 2, "kafka": 1}
 SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
+SIZES |= {"json-functions": 1, "postgres": 0.2, "views": 0.1, "tables": 0.005, "s3": 3}
+SIZES |= {"masters": 0.1}
 MAX_CHECK_EVENTS = 1_000_000
 
-DESCRIPTION = """Runs Nexmark on Rainstorm, DuckDB and Flink, further measures of Rainstorm, and the
-Kafka benchmark. Without an option that selects parts, it runs all three parts."""
+DESCRIPTION = """Compares Rainstorm with DuckDB and Flink on Nexmark, and takes further measures.
+Without an option that selects parts, it runs everything."""
 
 
 class Options(argparse.Namespace):
@@ -51,6 +53,9 @@ class Options(argparse.Namespace):
     size: list[tuple[str, int]]
     spill_cases: list[str]
     memory_limit: int
+    seconds: int
+    updates: int
+    rows_per_tick: int
     results: Path
     write_docs: bool
     scratch: Path
@@ -112,7 +117,7 @@ def add_parts(parser: argparse.ArgumentParser) -> None:
     queries = "compare the engines on these; `all` leaves out cep0 to cep3, which DuckDB cannot run"
     add("--queries", type=list_of(NAMES, PATTERN_NAMES), metavar="LIST", help=queries)
     add("--measures", type=list_of(MEASURES), metavar="LIST", help=", ".join(MEASURES))
-    kafka = f"the Kafka benchmark: {', '.join(KAFKA_PARTS)}"
+    kafka = f"only these parts of the measure kafka: {', '.join(KAFKA_PARTS)}"
     add("--kafka", type=list_of(KAFKA_PARTS), metavar="LIST", help=kafka)
     add("--report", action="store_true", help="run nothing, and report the stored results")
 
@@ -131,8 +136,11 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     add("--flink-set", action="append", default=[], metavar="KEY=VALUE", help="a Flink setting")
     add("--timeout", type=positive, default=900, metavar="SECONDS", help="default: %(default)s")
     add("--checkpoint-interval", default="10 s", metavar="DURATION", help="default: %(default)s")
-    add("--results", type=Path, metavar="FILE", help=f"default: a file in {CACHE / 'nexmark'}")
-    add("--write-docs", action="store_true", help="update docs/performance.md and its chart")
+    add("--results", type=Path, metavar="FILE", help=f"default: a file in {CACHE / 'bench'}")
+    add("--write-docs", action="store_true", help="update the generated tables in docs/")
+    # The system's temporary directory may be in memory, where nothing can be spilled.
+    scratch = "for input and data; default: %(default)s"
+    add("--scratch", type=Path, default=CACHE / "bench", metavar="DIR", help=scratch)
     add = parser.add_argument_group("settings of the measures").add_argument
     add("--baseline", type=program, metavar="PROGRAM", help="for nested-json and memory")
     add("--baseline-name", default="an older build", metavar="TEXT", help="such as its commit")
@@ -144,12 +152,18 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     add("--spill-cases", type=list_of(SPILL_CASES), default=SPILL_CASES, metavar="LIST", help=cases)
     limit = "for spill; default: %(default)s"
     add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
+    for flag, value, text in [
+        ("--seconds", 10, "for views: the length of each run of pgbench"),
+        ("--updates", 50_000, "for views: updates per second"),
+        ("--rows-per-tick", 200, "for tables: lower it for a debug build"),
+    ]:
+        add(flag, type=positive, default=value, metavar="N", help=f"{text}; default: {value}")
 
 
 def command_line(arguments: Sequence[str]) -> str:
     """Returns a command that repeats a call, without the paths of this machine."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-    for name in ["--program", "--results", "--baseline"]:
+    for name in ["--program", "--results", "--baseline", "--scratch"]:
         parser.add_argument(name)
     parser.add_argument("--write-docs", action="store_true")
     paths, rest = parser.parse_known_args(arguments)
@@ -167,14 +181,16 @@ def parse_options(arguments: Sequence[str]) -> Options:
     if selected and options.report:
         parser.error("--report runs nothing, so it cannot be combined with another part")
     if not selected and not options.report:
-        options.engines, options.measures, options.kafka = ENGINES, MEASURES, KAFKA_PARTS
+        options.engines, options.measures = ENGINES, MEASURES
     if options.measures and options.runs == 0:
         parser.error("the measures need --runs of at least 1; select --queries to only check")
     options.engines = options.engines or (ENGINES if options.queries else [])
     options.queries = options.queries or NAMES
-    options.measures = options.measures or []
+    measures = [*(options.measures or []), *(["kafka"] if options.kafka else [])]
+    options.measures = [name for name in MEASURES if name in measures]
+    options.kafka = options.kafka or KAFKA_PARTS
     options.flink_runs = options.flink_runs or options.runs
     if options.check_events is None:
         options.check_events = min(options.events, MAX_CHECK_EVENTS)
-    options.results = options.results or CACHE / "nexmark" / f"results-{options.events}.json"
+    options.results = options.results or CACHE / "bench" / f"results-{options.events}.json"
     return options

@@ -1,14 +1,17 @@
 """A child process whose work is timed between two lines of its output. It needs Linux's /proc."""
 
 import contextlib
+import json
 import os
 import re
 import subprocess
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple, TextIO
+
+from .queries import ROOT
 
 # Every engine prints this line when it has done what it was asked to do.
 FINISHED = '{"marker":"finished"}\n'
@@ -23,6 +26,25 @@ class Usage(NamedTuple):
     seconds: float
     cpu_seconds: float
     peak_mib: float
+
+
+def cargo_build(*target: str) -> Path:
+    """Builds one executable in the release profile, and returns its path."""
+    command = ["cargo", "build", "--release", *target, "--message-format=json-render-diagnostics"]
+    messages = map(json.loads, subprocess.check_output(command, cwd=ROOT).splitlines())
+    return Path(next(it["executable"] for it in messages if it.get("executable")))
+
+
+def timed(work: Callable[[], object]) -> Usage:
+    """Returns only the time of work that other processes do."""
+    start = time.perf_counter()
+    work()
+    return Usage(time.perf_counter() - start, 0, 0)
+
+
+def resident_mib(pid: int, field: str = "VmRSS") -> float:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(field)) / 1024
 
 
 class Process:
@@ -111,13 +133,3 @@ class Process:
         except subprocess.TimeoutExpired:
             self.child.kill()
             self.child.wait()
-
-
-@contextlib.contextmanager
-def stopping(process: Process) -> Iterator[Process]:
-    """Ends a server, which does not read its input, with SIGTERM."""
-    with contextlib.closing(process):
-        try:
-            yield process
-        finally:
-            process.child.terminate()

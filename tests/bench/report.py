@@ -1,5 +1,6 @@
-"""The results as Markdown, for the terminal and for docs/performance.md."""
+"""The results as Markdown, for the terminal and for the marked parts of docs/."""
 
+import re
 import statistics
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
@@ -9,12 +10,13 @@ from . import agreement
 from .chart import chart
 from .options import ENGINES, MEASURES, PARALLELISM
 from .queries import NAMES, PATTERN_NAMES, ROOT
-from .results import Call, Checksum, Figure, Results, Timing
+from .results import Call, Checksum, Figure, Measure, Results, Timing
 
 TITLES = {"rainstorm": "Rainstorm", "duckdb": "DuckDB", "flink": "Flink"}
 PEERS = ENGINES[1:]
-PAGE, CHART = ROOT / "docs" / "performance.md", "performance-nexmark.svg"
-BEGIN, END = "<!-- generated: {} -->", "<!-- end of {} -->"
+DOCS, CHART = ROOT / "docs", "performance-nexmark.svg"
+# The marker names `comparison`, or the measures of one table.
+GENERATED = re.compile(r"(<!-- generated: (.*?) -->).*?(<!-- end -->)", re.DOTALL)
 PAGE_WIDTH = 130
 
 
@@ -113,10 +115,10 @@ def figure_cells(figure: Figure) -> list[str]:
     return [figure.case, f"{figure.rows:,}", str(len(values)), median + spread, details]
 
 
-def measure_table(results: Results) -> str:
+def measure_table(measures: Iterable[Measure]) -> str:
     rows = [
         [measure.title if index == 0 else "", *figure_cells(figure)]
-        for measure in (results.measures[name] for name in MEASURES if name in results.measures)
+        for measure in measures
         for index, figure in enumerate(measure.figures)
     ]
     return table(["measure", "case", "input rows", "runs", "median (range)", "details"], rows)
@@ -154,39 +156,20 @@ def comparison_blocks(results: Results, image: str) -> list[str]:
     ]
 
 
-def measure_blocks(results: Results) -> list[str]:
-    calls = [it.call for it in results.measures.values()]
-    if not calls:
+def measure_blocks(results: Results, names: Iterable[str]) -> list[str]:
+    measures = [results.measures[name] for name in names if name in results.measures]
+    if not (calls := [it.call for it in measures]):
         return []
-    setup = f"Measured on {results.hardware}, with checkpoints every {results.checkpoint_interval}"
-    text = f"{setup} unless a row says otherwise. {builds_note(calls)}"
-    return [paragraph(text), commands(calls), measure_table(results)]
+    text = f"Measured on {results.hardware}. {builds_note(calls)}"
+    return [paragraph(text), commands(calls), measure_table(measures)]
 
 
-def kafka_blocks(results: Results) -> list[str]:
-    """Separates the table in the Kafka benchmark's output from the lines after it."""
-    if not (kafka := results.kafka):
-        return []
-    lines = list(filter(None, kafka.output.splitlines()))
-    rows = [line for line in lines if line.startswith("|")]
-    notes = [f"- {line}" for line in lines if not line.startswith("|")]
-    size = f" of each query over {kafka.events:,} events" if rows else ""
-    setup = f"From Kafka to Kafka: one run{size}, on {results.hardware}."
-    return [paragraph(setup), commands([kafka.call]), "\n".join(rows), "\n".join(notes)]
-
-
-def sections(results: Results, image: str = "") -> dict[str, str]:
-    """Returns the parts that have results, by their names in the markers of the page."""
-    blocks = {
-        "comparison": comparison_blocks(results, image),
-        "measures": measure_blocks(results),
-        "kafka": kafka_blocks(results),
-    }
-    return {name: "\n\n".join(filter(None, it)) for name, it in blocks.items() if it}
+def joined(*blocks: str) -> str:
+    return "\n\n".join(filter(None, blocks))
 
 
 def markdown(results: Results) -> str:
-    return "\n\n".join(sections(results).values())
+    return joined(*comparison_blocks(results, ""), *measure_blocks(results, MEASURES))
 
 
 def problems(results: Results) -> list[str]:
@@ -202,18 +185,20 @@ def problems(results: Results) -> list[str]:
     return found
 
 
-def write_docs(results: Results, page: Path = PAGE) -> None:
-    """Replaces the parts of the page that have results, and leaves the others as they are."""
+def write_docs(results: Results, docs: Path = DOCS) -> None:
+    """Replaces each marked part for which all results exist, and leaves the others as they are."""
     panels = {TITLES[peer]: it for peer in PEERS if (it := speedups(results, peer))}
     image = f"![Rainstorm's rate over that of its peers, by query]({CHART})" if panels else ""
-    text = page.read_text()
-    for name, section in sections(results, image).items():
-        begin, end = BEGIN.format(name), END.format(name)
-        before, _, rest = text.partition(begin)
-        _, found, after = rest.partition(end)
-        if not found:
-            raise SystemExit(f"{page} needs the lines {begin} and {end}")
-        text = f"{before}{begin}\n\n{section}\n\n{end}{after}"
-    page.write_text(text)
+
+    def replace(part: re.Match[str]) -> str:
+        names = part[2].split()
+        if names == ["comparison"]:
+            blocks = comparison_blocks(results, image)
+        else:
+            blocks = measure_blocks(results, names) if {*names} <= {*results.measures} else []
+        return joined(part[1], *blocks, part[3]) if blocks else part[0]
+
+    for page in docs.rglob("*.md"):
+        page.write_text(GENERATED.sub(replace, page.read_text()))
     if panels:
-        page.with_name(CHART).write_text(chart(panels))
+        (docs / CHART).write_text(chart(panels))

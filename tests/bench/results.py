@@ -70,15 +70,6 @@ class Measure:
 
 
 @dataclass
-class Kafka:
-    """What tests/services/benchmark.py printed."""
-
-    call: Call
-    events: int
-    output: str
-
-
-@dataclass
 class Results:
     """Timings and checksums are stored by query and then by engine."""
 
@@ -89,7 +80,6 @@ class Results:
     timings: dict[str, dict[str, Timing]] = field(default_factory=dict)
     checksums: dict[str, dict[str, Checksum]] = field(default_factory=dict)
     measures: dict[str, Measure] = field(default_factory=dict)
-    kafka: Kafka | None = None
 
     @property
     def setup(self) -> str:
@@ -114,7 +104,10 @@ def from_json(fields: dict[str, Any]) -> object:
     """Recognizes each class by the names of its fields."""
     if "runs" in fields:
         fields["runs"] = [Usage(*run) for run in fields["runs"]]
-    for kind in (Call, Timing, Checksum, Figure, Measure, Kafka, Results):
+    if "timings" in fields:
+        # Release 0.2.0 kept the printed output of the Kafka benchmark here.
+        fields.pop("kafka", None)
+    for kind in (Call, Timing, Checksum, Figure, Measure, Results):
         if fields.keys() == kind.__dataclass_fields__.keys():
             return kind(**fields)
     return fields

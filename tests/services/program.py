@@ -17,7 +17,7 @@ Variables = dict[str, str]
 class Rainstorm:
     """Commands use an embedded cluster until `start_cluster` is called."""
 
-    timeout_seconds = TIMEOUT_SECONDS
+    timeout_seconds: float = TIMEOUT_SECONDS
 
     def __init__(self, binary: Path, directory: Path) -> None:
         self.binary = binary

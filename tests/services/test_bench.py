@@ -1,6 +1,7 @@
-"""The check of results and the report of tests/nexmark, without Flink."""
+"""The check of results and the report of tests/bench, without Flink."""
 
 import os
+import shutil
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -9,16 +10,16 @@ from xml.etree import ElementTree
 
 import duckdb
 import pytest
-from nexmark import agreement, report
-from nexmark.engines.duckdb import timed_statement
-from nexmark.measures import MEASURES, delay
-from nexmark.options import MEASURES as MEASURE_NAMES
-from nexmark.options import command_line
-from nexmark.process import Usage
-from nexmark.queries import CLOCK_QUERY, NAMES, Query
-from nexmark.results import Call, Checksum, Figure, Kafka, Measure, Results, Timing
+from bench import agreement, compat, report
+from bench.engines.duckdb import timed_statement
+from bench.measures import MEASURES, delay
+from bench.options import MEASURES as MEASURE_NAMES
+from bench.options import command_line, parse_options
+from bench.process import Usage
+from bench.queries import CLOCK_QUERY, NAMES, Query
+from bench.results import Call, Checksum, Figure, Measure, Results, Timing
 
-CALL = Call("2025-01-01T00:00:00+00:00", "build", "tests/services/run nexmark")
+CALL = Call("2025-01-01T00:00:00+00:00", "build", "tests/services/run bench")
 SUMS = Checksum(CALL, events=1000, rows=2, exact=10, without_ties=20)
 
 
@@ -132,30 +133,54 @@ def test_different_rows_and_failures_of_rainstorm_are_problems(results):
 
 def test_results_are_read_as_they_were_saved(results, tmp_path):
     results.measures["cores"] = Measure(CALL, "cores", [Figure("q4", 1000, [1.5])])
-    results.kafka = Kafka(CALL, 1000, "| q0 |")
     results.save(tmp_path / "results.json")
     assert Results.load(tmp_path / "results.json") == results
 
 
-def test_writing_the_page_replaces_only_the_parts_that_have_results(results, tmp_path):
-    page, original = tmp_path / "performance.md", report.PAGE.read_text()
-    page.write_text(original)
-    report.write_docs(results, page)
-    end = report.END.format("comparison")
-    assert page.read_text().partition(end)[2] == original.partition(end)[2]
-    chart = ElementTree.parse(tmp_path / report.CHART).getroot()
+def test_writing_the_docs_replaces_only_the_parts_that_have_all_results(results, tmp_path):
+    docs = shutil.copytree(report.DOCS, tmp_path / "docs")
+
+    def text():
+        return "".join(page.read_text() for page in sorted(docs.rglob("*.md")))
+
+    def without_comparison(text):
+        return report.GENERATED.sub(lambda it: "" if it[2] == "comparison" else it[0], text)
+
+    original, cores = text(), Measure(CALL, "cores", [Figure("q4", 1000, [1.5, 1.9, 1.6])])
+    results.measures["cores"] = cores
+    report.write_docs(results, docs)
+    assert without_comparison(text()) == without_comparison(original)
+    chart = ElementTree.parse(docs / report.CHART).getroot()
     assert "Rainstorm's rate over DuckDB's (geometric mean of 2: 4.00)" in chart.itertext()
 
-    results.measures["cores"] = Measure(CALL, "cores", [Figure("q4", 1000, [1.5, 1.9, 1.6])])
-    results.kafka = Kafka(CALL, 1000, "| q0 | 0.2 |\nlatency: 5 ms\n")
-    report.write_docs(results, page)
-    for text in ["| **4.00** (of 2) |", "| 3 | 1.60 (1.50 to 1.90) |", "- latency: 5 ms"]:
-        assert page.read_text().count(text) == 1
+    results.measures = {name: Measure(CALL, name, [Figure("case", 7)]) for name in MEASURES}
+    results.measures["cores"] = cores
+    report.write_docs(results, docs)
+    for row in ["| **4.00** (of 2) |", "| 3 | 1.60 (1.50 to 1.90) |", "| kafka | case | 7 |"]:
+        assert text().count(row) == 1
+    assert all(CALL.command + "\n" in it[0] for it in report.GENERATED.finditer(text()))
+
+
+@pytest.mark.parametrize(
+    ("command", "measure", "size"),
+    [
+        ("nexmark --measures cores --events 7", "cores", 7),
+        ("benchmark q3 latency --events 7", "kafka", 7),
+        ("postgres-benchmark --rows=7", "postgres", 7),
+        ("s3-benchmark 7", "s3", 7),
+        ("table-benchmark --rows-per-tick 2", "tables", 50_000),
+        ("view-benchmark --seconds 3 --keys 7", "views", 7),
+    ],
+)
+def test_the_commands_of_0_2_0_select_their_measure(command, measure, size):
+    name, *arguments = command.split()
+    options = parse_options(compat.options_of(name, arguments))
+    assert (options.engines, options.measures, options.size_of(measure)) == ([], [measure], size)
 
 
 def test_reported_commands_have_no_local_paths():
     arguments = ["--program", "/a", "--runs", "1", "--results=/b", "--baseline", "/c"]
-    assert command_line(arguments) == "tests/services/run nexmark --runs 1 --baseline PROGRAM"
+    assert command_line(arguments) == "tests/services/run bench --runs 1 --baseline PROGRAM"
 
 
 def test_the_command_line_offers_every_measure():
@@ -169,7 +194,7 @@ def test_an_update_ends_the_delay_of_every_row_that_it_counts():
 
 
 def test_the_command_finds_the_same_rows_in_rainstorm_and_duckdb(tmp_path):
-    command = [Path(__file__).with_name("run"), "nexmark", "--engines", "rainstorm,duckdb"]
+    command = [Path(__file__).with_name("run"), "bench", "--engines", "rainstorm,duckdb"]
     command += ["--queries", "q4", "--events", "5000", "--runs", "0"]
     command += ["--program", Path(os.environ["TEST_PROGRAM"]).resolve()]
     subprocess.run([*command, "--results", tmp_path / "results.json"], check=True)

@@ -1,32 +1,26 @@
-//! Benchmarks chunk storage, and compares it with this machine's limits in the same run.
+//! The client of `tests/services/run bench --measures masters,sdfs`, which starts the nodes.
 //!
-//! ```text
-//! cargo bench --bench ring
-//! ```
-//!
-//! Measures 64 MiB puts and gets, interleaved with baselines for the disk, the loopback device,
-//! BLAKE3 and a plain gRPC stream. Then measures re-replication after one of four nodes is lost.
-//! Each node is a `rainstorm` process with its data in `TMPDIR`.
+//! The arguments are an operation, a number, and the masters' addresses with commas between them.
+//! It prints the seconds of each step as JSON. Baselines use files in the working directory.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::fs::File;
 use std::io::{Read, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Stdio;
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
-use futures::{TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{ObjectStore, ObjectStoreExt as _};
-use rainstorm_cluster::fs::{Config, RemoteStore, Sdfs, SdfsStore};
-use rainstorm_cluster::identity::unique_id;
-use rainstorm_engine::time::{Clock as _, SystemClock};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::{Child, Command};
+use rainstorm_base::data_directory::DataDirectory;
+use rainstorm_base::ids::unique_id;
+use rainstorm_base::time::SystemClock;
+use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore};
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::ServerStreamingService;
@@ -37,110 +31,141 @@ use tonic_prost::ProstCodec;
 
 type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 
+/// The allocator of the `rainstorm` program, so that clients perform as they do there.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_rainstorm");
 const MIB: usize = 1 << 20;
 const FILE_BYTES: usize = 64 * MIB;
-/// With this many files, each of the four nodes stores about a gigabyte.
-const FILES: usize = 20;
+static SMALL_FILE: [u8; 4096] = [7; 4096];
+const SEQUENTIAL_PUTS: usize = 1000;
+const CLIENTS: usize = 64;
+const PUTS_PER_CLIENT: usize = 200;
 
-#[tokio::main]
-async fn main() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let here = directory.path();
-    let (_master, master) = start(here, &["master", "--listen", "127.0.0.1:0"]).await?;
-    let mut workers = Vec::new();
-    for _ in 0..3 {
-        workers.push(start(here, &["worker", "--join", &master]).await?.0);
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [operation, number, masters] = arguments.as_slice() else {
+        return Ok(writeln!(std::io::stdout(), "use tests/services/run bench")?);
+    };
+    let mut runtime = match operation.as_str() {
+        "transfers" | "get" => tokio::runtime::Builder::new_multi_thread(),
+        _ => tokio::runtime::Builder::new_current_thread(),
+    };
+    let times = runtime.enable_all().build()?.block_on(run(operation, number.parse()?, masters))?;
+    Ok(serde_json::to_writer(std::io::stdout(), &times.0)?)
+}
+
+async fn run(operation: &str, number: usize, masters: &str) -> Result<Times> {
+    match operation {
+        "put" => put(masters, 0, number).await,
+        "puts" => compare_puts(masters, number).await,
+        "fill" => fill(number).await.map(|()| Times::default()),
+        "get" => get(&connect(masters)?, number).await.map(|()| Times::default()),
+        "transfers" => compare_transfers(&connect(masters)?, number).await,
+        _ => Err(format!("unknown operation {operation}").into()),
     }
-    while stored_bytes(here).await?.len() < 4 {}
-    let store = RemoteStore::of_masters(vec![master], None)?;
-    measure_rates(here, &store).await?.report()?;
-    measure_repair(here, &store, workers.remove(0)).await
 }
 
-async fn start(here: &Path, arguments: &[&str]) -> Result<(Child, String)> {
-    let mut command = Command::new(PROGRAM);
-    command.args(arguments).current_dir(here).env("RAINSTORM_LOG", "error");
-    let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-    let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-    let line = lines.next_line().await?.ok_or("a node has exited")?;
-    Ok((process, line.replace("master ", "")))
+fn connect(masters: &str) -> Result<RemoteStore> {
+    Ok(RemoteStore::of_masters(masters.split(',').map(str::to_owned).collect(), None)?)
 }
 
-/// Returns the stored bytes of each node that is not down, or 0 if it does not respond.
-async fn stored_bytes(here: &Path) -> Result<Vec<usize>> {
-    SystemClock.sleep(Duration::from_millis(200)).await;
-    let listed =
-        Command::new(PROGRAM).args(["ring", "--format", "csv"]).current_dir(here).output().await?;
-    let listed = String::from_utf8(listed.stdout)?;
-    let rows = listed.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>());
-    Ok(rows.filter(|row| row[1] != "down").map(|row| row[5].parse().unwrap_or(0)).collect())
-}
-
-/// The throughput of each round in MB/s, by operation.
+/// The seconds of each repetition, by step.
 #[derive(Default)]
-struct Rates(BTreeMap<&'static str, Vec<f64>>);
+struct Times(BTreeMap<&'static str, Vec<f64>>);
 
-impl Rates {
+impl Times {
     async fn take<T>(
         &mut self,
-        what: &'static str,
+        step: &'static str,
         work: impl Future<Output = Result<T>>,
     ) -> Result<()> {
         let began = Instant::now();
         std::hint::black_box(work.await?);
-        let rates = self.0.entry(what).or_default();
-        rates.push(FILE_BYTES as f64 / 1e6 / began.elapsed().as_secs_f64());
-        rates.sort_by(f64::total_cmp);
-        Ok(())
-    }
-
-    fn report(&self) -> Result<()> {
-        let (mut out, median) = (std::io::stdout(), |what: &str| self.0[what][FILES / 2]);
-        for what in self.0.keys() {
-            writeln!(out, "{what}: {:.0} MB/s", median(what))?;
-        }
-        for (what, formula, limit) in [
-            (
-                "put",
-                "min(write / 3, loopback / 4)",
-                (median("write") / 3.0).min(median("loopback") / 4.0),
-            ),
-            ("get here", "min(cached read, BLAKE3)", median("cached read").min(median("BLAKE3"))),
-            ("get", "gRPC", median("gRPC")),
-        ] {
-            writeln!(out, "{what}: {:.2} × {formula}", median(what) / limit)?;
-        }
+        self.0.entry(step).or_default().push(began.elapsed().as_secs_f64());
         Ok(())
     }
 }
 
-async fn measure_rates(here: &Path, store: &RemoteStore) -> Result<Rates> {
-    let config = Config::new(here.join("own"), unique_id(), Arc::new(SystemClock));
-    let (own, channel, mut rates) =
-        (SdfsStore::new(Sdfs::open(config).await?), Plain::serve().await?, Rates::default());
-    for number in 0..FILES {
+/// Puts small files sequentially over a new connection.
+async fn put(masters: &str, client: usize, files: usize) -> Result<Times> {
+    let (store, mut times) = (connect(masters)?, Times::default());
+    for number in 0..files {
+        let path = format!("{client}/{number}").into();
+        let put = store.put(&path, SMALL_FILE.as_slice().into());
+        times.take("put", async { Ok(put.await?) }).await?;
+    }
+    Ok(times)
+}
+
+/// Times puts from one client and from many, and as many parallel syncs as there are masters.
+async fn compare_puts(masters: &str, count: usize) -> Result<Times> {
+    let syncs = sync_times(count);
+    let mut times = put(masters, 0, SEQUENTIAL_PUTS).await?;
+    let began = Instant::now();
+    future::try_join_all((0..CLIENTS).map(|client| put(masters, client, PUTS_PER_CLIENT))).await?;
+    let each = began.elapsed().as_secs_f64() / (CLIENTS * PUTS_PER_CLIENT) as f64;
+    times.0.extend([("sync", syncs), ("concurrent put", vec![each])]);
+    Ok(times)
+}
+
+/// Returns the seconds in which `threads` threads each append a small file's bytes and sync them.
+fn sync_times(threads: usize) -> Vec<f64> {
+    let barrier = Barrier::new(threads);
+    let run = |number: usize| {
+        let mut file = File::create(format!("synced-{number}")).expect("a new file");
+        let sample = |_| {
+            let began = Instant::now();
+            file.write_all(&SMALL_FILE).and_then(|()| file.sync_data()).expect("room on the disk");
+            barrier.wait();
+            began.elapsed().as_secs_f64()
+        };
+        (0..SEQUENTIAL_PUTS).map(sample).collect::<Vec<_>>()
+    };
+    std::thread::scope(|scope| {
+        for number in 1..threads {
+            scope.spawn(move || run(number));
+        }
+        run(0)
+    })
+}
+
+/// Writes empty files with 32-byte paths, in unsorted order, into the stopped master `m1`.
+async fn fill(files: usize) -> Result<()> {
+    let data = DataDirectory::open(Path::new("m1"))?;
+    let config = Config::new(data.files_path(), data.identity().node_id, Arc::new(SystemClock));
+    let store = &SdfsStore::new(Sdfs::open(config).await?);
+    let first = &"first".into();
+    store.put(first, "".into()).await?;
+    let copy = |number: usize| async move {
+        store.copy(first, &format!("table-{:04}/part-{number:012}.csv", number % 1000).into()).await
+    };
+    Ok(stream::iter(1..files).map(Ok).try_for_each_concurrent(1024, copy).await?)
+}
+
+/// Puts and gets large files, in turns with baselines for the disk, the hash and the network.
+async fn compare_transfers(store: &RemoteStore, files: usize) -> Result<Times> {
+    let config = Config::new("own".into(), unique_id(), Arc::new(SystemClock));
+    let own = SdfsStore::new(Sdfs::open(config).await?);
+    let (channel, mut times) = (Plain::serve().await?, Times::default());
+    for number in 0..files {
         let mut content = vec![0; FILE_BYTES];
         blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof().fill(&mut content);
-        let (content, path, local) =
-            (Bytes::from(content), number.to_string().into(), here.join(number.to_string()));
-        let mut file = std::fs::File::create(&local)?;
-        rates
+        let (content, name) = (Bytes::from(content), number.to_string());
+        let (path, mut file) = (name.as_str().into(), File::create(&name)?);
+        times
             .take("write", async { Ok(file.write_all(&content).and_then(|()| file.sync_all())?) })
             .await?;
-        rates.take("cached read", async { Ok(drain(std::fs::File::open(&local)?)?) }).await?;
-        rates.take("BLAKE3", async { Ok(blake3::hash(&content)) }).await?;
-        rates.take("loopback", async { loopback(&content) }).await?;
-        rates.take("gRPC", Plain::read(channel.clone())).await?;
-        rates.take("put", async { Ok(store.put(&path, content.clone().into()).await?) }).await?;
-        rates.take("get", get(store, number)).await?;
+        times.take("cached read", async { Ok(drain(File::open(&name)?)?) }).await?;
+        times.take("BLAKE3", async { Ok(blake3::hash(&content)) }).await?;
+        times.take("loopback", async { loopback(&content) }).await?;
+        times.take("gRPC", Plain::read(channel.clone())).await?;
+        times.take("put", async { Ok(store.put(&path, content.clone().into()).await?) }).await?;
+        times.take("get", get(store, number)).await?;
         own.put(&path, content.into()).await?;
-        rates.take("get here", get(&own, number)).await?;
+        times.take("get in the same process", get(&own, number)).await?;
     }
-    Ok(rates)
+    Ok(times)
 }
 
 async fn get(store: &dyn ObjectStore, number: usize) -> Result<()> {
@@ -165,22 +190,6 @@ fn loopback(content: &[u8]) -> Result<()> {
         scope.spawn(|| sender.write_all(content));
         Ok(drain(listener.accept()?.0)?)
     })
-}
-
-async fn measure_repair(here: &Path, store: &RemoteStore, mut lost: Child) -> Result<()> {
-    lost.kill().await?;
-    let had: usize = stored_bytes(here).await?.iter().sum();
-    while stored_bytes(here).await?.len() == 4 {}
-    let (began, mut reads) = (Instant::now(), 0);
-    while stored_bytes(here).await?.iter().any(|bytes| *bytes < FILES * FILE_BYTES) {
-        get(store, reads % FILES).await?;
-        reads += 1;
-    }
-    let (megabytes, time) = ((3 * FILES * FILE_BYTES - had) / 1_000_000, began.elapsed());
-    Ok(writeln!(
-        std::io::stdout(),
-        "repair: {megabytes} MB {time:.1?} after the dwell, beside {reads} gets"
-    )?)
 }
 
 /// A baseline gRPC service with tonic's defaults. It streams one file's size from memory.

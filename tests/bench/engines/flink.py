@@ -17,7 +17,7 @@ from ..process import Process, Usage
 from ..queries import ROOT, Query, example
 from ..row_files import EVENT_TYPES
 
-JAVA = ROOT / "tests" / "nexmark" / "java"
+JAVA = ROOT / "tests" / "bench" / "java"
 INITIAL_HEAP_MIB = 4096
 
 # Splitting DISTINCT aggregates is left off: at this parallelism it slows down q15 and q16.
@@ -70,9 +70,8 @@ class Flink:
         """Installs Flink and compiles the extensions."""
         classes = self.options.scratch / "classes"
         path = os.pathsep.join(map(str, [classes, JAVA, *sorted(install_flink().glob("*.jar"))]))
-        sources = [ROOT / "tests" / "services" / "FlinkScript.java", *JAVA.glob("*.java")]
         javac = ["javac", "-nowarn", "-proc:none", "-cp", path, "-d", str(classes)]
-        subprocess.run([*javac, *sources], check=True)
+        subprocess.run([*javac, *JAVA.glob("*.java")], check=True)
         return path
 
     def run(

@@ -7,8 +7,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self, TextIO
 
+from program import Rainstorm
+
 from ..options import PARALLELISM, Options
-from ..process import Process, Usage, stopping
+from ..process import Process, Usage
 from ..queries import BLACKHOLE, Query
 
 HASHING_SINK = f"{BLACKHOLE}, 'hash-rows' = 'true'"
@@ -20,7 +22,7 @@ STREAMING = "SET 'execution.runtime-mode' = 'streaming';"
 
 
 @dataclass(frozen=True)
-class Rainstorm:
+class Runner:
     """A program and the way to run it. Without `workers`, the cluster is embedded."""
 
     options: Options
@@ -63,8 +65,10 @@ class Rainstorm:
         definitions = definitions.replace("${OUTPUT}", str(directory / "output"))
         with ExitStack() as stack:
             if self.workers:
-                cluster = stack.enter_context(self.local_cluster(self.workers, directory))
-                command += ["--master", cluster]
+                cluster = stack.enter_context(self.cluster())
+                cluster.slots = self.parallelism // self.workers
+                cluster.start_cluster(workers=self.workers)
+                command += ["--master", cluster.addresses["m1"]]
             process = Process(command, directory, self.options.timeout, variables)
             stack.enter_context(closing(process))
             process.send(definitions + PRINT_FINISHED + STREAMING)
@@ -72,9 +76,8 @@ class Rainstorm:
             yield process
 
     @contextmanager
-    def local_cluster(self, workers: int, directory: Path) -> Iterator[str]:
-        """Starts a master and workers that share the slots, and yields the master's address."""
-        slots = str(self.parallelism // workers)
-        command = [str(self.program), "local", "--workers", str(workers), "--slots", slots]
-        with stopping(Process(command, directory, self.options.timeout)) as cluster:
-            yield cluster.read_line().split()[1]
+    def cluster(self) -> Iterator[Rainstorm]:
+        """Yields a test cluster in a new directory. The caller starts it."""
+        with self.options.new_directory() as path, closing(Rainstorm(self.program, path)) as it:
+            it.timeout_seconds = self.options.timeout
+            yield it

@@ -2,11 +2,25 @@
 
 from collections.abc import Callable, Iterator
 
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..results import Figure
-from . import delay, hot_key, json_files, memory, scaling, spill
+from . import (
+    delay,
+    hot_key,
+    json_files,
+    json_functions,
+    kafka,
+    memory,
+    postgres_connectors,
+    s3,
+    scaling,
+    sdfs,
+    spill,
+    tables,
+    views,
+)
 
-MEASURES: dict[str, tuple[str, Callable[[Rainstorm], Iterator[Figure]]]] = {
+MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "json-lines": ("JSON lines: rate over DuckDB's", json_files.lines),
     "nested-json": ("nested JSON: µs of CPU time per event", json_files.nested),
     "cores": ("rate on two cores over one", scaling.cores),
@@ -18,4 +32,12 @@ MEASURES: dict[str, tuple[str, Callable[[Rainstorm], Iterator[Figure]]]] = {
     "subtasks": ("rate of 64 subtasks over 2", scaling.subtasks),
     "growth": ("time per event at ten times the events", scaling.growth),
     "spill": ("rate with a memory limit over none", spill.measure),
+    "json-functions": ("JSON functions: rate over DuckDB's", json_functions.measure),
+    "kafka": ("Kafka: CPU time over Flink's", kafka.measure),
+    "postgres": ("rate over that of PostgreSQL's tool", postgres_connectors.measure),
+    "views": ("a materialized view", views.measure),
+    "tables": ("a table after many checkpoints", tables.measure),
+    "s3": ("a scan of S3", s3.measure),
+    "masters": ("the masters", sdfs.masters),
+    "sdfs": ("SDFS", sdfs.chunks),
 }

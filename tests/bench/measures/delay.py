@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..process import Process, UnfinishedError
 from ..queries import PRINT, Query
 from ..results import Figure
@@ -68,7 +68,7 @@ def delays(written: Sequence[float], output: Output) -> dict[int, float]:
     return found
 
 
-def run(rainstorm: Rainstorm, directory: Path, rows: int) -> tuple[list[float], float]:
+def run(rainstorm: Runner, directory: Path, rows: int) -> tuple[list[float], float]:
     """Returns the delays after the warm-up, and the rate at which those rows were written."""
     path = directory / "clicks"
     os.mkfifo(path)
@@ -85,7 +85,7 @@ def run(rainstorm: Rainstorm, directory: Path, rows: int) -> tuple[list[float], 
     return [delay for row, delay in found.items() if row >= WARM_UP_ROWS], rate
 
 
-def measure(rainstorm: Rainstorm) -> Iterator[Figure]:
+def measure(rainstorm: Runner) -> Iterator[Figure]:
     options = rainstorm.options
     figure = Figure(f"GROUP BY of {KEYS:,} keys", options.size_of("delay"))
     medians, rates = [], []

@@ -5,7 +5,7 @@ from functools import partial
 
 import duckdb
 
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..queries import BLACKHOLE, Query
 from ..results import Figure
 from .pairs import in_turns
@@ -43,7 +43,7 @@ SELECTS = {
 }
 
 
-def measure(rainstorm: Rainstorm) -> Iterator[Figure]:
+def measure(rainstorm: Runner) -> Iterator[Figure]:
     options = rainstorm.options
     rows = options.size_of("hot-key")
     with options.new_directory() as directory:

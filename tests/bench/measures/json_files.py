@@ -7,7 +7,7 @@ from functools import partial
 import duckdb
 
 from ..engines import duckdb as peer
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..events import Events
 from ..process import Usage
 from ..queries import BLACKHOLE, Query
@@ -35,7 +35,7 @@ READ_FIELDS = {
 }
 
 
-def lines(rainstorm: Rainstorm) -> Iterator[Figure]:
+def lines(rainstorm: Runner) -> Iterator[Figure]:
     options = rainstorm.options
     rows = options.size_of("json-lines")
     with options.new_directory() as directory:
@@ -55,7 +55,7 @@ def lines(rainstorm: Rainstorm) -> Iterator[Figure]:
         yield in_turns(options, case, rows, (partial(rainstorm.time, query), theirs))
 
 
-def nested(rainstorm: Rainstorm) -> Iterator[Figure]:
+def nested(rainstorm: Runner) -> Iterator[Figure]:
     events = Events(rainstorm.options.size_of("nested-json"), rainstorm)
     size = sum(path.stat().st_size for path in events.json.glob("*.json")) / events.count
 

@@ -1,29 +1,23 @@
-"""Compares the time to extract three fields from JSON documents with DuckDB's.
+"""Extracts three fields from JSON documents in a Parquet file, and sums them, beside DuckDB.
 
-Both programs read the same Parquet file with the same number of threads, and aggregate the fields
-so that no output is timed. They run alternately, and the best run of each counts. Rainstorm's time
-includes the start of its process. Needs the Python package duckdb.
-
-    python3 tests/benches/json_against_duckdb.py target/release/rainstorm
+Only Rainstorm's time includes the start of a process.
 """
 
-import argparse
-import importlib
-import json
 import math
-import subprocess
-import sys
-import tempfile
-import time
-from collections.abc import Callable
-from pathlib import Path
-from typing import Any
+from collections.abc import Callable, Iterator
+from functools import partial
 
-# Imported by name, so that type checks do not need the package.
-duckdb: Any = importlib.import_module("duckdb")
+import duckdb
+
+from ..engines.rainstorm import Runner
+from ..options import PARALLELISM
+from ..process import timed
+from ..results import Figure
+from .pairs import in_turns
 
 # Click events of about 200 bytes.
 GENERATE = """
+SET enable_progress_bar = false;
 COPY (
   SELECT CAST(json_object(
     'id', i,
@@ -50,14 +44,14 @@ SELECT SUM(CHAR_LENGTH(JSON_VALUE(doc, '$.kind'))) AS kinds,
 FROM events
 """
 
-# Both forms parse each document once. The faster one counts.
+# Both forms parse each document once.
 DUCKDB = {
-    "DuckDB, list of paths": """
+    "list of paths": """
         SELECT sum(length(f[1])), sum(CAST(f[2] AS BIGINT)), sum(CAST(f[3] AS DOUBLE))
         FROM (SELECT json_extract_string(doc, ['$.kind', '$.user.id', '$.amount']) AS f
               FROM '{path}')
     """,
-    "DuckDB, json_transform": """
+    "json_transform": """
         SELECT sum(length(f.kind)), sum(f.user.id), sum(f.amount)
         FROM (SELECT json_transform(doc,
                 '{{"kind": "VARCHAR", "user": {{"id": "BIGINT"}}, "amount": "DOUBLE"}}') AS f
@@ -65,61 +59,28 @@ DUCKDB = {
     """,
 }
 
-Query = Callable[[], list[float]]
+
+def on_duckdb(sql: str) -> list[float]:
+    with duckdb.connect(config={"threads": PARALLELISM}) as connection:
+        return list(connection.execute(sql).fetchone())
 
 
-def rainstorm_query(program: Path, path: Path, threads: int) -> Query:
-    command = [str(program), "-c", RAINSTORM.format(path=path), "--format", "json"]
-    command += ["--data", str(path.parent / "data"), "--parallelism", str(threads)]
-
-    def run() -> list[float]:
-        output = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-        return list(json.loads(output).values())
-
-    return run
-
-
-def duckdb_query(sql: str, path: Path, threads: int) -> Query:
-    def run() -> list[float]:
-        with duckdb.connect(config={"threads": threads}) as connection:
-            return list(connection.execute(sql.format(path=path)).fetchone())
-
-    return run
-
-
-def best_times(queries: dict[str, Query], runs: int) -> dict[str, float]:
-    """Runs the queries in turn. Exits if their results differ."""
-    best = dict.fromkeys(queries, math.inf)
+def measure(runner: Runner) -> Iterator[Figure]:
+    documents = runner.options.size_of("json-functions")
     expected: list[float] = []
-    for _ in range(runs):
-        for name, query in queries.items():
-            start = time.perf_counter()
-            result = query()
-            best[name] = min(best[name], time.perf_counter() - start)
-            expected = expected or result
-            if result[:2] != expected[:2] or not math.isclose(result[2], expected[2]):
-                sys.exit(f"{name} returned {result}, but expected {expected}")
-    return best
 
+    def checked(query: Callable[[], list[float]]) -> None:
+        sums = query()
+        expected[:] = expected or sums
+        if sums[:2] != expected[:2] or not math.isclose(sums[2], expected[2]):
+            raise RuntimeError(f"the sums differ: {sums} and {expected}")
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("program", type=Path, help="a release build of rainstorm")
-    parser.add_argument("--documents", type=int, default=10_000_000)
-    parser.add_argument("--threads", type=int, default=2)
-    parser.add_argument("--runs", type=int, default=5)
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory:
-        path = Path(directory) / "events.parquet"
-        duckdb.execute(GENERATE.format(documents=options.documents, path=path))
-        queries = {name: duckdb_query(sql, path, options.threads) for name, sql in DUCKDB.items()}
-        queries["Rainstorm"] = rainstorm_query(options.program, path, options.threads)
-        best = best_times(queries, options.runs)
-    for name, seconds in best.items():
-        print(f"{name}: {seconds:.2f} s")
-    ratio = best["Rainstorm"] / min(best[name] for name in DUCKDB)
-    print(f"Rainstorm takes {ratio:.2f} times as long as DuckDB {duckdb.__version__}")
-
-
-if __name__ == "__main__":
-    main()
+    with runner.cluster() as rainstorm:
+        path = rainstorm.directory / "events.parquet"
+        duckdb.execute(GENERATE.format(documents=documents, path=path))
+        script = f"SET 'parallelism.default' = '{PARALLELISM}'; {RAINSTORM.format(path=path)}"
+        ours = partial(checked, lambda: list(rainstorm.sql(script)[0].values()))
+        for form, sql in DUCKDB.items():
+            theirs = partial(checked, partial(on_duckdb, sql.format(path=path)))
+            jobs = partial(timed, ours), partial(timed, theirs)
+            yield in_turns(runner.options, form, documents, jobs)

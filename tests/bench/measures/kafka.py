@@ -1,39 +1,32 @@
 """Runs Nexmark from JSON in Kafka to JSON in Kafka, exactly once, on Rainstorm and Flink in turns.
 
-Then it measures the latency of an at-least-once job. Start it with `tests/services/run benchmark`.
+Then it measures the latency of an at-least-once job.
 """
 
-import argparse
 import os
 import re
 import statistics
 import subprocess
-import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
 
-from ask import install_flink
-from broker import Broker, maven_jars
-from host import HERE
-from latency import measure_latency
+from broker import Broker, kafka_broker, maven_jars
 from program import Rainstorm
 
-NEXMARK = HERE.parents[1] / "sql-examples" / "nexmark"
-QUERIES = ["q0", "q3", "q5", "q7", "q8"]
+from ..engines.flink import Flink
+from ..engines.rainstorm import Runner
+from ..options import PARALLELISM
+from ..process import Usage
+from ..queries import example
+from ..results import Figure
+from .kafka_latency import measure_latency
+
 FLINK_CONNECTOR = "org.apache.flink:flink-sql-connector-kafka:5.0.0-2.2"
 PARTITIONS = 4
-PARALLELISM = 2
 
 
-class Usage(NamedTuple):
-    cpu_seconds: float
-    peak_mb: float
-    wall_seconds: float
-
-
-def measure(command: Sequence[str | Path], directory: Path) -> tuple[Usage, str]:
+def run_to_end(command: Sequence[str | Path], directory: Path) -> tuple[Usage, str]:
     """Runs a program, and returns the resources that it used and its output."""
     start = time.monotonic()
     with subprocess.Popen(
@@ -44,28 +37,24 @@ def measure(command: Sequence[str | Path], directory: Path) -> tuple[Usage, str]
     if status != 0:
         raise RuntimeError(f"{command[0]} failed")
     cpu = usage.ru_utime + usage.ru_stime
-    return Usage(cpu, usage.ru_maxrss * 1024 / 1e6, time.monotonic() - start), output
+    return Usage(time.monotonic() - start, cpu, usage.ru_maxrss / 1024), output
 
 
 def nexmark_sql(file: str, options: str) -> str:
     """Returns a file of sql-examples/nexmark with other options for its table."""
-    text = re.sub(r"--.*\n", "", (NEXMARK / f"{file}.sql").read_text())
-    text = re.sub(r"WITH \([^)]*\)", lambda _: f"WITH ({options})", text)
+    text = re.sub(r"WITH \([^)]*\)", lambda _: f"WITH ({options})", example(file))
     return re.sub(r"\bdateTime\b", "`dateTime`", text)
 
 
 class Benchmark:
     """Both engines run the same text, with the same parallelism and checkpoint interval."""
 
-    def __init__(self, broker: Broker, rainstorm: Rainstorm) -> None:
+    def __init__(self, broker: Broker, rainstorm: Rainstorm, flink: Flink) -> None:
         self.broker, self.rainstorm = broker, rainstorm
         self.directory = rainstorm.directory
         self.events = broker.topic(PARTITIONS)
         connector = maven_jars("flink-kafka", "dependency:copy", f"-Dartifact={FLINK_CONNECTOR}")
-        jars = sorted([*install_flink().glob("*.jar"), *connector.glob("*.jar")])
-        self.classes = os.pathsep.join(map(str, [self.directory, *jars]))
-        javac = ["javac", "-nowarn", "-proc:none", "-cp", self.classes, "-d", str(self.directory)]
-        subprocess.run([*javac, HERE / "FlinkScript.java"], check=True)
+        self.classes = os.pathsep.join([flink.class_path, *map(str, connector.glob("*.jar"))])
 
     def options(self, topic: str, format_name: str = "json") -> str:
         return f"""'connector' = 'kafka', 'topic' = '{topic}', 'format' = '{format_name}',
@@ -80,13 +69,13 @@ class Benchmark:
             CREATE TABLE events WITH ({self.options(self.events)})
             LIKE nexmark (EXCLUDING ALL);
             INSERT INTO events SELECT event_type, person, auction, bid FROM nexmark;""")
-        measure([self.rainstorm.binary, "run", script, "--parallelism", "1"], self.directory)
+        run_to_end([self.rainstorm.binary, "run", script, "--parallelism", "1"], self.directory)
 
     def on_rainstorm(self, script: Path) -> Usage:
         settings = "SET 'execution.runtime-mode' = 'streaming';\n"
         script.write_text(settings + script.read_text())
         run = ["run", str(script), "--parallelism", str(PARALLELISM), "--data", f"{script}.data"]
-        return measure([self.rainstorm.binary, *run], self.directory)[0]
+        return run_to_end([self.rainstorm.binary, *run], self.directory)[0]
 
     def on_flink(self, script: Path) -> Usage:
         """The CPU time of starting the JVM and planning the query is not counted."""
@@ -101,7 +90,7 @@ class Benchmark:
             "jobmanager.bind-host=127.0.0.1",
             "taskmanager.bind-host=127.0.0.1",
         ]
-        usage, output = measure([*java, "FlinkScript", script, *settings], self.directory)
+        usage, output = run_to_end([*java, "FlinkScript", script, *settings], self.directory)
         return usage._replace(cpu_seconds=usage.cpu_seconds - int(output.split()[0]) / 1000)
 
     def run(self, query: str, engine: Callable[[Path], Usage]) -> tuple[Usage, int]:
@@ -121,42 +110,28 @@ class Benchmark:
         return usage, rows
 
 
-def compare(benchmark: Benchmark, queries: Sequence[str], events: int) -> None:
+def compare(benchmark: Benchmark, queries: Sequence[str], events: int) -> Iterator[Figure]:
+    """Runs each query once on each engine."""
     benchmark.load(events)
-    print("| query | rows | µs per event | Flink | ratio | peak MB | Flink | seconds | Flink |")
-    print("| --- " * 9 + "|")
     ratios = []
     for query in queries:
         ours, rows = benchmark.run(query, benchmark.on_rainstorm)
         flink, flink_rows = benchmark.run(query, benchmark.on_flink)
         ratios.append(ours.cpu_seconds / flink.cpu_seconds)
-        cells = [query, f"{rows:,}" if rows == flink_rows else f"{rows:,} (Flink {flink_rows:,})"]
-        cells += [f"{it.cpu_seconds / events * 1e6:.2f}" for it in (ours, flink)]
-        cells += [f"{ratios[-1]:.2f}", *(f"{it.peak_mb:.0f}" for it in (ours, flink))]
-        cells += [f"{it.wall_seconds:.0f}" for it in (ours, flink)]
-        print("|", " | ".join(cells), "|", flush=True)
-    print(f"geometric mean of the ratios: {statistics.geometric_mean(ratios):.2f}")
+        cpu = " and ".join(f"{it.cpu_seconds / events * 1e6:.2f}" for it in (ours, flink))
+        peaks = " and ".join(f"{it.peak_mib * 2**20 / 1e6:,.0f}" for it in (ours, flink))
+        details = f"{cpu} µs per event; {peaks} MB; {ours.seconds:.0f} and {flink.seconds:.0f} s"
+        if rows != flink_rows:
+            details += f"; **{rows:,} and {flink_rows:,} rows**"
+        yield Figure(query, events, ratios[-1:], details)
+    yield Figure("geometric mean", events, [statistics.geometric_mean(ratios)])
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary", type=Path, help="a release build of rainstorm")
-    parser.add_argument("parts", nargs="*", default=[*QUERIES, "latency"], help="default: all")
-    parser.add_argument("--events", type=int, default=10_000_000)
-    arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory:
-        broker = Broker(Path(directory), java_options=[])
-        rainstorm = Rainstorm(arguments.binary.resolve(), Path(directory))
-        try:
-            broker.start()
-            if queries := [part for part in arguments.parts if part != "latency"]:
-                compare(Benchmark(broker, rainstorm), queries, arguments.events)
-            if "latency" in arguments.parts:
-                measure_latency(broker, rainstorm)
-        finally:
-            rainstorm.close()
-            broker.kill()
-
-
-if __name__ == "__main__":
-    main()
+def measure(runner: Runner) -> Iterator[Figure]:
+    options = runner.options
+    with runner.cluster() as rainstorm, kafka_broker(rainstorm.directory, []) as broker:
+        if queries := [part for part in options.kafka if part != "latency"]:
+            benchmark = Benchmark(broker, rainstorm, Flink(options))
+            yield from compare(benchmark, queries, options.size_of("kafka"))
+        if "latency" in options.kafka:
+            yield measure_latency(broker, rainstorm)

@@ -5,12 +5,14 @@ The broker stamps both messages, so the measuring clients add no delay.
 
 import itertools
 import json
-import statistics
 import time
 
 from broker import Broker
 from confluent_kafka import Consumer, Producer, TopicPartition
 from program import Rainstorm
+
+from ..results import Figure
+from .pairs import latency
 
 EVENTS_PER_SECOND = 50_000
 WARM_UP_SECONDS = 10
@@ -30,7 +32,8 @@ SELECT auction, bidder, price, extra, CAST(EXTRACT(EPOCH FROM appended) * 1000 A
 """
 
 
-def produce(broker: Broker, topic: str, count: int) -> None:
+def produce(broker: Broker, topic: str, count: int) -> float:
+    """Returns the rate that it has reached."""
     producer = Producer({"bootstrap.servers": broker.address, "linger.ms": 5})
     message = json.dumps(BID).encode()
     start, sent = time.monotonic(), 0
@@ -42,7 +45,7 @@ def produce(broker: Broker, topic: str, count: int) -> None:
         producer.poll(0)
         time.sleep(0.001)
     producer.flush()
-    print(f"sent {count / (time.monotonic() - start):,.0f} events per second")
+    return count / (time.monotonic() - start)
 
 
 def append_times(broker: Broker, topic: str, count: int) -> list[tuple[int, int]]:
@@ -59,7 +62,7 @@ def append_times(broker: Broker, topic: str, count: int) -> list[tuple[int, int]
     return times
 
 
-def measure_latency(broker: Broker, rainstorm: Rainstorm) -> None:
+def measure_latency(broker: Broker, rainstorm: Rainstorm) -> Figure:
     stamped = {"message.timestamp.type": "LogAppendTime"}
     bids, copies = broker.topic(PARTITIONS, stamped), broker.topic(PARTITIONS, stamped)
     kafka = f"""'connector' = 'kafka', 'format' = 'json',
@@ -68,13 +71,13 @@ def measure_latency(broker: Broker, rainstorm: Rainstorm) -> None:
     rainstorm.submit("copy", JOB.format(kafka=kafka, bids=bids, copies=copies))
     rainstorm.wait_for_state("copy", "running")
     count = EVENTS_PER_SECOND * (WARM_UP_SECONDS + MEASURED_SECONDS)
-    produce(broker, bids, count)
+    rate = produce(broker, bids, count)
     times = append_times(broker, copies, count)
     warm = min(times)[0] + WARM_UP_SECONDS * 1000
     delays = [copied - appended for appended, copied in times if appended >= warm]
-    percentiles = statistics.quantiles(delays, n=100)
-    print(f"latency: median {percentiles[49]:.0f} ms, p99 {percentiles[98]:.0f} ms")
     # Rainstorm has no part in these appends, so a gap shows a pause of the broker or the machine.
     appends = sorted({appended for appended, _ in times if appended >= warm})
     gap = max(later - earlier for earlier, later in itertools.pairwise(appends))
-    print(f"longest gap between appends to the first topic: {gap} ms")
+    figure = latency("latency", delays)
+    figure.details += f"; {rate:,.0f} events/s; longest gap in the input {gap} ms"
+    return figure

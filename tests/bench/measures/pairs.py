@@ -1,9 +1,9 @@
-"""Runs two jobs in turns."""
+"""Runs two jobs in turns, and makes figures of their times."""
 
-from collections.abc import Callable
-from statistics import median
+from collections.abc import Callable, Sequence
+from statistics import median, quantiles
 
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..options import Options
 from ..process import UnfinishedError, Usage
 from ..queries import BLACKHOLE, Query
@@ -16,12 +16,17 @@ def rate_ratio(first: Usage, second: Usage) -> float:
     return second.seconds / first.seconds
 
 
+def time_ratio(first: Usage, second: Usage) -> float:
+    return first.seconds / second.seconds
+
+
 def in_turns(
     options: Options,
     case: str,
     rows: int,
     jobs: tuple[Job, Job],
     ratio: Callable[[Usage, Usage], float] = rate_ratio,
+    as_rates: bool = False,
 ) -> Figure:
     """Returns the ratio of the first job to the second. They alternate in which runs first."""
     runs: tuple[list[Usage], list[Usage]] = [], []
@@ -31,12 +36,19 @@ def in_turns(
                 runs[side].append(jobs[side]())
     except UnfinishedError as error:
         return Figure(case, rows, details=str(error), failed=True)
-    seconds = " and ".join(f"{median(it.seconds for it in side):.2f}" for side in runs)
-    return Figure(case, rows, list(map(ratio, *runs)), f"{seconds} s")
+    first, second = (median(it.seconds for it in side) for side in runs)
+    rates = f"{rows / first:,.0f} and {rows / second:,.0f} per second"
+    details = rates if as_rates else f"{first:.2f} and {second:.2f} s"
+    return Figure(case, rows, list(map(ratio, *runs)), details)
+
+
+def latency(case: str, milliseconds: Sequence[float]) -> Figure:
+    high, details = quantiles(milliseconds, n=100)[98], f"median {median(milliseconds):.2f} ms"
+    return Figure(f"{case}: ms, 99th percentile", len(milliseconds), [high], details)
 
 
 def beside_baseline(
-    rainstorm: Rainstorm, query: Query, case: str, rows: int, cost: Callable[[Usage], float]
+    rainstorm: Runner, query: Query, case: str, rows: int, cost: Callable[[Usage], float]
 ) -> Figure:
     """Returns a cost of each run, and compares it with the cost of --baseline if there is one.
 

@@ -1,21 +1,20 @@
-"""Scans a Parquet table on S3 through a proxy, with and without a delay for each request.
+"""Scans a Parquet table on S3: directly, through a proxy, and with a delay for each request."""
 
-Usage: s3_benchmark.py PROGRAM [ROWS]
-"""
-
-import statistics
-import sys
-import tempfile
 import time
-from contextlib import ExitStack
-from pathlib import Path
+from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
 
-from program import Rainstorm, Row
-from seaweedfs import ACCESS_KEY, SECRET_KEY, Proxy, SeaweedFs, isolated
+from program import Rainstorm
+from seaweedfs import KEYS, Proxy, SeaweedFs, isolated
+
+from ..engines.rainstorm import Runner
+from ..options import Options
+from ..process import timed
+from ..results import Figure
+from .pairs import in_turns
 
 DELAY_SECONDS = 0.03
-ROWS = 30_000_000
-RUNS = 5
 
 TABLES = """
 CREATE TABLE bids (auction BIGINT, price BIGINT, channel STRING) WITH (
@@ -32,53 +31,34 @@ SCAN = """SELECT COUNT(*) AS n, SUM(auction) AS auctions, SUM(price) AS prices,
   SUM(CHAR_LENGTH(channel)) AS characters FROM {table}"""
 
 
-def scan(program: Rainstorm, table: str, expected: list[Row]) -> float:
-    """Returns the seconds that a scan takes."""
-    start = time.monotonic()
-    found = program.sql(SCAN.format(table=table))
-    if found != expected:
-        raise RuntimeError(f"the scan found {found}, but {expected} was written")
-    return time.monotonic() - start
+def compare(options: Options, rainstorm: Rainstorm, proxy: Proxy) -> Iterator[Figure]:
+    rows, server = options.size_of("s3"), proxy.target
+    rainstorm.sql(TABLES.format(bucket=server.bucket(), endpoint=server.endpoint, rows=rows))
+    expected = rainstorm.sql(SCAN.format(table="generated"))
 
-
-def compare(program: Rainstorm, proxy: Proxy) -> None:
-    expected = program.sql(SCAN.format(table="generated"))
-
-    def through_proxy(delay: float) -> float:
+    def scan(table: str, delay: float = 0) -> None:
         proxy.fault = lambda _: time.sleep(delay)
-        proxy.requests.clear()
-        return scan(program, "bids", expected)
+        if (found := rainstorm.sql(SCAN.format(table=table))) != expected:
+            raise RuntimeError(f"the scan found {found}, but {expected} was written")
 
-    def run() -> tuple[float, float, float]:
-        return scan(program, "direct", expected), through_proxy(0), through_proxy(DELAY_SECONDS)
-
-    # The first run fills the caches.
-    runs = [run() for _ in range(RUNS + 1)][1:]
-    direct, plain, delayed = (statistics.median(times) for times in zip(*runs, strict=True))
-    shares = sorted(plain / delayed for _, plain, delayed in runs)
-    print(f"{expected[0]['n']} rows, {len(proxy.requests)} requests per scan, {RUNS} runs")
-    print(f"without the proxy: {direct:.2f} s; without delay: {plain:.2f} s", end="; ")
-    print(f"with {DELAY_SECONDS * 1000:.0f} ms: {delayed:.2f} s")
-    print(f"share of the rate without delay: {statistics.median(shares):.2f}", end=", ")
-    print(f"from {shares[0]:.2f} to {shares[-1]:.2f} (target: 0.5)")
+    # This scan also fills the caches.
+    proxy.requests.clear()
+    scan("bids")
+    yield Figure("requests", rows, [len(proxy.requests)])
+    direct, proxied = (partial(timed, partial(scan, table)) for table in ("direct", "bids"))
+    delayed = partial(timed, partial(scan, "bids", DELAY_SECONDS))
+    yield in_turns(options, "rate through a proxy over none", rows, (proxied, direct))
+    case = f"rate with a delay of {DELAY_SECONDS * 1000:.0f} ms over none"
+    yield in_turns(options, case, rows, (delayed, proxied))
 
 
-def main(binary: Path, rows: int) -> None:
-    with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        (directory / "s3").mkdir()
-        server = SeaweedFs(directory / "s3")
-        stack.callback(server.close)
-        proxy = Proxy(server)
-        stack.callback(proxy.close)
-        program = Rainstorm(binary, directory)
-        stack.callback(program.close)
-        keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
-        program.environment = isolated(program.environment, proxy.endpoint) | keys
-        program.start_cluster()
-        program.sql(TABLES.format(bucket=server.bucket(), endpoint=server.endpoint, rows=rows))
-        compare(program, proxy)
-
-
-if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve(), int(sys.argv[2]) if len(sys.argv) > 2 else ROWS)
+def measure(runner: Runner) -> Iterator[Figure]:
+    with (
+        runner.options.new_directory() as directory,
+        closing(SeaweedFs(directory)) as server,
+        closing(Proxy(server)) as proxy,
+        runner.cluster() as rainstorm,
+    ):
+        rainstorm.environment = isolated(rainstorm.environment, proxy.endpoint) | KEYS
+        rainstorm.start_cluster()
+        yield from compare(runner.options, rainstorm, proxy)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
-from ..engines.rainstorm import Rainstorm
+from ..engines.rainstorm import Runner
 from ..events import Events
 from ..process import Usage
 from ..results import Figure
@@ -14,7 +14,7 @@ GROWING = ["q0", "q4", "q5", "q7", "q8", "q11", "q17", "q20"]
 GROWTH = 10
 
 
-def compare(name: str, queries: list[str], first: Rainstorm, second: Rainstorm) -> Iterator[Figure]:
+def compare(name: str, queries: list[str], first: Runner, second: Runner) -> Iterator[Figure]:
     options = first.options
     events = Events(options.size_of(name), first)
     for case in options.measure_queries or queries:
@@ -23,26 +23,26 @@ def compare(name: str, queries: list[str], first: Rainstorm, second: Rainstorm) 
         yield in_turns(options, case, events.count, jobs)
 
 
-def cores(rainstorm: Rainstorm) -> Iterator[Figure]:
+def cores(rainstorm: Runner) -> Iterator[Figure]:
     one = rainstorm.but(cores=1, parallelism=1)
     return compare("cores", EXCHANGING, rainstorm.but(cores=2), one)
 
 
-def workers(rainstorm: Rainstorm) -> Iterator[Figure]:
+def workers(rainstorm: Runner) -> Iterator[Figure]:
     return compare("workers", EXCHANGING, rainstorm.but(workers=2), rainstorm.but(workers=1))
 
 
-def checkpoints(rainstorm: Rainstorm) -> Iterator[Figure]:
+def checkpoints(rainstorm: Runner) -> Iterator[Figure]:
     often, never = (rainstorm.but(checkpoint_interval=it) for it in ("1 s", "0"))
     return compare("checkpoints", ["q20"], often, never)
 
 
-def subtasks(rainstorm: Rainstorm) -> Iterator[Figure]:
+def subtasks(rainstorm: Runner) -> Iterator[Figure]:
     two_cores = rainstorm.but(cores=2)
     return compare("subtasks", EXCHANGING, two_cores.but(parallelism=64), two_cores)
 
 
-def growth(rainstorm: Rainstorm) -> Iterator[Figure]:
+def growth(rainstorm: Runner) -> Iterator[Figure]:
     options, rainstorm = rainstorm.options, rainstorm.but(may_spill=False)
     few = Events(options.size_of("growth"), rainstorm)
     many = Events(few.count * GROWTH, rainstorm)

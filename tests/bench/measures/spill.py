@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from ..engines.rainstorm import PRINT_FINISHED, Rainstorm
+from ..engines.rainstorm import PRINT_FINISHED, Runner
 from ..events import Events
 from ..process import Process, UnfinishedError, Usage
 from ..queries import BLACKHOLE, Query
@@ -74,7 +74,7 @@ def evicting(process: Process, directory: Path, sizes: list[int]) -> Iterator[No
         thread.join()
 
 
-def checksum(rainstorm: Rainstorm, query: Query) -> str:
+def checksum(rainstorm: Runner, query: Query) -> str:
     """Returns the number of final rows and the sum of their hashes, as the job computes them."""
     names = [f"c{number}" for number in range(len(query.columns))]
     text = ", ".join(f"CAST({name} AS STRING)" for name in names)
@@ -89,7 +89,7 @@ def checksum(rainstorm: Rainstorm, query: Query) -> str:
     return output.getvalue()
 
 
-def compare(rainstorm: Rainstorm, query: Query, rows: int) -> Figure:
+def compare(rainstorm: Runner, query: Query, rows: int) -> Figure:
     options = rainstorm.options
     limited = rainstorm.but(memory_limit_mib=options.memory_limit)
     unlimited = rainstorm.but(may_spill=False)
@@ -126,7 +126,7 @@ def compare(rainstorm: Rainstorm, query: Query, rows: int) -> Figure:
     return figure
 
 
-def measure(rainstorm: Rainstorm) -> Iterator[Figure]:
+def measure(rainstorm: Runner) -> Iterator[Figure]:
     for name in rainstorm.options.spill_cases:
         rows = rainstorm.options.size_of(f"spill-{name}")
         if name == "random":

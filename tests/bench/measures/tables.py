@@ -1,30 +1,34 @@
 """Measures what many checkpoints leave of a Parquet table that only its job maintains.
 
 A job follows a log of ticks and writes a block of rows for each. The ticks stop once the table has
-enough commits, and the idle job keeps maintaining it. docs/performance.md has the method.
+enough commits, and the idle job keeps maintaining it.
 """
 
-import argparse
 import json
 import re
 import statistics
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from host import TIMEOUT_SECONDS, wait_until
 from program import Rainstorm, Row
 
+from ..engines.rainstorm import Runner
+from ..options import Options
+from ..process import resident_mib, timed
+from ..results import Figure
+from .pairs import in_turns, time_ratio
+
 TICK_SECONDS = 0.002
 GRACE_SECONDS = 2
 # The idle job's rounds of maintenance are a second apart.
 SETTLE_SECONDS = GRACE_SECONDS + 3
 STAGES = 10
-SCAN_PAIRS = 9
 
 WRITE = """
 SET 'parallelism.default' = '1';
@@ -45,7 +49,8 @@ FOLLOW = ", 'source.follow' = 'true', 'source.monitor-interval' = '2 ms'"
 # Statistics cannot answer sums. Prices are multiples of a quarter, so their sum is exact.
 SCAN = """
 SET 'execution.runtime-mode' = '{mode}';
-SELECT COUNT(*) AS n, SUM(id), SUM(auction), SUM(price), SUM(CHAR_LENGTH(channel)) FROM {table}
+SELECT COUNT(*) AS n, SUM(id) AS ids, SUM(auction) AS auctions, SUM(price) AS prices,
+  SUM(CHAR_LENGTH(channel)) AS characters FROM {table}
 """
 
 
@@ -84,11 +89,6 @@ def all_files(table: Path) -> set[Path]:
     return {path for path in table.rglob("*") if path.is_file()}
 
 
-def master_mib(program: Rainstorm, field: str = "VmRSS") -> float:
-    lines = Path(f"/proc/{program.nodes['m1'].pid}/status").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith(field)) / 1024
-
-
 @contextmanager
 def ticking(log: Path) -> Iterator[None]:
     """Appends numbered lines to a file while the block runs."""
@@ -113,13 +113,13 @@ def ticking(log: Path) -> Iterator[None]:
 class Benchmark:
     """Writes the same rows to two tables: to `aged` over time, and to `fresh` at once."""
 
-    def __init__(self, program: Rainstorm, rows_per_tick: int) -> None:
-        self.program, self.rows_per_tick = program, rows_per_tick
+    def __init__(self, options: Options, program: Rainstorm) -> None:
+        self.options, self.program, self.rows_per_tick = options, program, options.rows_per_tick
         self.aged = program.directory / "aged"
         self.ticks = program.directory / "in" / "ticks.json"
         self.ticks.parent.mkdir()
         self.ticks.touch()
-        for table in ("aged", "fresh", "tiny"):
+        for table in ("aged", "fresh"):
             path = program.directory / table
             program.sql(TABLE.format(table=table, path=path, grace=GRACE_SECONDS))
 
@@ -133,35 +133,34 @@ class Benchmark:
     def rows(self) -> int:
         return self.ticks.read_bytes().count(b"\n") * self.rows_per_tick
 
-    def write(self, checkpoints: int) -> None:
+    def write(self, checkpoints: int) -> Iterator[Figure]:
         self.program.submit("write", self.insert("aged", "1 ms", FOLLOW))
         self.program.wait_for_state("write", "running")
-        print("commits | seconds | master's resident MiB: lowest | median | highest")
         start, first = time.monotonic(), self.program.job("write")["checkpoint"] or 0
         with ticking(self.ticks):
-            for stage in range(1, STAGES + 1):
-                commits, memory = self.watch_until(checkpoints * stage // STAGES)
-                figures = [time.monotonic() - start, min(memory), statistics.median(memory)]
-                print(commits, *(f"{it:.0f}" for it in [*figures, max(memory)]), sep=" | ")
+            stages = [self.watch_until(checkpoints * (n + 1) // STAGES) for n in range(STAGES)]
         seconds, taken = time.monotonic() - start, self.program.job("write")["checkpoint"] - first
-        print(f"checkpoints: {taken} in {seconds:.0f} s, {seconds / taken * 1000:.1f} ms each")
+        yield Figure("ms for each checkpoint", self.rows(), [seconds / taken * 1000])
+        medians = [statistics.median(samples) for samples in stages]
+        details = f"by tenths: {', '.join(f'{it:.0f}' for it in medians)}"
+        details += f"; at most {max(map(max, stages)):.0f}"
+        yield Figure("the master's resident MiB", self.rows(), medians, details)
 
-    def watch_until(self, wanted: int) -> tuple[int, list[float]]:
-        """Waits for a number of commits. Returns their count and samples of the master's memory."""
+    def watch_until(self, wanted: int) -> list[float]:
+        """Waits for a number of commits, and returns samples of the master's memory."""
         commits, memory, changed = -1, [], time.monotonic()
         while commits < wanted:
             time.sleep(0.5)
-            memory.append(master_mib(self.program))
+            memory.append(resident_mib(self.program.nodes["m1"].pid))
             before, commits = commits, count_commits(self.aged)
             if commits != before:
                 changed = time.monotonic()
             elif time.monotonic() > changed + TIMEOUT_SECONDS:
                 raise TimeoutError(f"the job makes no commits: {self.program.job('write')}")
-        return commits, memory
+        return memory
 
     def settle(self) -> None:
         """Waits until all rows are committed, and maintenance has nothing left to do."""
-        start = time.monotonic()
         rows, count = self.rows(), "SELECT COUNT(*) AS n FROM aged"
         wait_until("all rows are committed", lambda: self.program.sql(count)[0]["n"] >= rows)
 
@@ -178,68 +177,39 @@ class Benchmark:
             return names() == before and not any(self.aged.glob("_commits/_edits/*"))
 
         wait_until("the table's files stay the same", is_unchanged)
-        print(f"maintenance ended after {time.monotonic() - start - SETTLE_SECONDS:.0f} s")
-        print(f"master's resident MiB when idle: {master_mib(self.program):.0f}", end="; ")
-        print(f"its peak: {master_mib(self.program, 'VmHWM'):.0f}")
         self.program.run("cancel", "write")
 
-    def report_files(self) -> None:
+    def count_files(self) -> Iterator[Figure]:
         files, live = all_files(self.aged), live_files(self.aged)
         in_log = sum(path.is_relative_to(self.aged / "_commits") for path in files)
-        print(f"commits with rows: {count_commits(self.aged)}; rows: {self.rows()}")
-        print(f"files: {len(files)}, {len(live)} with rows and {in_log} in the log (target: 200)")
-        print(f"most rewrites of a row: {max(file['level'] for file in live)} (target: 5)")
+        details = f"{len(live)} with rows, {in_log} in the log; {count_commits(self.aged)} commits"
+        yield Figure("files", self.rows(), [len(files)], details)
+        yield Figure("most rewrites of a row", self.rows(), [max(it["level"] for it in live)])
 
-    def scan(self, table: str, mode: str) -> tuple[float, Row]:
-        start = time.monotonic()
-        (answer,) = self.program.sql(SCAN.format(table=table, mode=mode))
-        return time.monotonic() - start, answer
+    def scan(self, table: str, mode: str, expected: list[Row]) -> None:
+        if (found := self.program.sql(SCAN.format(table=table, mode=mode))) != expected:
+            raise RuntimeError(f"the scan of {table} found {found}, but {expected} was written")
 
-    def scan_pair(self, number: int, mode: str) -> tuple[float, float]:
-        """Returns the seconds for `aged` and for `fresh`, which take turns to be first."""
-        order = ("aged", "fresh") if number % 2 else ("fresh", "aged")
-        scans = {table: self.scan(table, mode) for table in order}
-        (aged, found), (fresh, expected) = scans["aged"], scans["fresh"]
-        if list(found.values()) != list(expected.values()) or found["n"] != self.rows():
-            raise RuntimeError(f"{self.rows()} rows were written, but the scans found {scans}")
-        return aged, fresh
-
-    def compare_scans(self) -> None:
+    def compare_scans(self) -> Iterator[Figure]:
         self.program.submit("fresh", self.insert("fresh", "0"))
         job = self.program.wait_for_state("fresh", "finished", "failed")
         if job["state"] == "failed":
             raise RuntimeError(f"the rows could not be written at once: {job['error']}")
-        self.program.sql("INSERT INTO tiny VALUES (1, 1, 1, 'a')")
+        # These two scans also fill the caches.
+        expected = self.program.sql(SCAN.format(table="fresh", mode="batch"))
+        self.scan("aged", "batch", [expected[0] | {"n": self.rows()}])
         for mode in ("batch", "streaming"):
-            # The first pair fills the caches.
-            pairs = [self.scan_pair(number, mode) for number in range(SCAN_PAIRS + 1)][1:]
-            aged, fresh = (statistics.median(times) for times in zip(*pairs, strict=True))
-            ratios = sorted(one / other for one, other in pairs)
-            tiny = statistics.median(self.scan("tiny", mode)[0] for _ in range(3))
-            print(
-                f"{mode} scan: {aged:.2f} s; written at once: {fresh:.2f} s; of one row: "
-                f"{tiny:.2f} s; ratio: {statistics.median(ratios):.2f}, from {ratios[0]:.2f} to "
-                f"{ratios[-1]:.2f} in {SCAN_PAIRS} pairs with equal answers (target: 1.3)"
-            )
+            aged, fresh = (partial(self.scan, it, mode, expected) for it in ("aged", "fresh"))
+            jobs = partial(timed, aged), partial(timed, fresh)
+            case = f"{mode} scan: time over that of rows written at once"
+            yield in_turns(self.options, case, self.rows(), jobs, time_ratio)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path)
-    parser.add_argument("--checkpoints", type=int, default=50_000, help="how many must add rows")
-    parser.add_argument("--rows-per-tick", type=int, default=200, help="lower it for debug builds")
-    arguments = parser.parse_args()
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        closing(Rainstorm(arguments.program.resolve(), Path(directory))) as program,
-    ):
+def measure(runner: Runner) -> Iterator[Figure]:
+    with runner.cluster() as program:
         program.start_cluster()
-        benchmark = Benchmark(program, arguments.rows_per_tick)
-        benchmark.write(arguments.checkpoints)
+        benchmark = Benchmark(runner.options, program)
+        yield from benchmark.write(runner.options.size_of("tables"))
         benchmark.settle()
-        benchmark.report_files()
-        benchmark.compare_scans()
-
-
-if __name__ == "__main__":
-    main()
+        yield from benchmark.count_files()
+        yield from benchmark.compare_scans()

@@ -1,27 +1,31 @@
 """Reads a materialized view, and a table of PostgreSQL with the same rows, in turns.
 
-The view aggregates a log that the benchmark appends to. docs/performance.md has the method.
+The view aggregates a log that the benchmark appends to.
 """
 
-import argparse
 import bisect
 import random
 import re
-import statistics
 import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import psycopg
 from host import free_ports, wait_until
 from postgres import postgres_server, tool
 
+from ..engines.rainstorm import Runner
+from ..options import Options
+from ..process import Usage, timed
+from ..results import Figure
+from .pairs import in_turns, latency
+
 CLIENTS = 8
-PAIRS = 5
 TICKS_PER_SECOND = 100
 # The rate at which the paced clients send lookups, whether or not the earlier ones are answered.
 PACED_RATE = 2000
@@ -43,29 +47,6 @@ INSERT INTO accounts SELECT id, 'account-' || id, 1, id % 1000 FROM generate_ser
 LOOKUP = "\\set id random(1, {keys})\nSELECT name, n, total FROM accounts WHERE id = :id\n"
 
 
-def percentile(values: list[float], share: float) -> float:
-    return sorted(values)[int(len(values) * share)]
-
-
-def summary(milliseconds: list[float]) -> str:
-    median, high = statistics.median(milliseconds), percentile(milliseconds, 0.99)
-    return f"median {median:.2f} ms, 99th percentile {high:.2f} ms"
-
-
-@contextmanager
-def rainstorm_server(program: Path, directory: Path) -> Iterator[str]:
-    """Starts a cluster in one process, and yields its connection string."""
-    (port,) = free_ports(1)
-    command = [str(program), "local", "--workers", "1", "--pg-listen", f"127.0.0.1:{port}"]
-    with subprocess.Popen(command, cwd=directory, stdout=subprocess.PIPE) as process:
-        try:
-            if process.stdout is None or not process.stdout.readline():
-                raise RuntimeError("the cluster did not start")
-            yield f"host=127.0.0.1 port={port}"
-        finally:
-            process.terminate()
-
-
 def run(server: str, text: str) -> list[tuple[object, ...]]:
     with psycopg.connect(server, autocommit=True) as connection:
         cursor = connection.execute(text)
@@ -73,12 +54,13 @@ def run(server: str, text: str) -> list[tuple[object, ...]]:
 
 
 class Benchmark:
-    def __init__(self, servers: tuple[str, str], directory: Path, keys: int, seconds: int) -> None:
+    def __init__(self, options: Options, servers: tuple[str, str], directory: Path) -> None:
         self.ours, self.theirs = servers
-        self.directory, self.keys, self.seconds = directory, keys, seconds
+        self.options, self.directory = options, directory
+        self.keys, self.seconds = options.size_of("views"), options.seconds
         self.log = directory / "in" / "payments.csv"
 
-    def load(self) -> None:
+    def load(self) -> Figure:
         self.log.parent.mkdir()
         self.log.write_text("".join(f"{key},{key % 1000}\n" for key in range(self.keys + 1)))
         run(self.ours, DEFINE.format(log=self.log))
@@ -86,9 +68,8 @@ class Benchmark:
         run(self.theirs, "VACUUM ANALYZE accounts")
         count = "SELECT COUNT(*) FROM accounts"
         wait_until("the view is complete", lambda: run(self.ours, count) == [(self.keys + 1,)])
-        start = time.monotonic()
-        run(self.ours, "SELECT * FROM accounts WHERE id = 1")
-        print(f"first lookup, which builds the index: {time.monotonic() - start:.2f} s")
+        first = timed(lambda: run(self.ours, "SELECT * FROM accounts WHERE id = 1"))
+        return Figure("the first lookup, which builds the index: s", self.keys, [first.seconds])
 
     def pgbench(self, server: str, script: str, *flags: str) -> tuple[float, list[float]]:
         """Returns the rate, and with `--log` each latency in milliseconds."""
@@ -104,27 +85,19 @@ class Benchmark:
         script = LOOKUP.format(keys=self.keys)
         return self.pgbench(server, script, "-M", "prepared", "-c", str(CLIENTS), "-j", "2", *flags)
 
-    def compare_lookups(self) -> None:
-        pairs = [(self.lookups(self.ours)[0], self.lookups(self.theirs)[0]) for _ in range(PAIRS)]
-        report("lookups per second", pairs, "at least 0.5")
+    def compare(self, case: str, read_all_keys: Callable[[str], Usage]) -> Figure:
+        jobs = partial(read_all_keys, self.ours), partial(read_all_keys, self.theirs)
+        case = f"{case}: rate over PostgreSQL's"
+        return in_turns(self.options, case, self.keys, jobs, as_rates=True)
 
-    def compare_constants(self) -> None:
+    def measure_while_idle(self) -> Iterator[Figure]:
+        yield self.compare("lookups", lambda at: Usage(self.keys / self.lookups(at)[0], 0, 0))
         for name, server in (("Rainstorm", self.ours), ("PostgreSQL", self.theirs)):
-            _, latencies = self.pgbench(server, "SELECT 1", "--log")
-            print(f"SELECT 1, {name}: {summary(latencies)} (target: 2 ms)")
-
-    def compare_scans(self) -> None:
+            yield latency(f"SELECT 1 in {name}", self.pgbench(server, "SELECT 1", "--log")[1])
         everything = "SELECT * FROM accounts"
         if set(run(self.ours, everything)) != set(run(self.theirs, everything)):
             raise RuntimeError("the view and the table have different rows")
-
-        def rate(server: str) -> float:
-            start = time.monotonic()
-            rows = run(server, everything)
-            return len(rows) / (time.monotonic() - start)
-
-        pairs = [(rate(self.ours), rate(self.theirs)) for _ in range(PAIRS)]
-        report("rows per second to psycopg", pairs, "at least 1")
+        yield self.compare("all rows to psycopg", lambda at: timed(lambda: run(at, everything)))
 
     @contextmanager
     def updating(self, rate: int) -> Iterator[list[float]]:
@@ -168,50 +141,26 @@ class Benchmark:
             for tick in range(first, seen[-1][0])
         ]
 
-    def measure_under_updates(self, rate: int) -> None:
+    def measure_under_updates(self, rate: int) -> Iterator[Figure]:
         with self.updating(rate) as ticks:
             time.sleep(self.seconds)
-            print(f"under {rate} updates per second:")
-            print(f"  visible after: {summary(self.delays(ticks))} (target: 1200 ms)")
+            yield latency(f"until one of {rate:,} updates per second is seen", self.delays(ticks))
             for flags in ([], ["--rate", str(PACED_RATE)]):
                 answered, latencies = self.lookups(self.ours, "--log", *flags)
                 kind = "paced" if flags else "unpaced"
-                print(f"  {answered:.0f} {kind} lookups/s: {summary(latencies)} (target: 5 ms)")
+                yield latency(f"meanwhile, {answered:,.0f} {kind} lookups per second", latencies)
         added = [(self.keys + 1 + len(ticks) * (rate // TICKS_PER_SECOND),)]
         total = "SELECT SUM(n) FROM accounts"
         wait_until("the view has every update", lambda: run(self.ours, total) == added)
 
 
-def report(measure: str, pairs: list[tuple[float, float]], target: str) -> None:
-    ours, theirs = (statistics.median(rates) for rates in zip(*pairs, strict=True))
-    ratios = sorted(one / other for one, other in pairs)
-    print(
-        f"{measure}: {ours:.0f}; PostgreSQL: {theirs:.0f}; ratio: {statistics.median(ratios):.2f}, "
-        f"from {ratios[0]:.2f} to {ratios[-1]:.2f} in {len(pairs)} pairs (target: {target})"
-    )
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path)
-    parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--updates", type=int, default=50_000, help="per second")
-    parser.add_argument("--seconds", type=int, default=10, help="of each run of pgbench")
-    arguments = parser.parse_args()
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        rainstorm_server(arguments.program.resolve(), Path(directory)) as ours,
-        postgres_server("shared_buffers=512MB") as theirs,
-    ):
-        benchmark = Benchmark(
-            (ours, theirs.address), Path(directory), arguments.keys, arguments.seconds
-        )
-        benchmark.load()
-        benchmark.compare_lookups()
-        benchmark.compare_constants()
-        benchmark.compare_scans()
-        benchmark.measure_under_updates(arguments.updates)
-
-
-if __name__ == "__main__":
-    main()
+def measure(runner: Runner) -> Iterator[Figure]:
+    with runner.cluster() as rainstorm, postgres_server("shared_buffers=512MB") as postgres:
+        (port,) = free_ports(1)
+        rainstorm.master_flags = ["--pg-listen", f"127.0.0.1:{port}"]
+        rainstorm.start_cluster()
+        servers = f"host=127.0.0.1 port={port}", postgres.address
+        benchmark = Benchmark(runner.options, servers, rainstorm.directory)
+        yield benchmark.load()
+        yield from benchmark.measure_while_idle()
+        yield from benchmark.measure_under_updates(runner.options.updates)
