@@ -22,8 +22,11 @@ class Rainstorm:
     def __init__(self, binary: Path, directory: Path) -> None:
         self.binary = binary
         self.directory = directory
+        # pytest's workers inherit COLUMNS, at which the program would wrap its tables.
         self.environment = {
-            name: value for name, value in os.environ.items() if not name.startswith("RAINSTORM_")
+            name: value
+            for name, value in os.environ.items()
+            if not name.startswith("RAINSTORM_") and name != "COLUMNS"
         }
         self.slots = 2
         self.master_flags: list[str] = []

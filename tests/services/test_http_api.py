@@ -94,7 +94,7 @@ def test_errors_have_one_shape(api):
     assert (error["code"], error["line"], error["column"]) == ("statement_failed", 2, 13)
     api.sql(NUMBERS)
     slow = {"sql": "SELECT * FROM numbers LIMIT 100000"}
-    large = "SELECT REPEAT('x', 100000) FROM UNNEST(RANGE(700))"
+    large = {"sql": "SELECT REPEAT('x', 100000) FROM UNNEST(RANGE(700))"}
     for response, expected in [
         (api.run("SELECT 'open"), (422, "statement_failed")),
         (api.run("SELECT $1"), (422, "statement_failed")),
@@ -104,7 +104,7 @@ def test_errors_have_one_shape(api):
         (api.run("SELECT 1", params=[]), (400, "invalid_request")),
         (api.request("POST", "statements", data="{"), (400, "invalid_request")),
         (api.request("POST", "statements?timeout_ms=300", json=slow), (504, "timeout")),
-        (api.run(large), (413, "too_large")),
+        (api.request("POST", "statements?timeout_ms=200000", json=large), (413, "too_large")),
         (api.request("GET", "statements"), (405, "method_not_allowed")),
         (api.request("GET", "nothing"), (404, "not_found")),
         (api.request("GET", "jobs/%ff"), (400, "invalid_request")),
@@ -291,6 +291,7 @@ def test_foreign_hosts_and_other_sites_are_refused(rainstorm):
     assert own_port.request("GET", "/").url == api.url
 
 
+@pytest.mark.long
 def test_the_description_has_every_route_and_matches_the_responses(rainstorm, api):
     source = (HERE.parents[1] / "cluster/http/src/api/mod.rs").read_text()
     assert set(re.findall(r'route\("([^"]+)"', source)) == set(api.get("openapi.json")["paths"])

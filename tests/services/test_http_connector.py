@@ -225,6 +225,7 @@ def test_a_stopped_job_fills_the_log_and_loses_nothing(rainstorm, api):
     assert "has removed the rows at offsets 0 to" in str(error)
 
 
+@pytest.mark.long
 def test_retried_requests_count_once_while_leaders_and_workers_are_killed(rainstorm):
     rainstorm.start_cluster(masters=3, workers=2)
     rainstorm.sql(

@@ -103,12 +103,16 @@ def test_upserts_are_not_compacted_across_a_stopped_jobs_savepoint(rainstorm: Ra
     options = ", 'changelog.column' = 'op', 'changelog.mode' = 'upsert'"
     totals = table(rainstorm, "t", options, "k BIGINT, n BIGINT, PRIMARY KEY (k) NOT ENFORCED")
     insert = "INSERT INTO t SELECT MOD(id, 7), COUNT(*) FROM numbers GROUP BY MOD(id, 7);"
-    script = "SET 'execution.runtime-mode' = 'streaming';" + numbers(1400, 200) + totals + insert
+
+    def script(per_second: int) -> str:
+        mode = "SET 'execution.runtime-mode' = 'streaming';"
+        return mode + numbers(1400, per_second) + totals + insert
 
     def total() -> int:
         return int(rainstorm.sql(totals + "SELECT COALESCE(SUM(n), 0) AS n FROM t")[0]["n"])
 
-    rainstorm.submit("count", script)
+    # The first run is slow, so that it does not end before it is cancelled.
+    rainstorm.submit("count", script(25))
     wait_until("there are rows", lambda: len(files(rainstorm, "t", "_commits/0*")) > 3)
     savepoint = rainstorm.run("savepoint", "count").strip()
     saved = total()
@@ -117,6 +121,6 @@ def test_upserts_are_not_compacted_across_a_stopped_jobs_savepoint(rainstorm: Ra
     rainstorm.sql(totals + "ALTER TABLE t COMPACT")
     assert files(rainstorm, "t", "base-*")
 
-    rainstorm.submit("count", script, "--from", savepoint)
+    rainstorm.submit("count", script(1000), "--from", savepoint)
     rainstorm.wait_for_state("count", "finished")
     assert [row["n"] for row in rainstorm.sql(totals + "SELECT n FROM t")] == [200] * 7

@@ -1,5 +1,6 @@
 """Views over logs: a build reads the backlog, and no rebuild loses rows that have expired."""
 
+import pytest
 from api import Api, json_lines, result
 from confluent_kafka import TopicPartition
 from host import wait_until
@@ -55,6 +56,7 @@ def test_a_view_keeps_the_history_of_an_http_table(rainstorm):
     wait_until("the view is rebuilt", lambda: api.sql("SELECT * FROM v") == [["WEST", 2]])
 
 
+@pytest.mark.long
 def test_a_build_reads_the_backlog_of_an_http_table_and_of_files(rainstorm):
     rainstorm.start_cluster()
     api, rows = Api.of(rainstorm), 50_000
