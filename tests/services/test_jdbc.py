@@ -147,11 +147,12 @@ def overlapping_upserts(postgres, value, user="postgres"):
 @pytest.mark.parametrize("connections", [2, 1])
 def test_overlapping_transactions_are_applied_in_order(rainstorm, postgres, connections):
     user = f"limited_to_{connections}"
-    script = overlapping_upserts(postgres, "n", user)
+    # These 16 transactions end well before the sink renews its second connection, after 10 s.
+    script = overlapping_upserts(postgres, "n", user).replace("327679", "131069")
     postgres.sql(f"CREATE ROLE {user} LOGIN CONNECTION LIMIT {connections}")
     postgres.sql(f"GRANT ALL ON t, seen, seen_number_seq TO {user}")
     rainstorm.sql(script)
-    assert postgres.sql("SELECT * FROM t ORDER BY id") == [(id, 327670 + id) for id in range(10)]
+    assert postgres.sql("SELECT * FROM t ORDER BY id") == [(id, 131060 + id) for id in range(10)]
     seen = postgres.sql("SELECT n, session FROM seen ORDER BY number")
     assert len(seen) > 10
     assert seen == sorted(seen)
