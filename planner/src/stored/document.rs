@@ -28,8 +28,8 @@ use crate::parse::parse_script;
 use crate::session::Session;
 use crate::statement::ObjectKind;
 
-pub(super) const FIRST_VERSION: u64 = 3;
-pub(super) const VERSION: u64 = 4;
+pub(super) const FIRST_VERSION: u32 = 3;
+pub(super) const VERSION: u32 = 4;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
 
@@ -129,7 +129,7 @@ impl Catalog {
         self.document(FIRST_VERSION)
     }
 
-    fn document(&self, version_max: u64) -> String {
+    fn document(&self, version_max: u32) -> String {
         let object = |id, kind: Kind, name: &str, dependencies, definition| {
             let owner = self.recorded_owner(kind.namespace(), name).map(str::to_owned);
             Object {

@@ -8,6 +8,7 @@ mod document;
 mod load;
 mod script;
 
+use rainstorm_base::format::Format;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
@@ -16,6 +17,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 
 /// The prefix of the first line, which the version follows. Version 1 has no such line.
 const HEADER: &str = "-- rainstorm catalog ";
+const FORMAT: Format = Format::new("catalog", document::VERSION);
 
 /// Builds a catalog from any of its stored forms.
 ///
@@ -24,14 +26,12 @@ const HEADER: &str = "-- rainstorm catalog ";
 pub(crate) fn catalog(functions: &Registry, text: &str) -> Result<Catalog, SqlErrors> {
     let (first_line, rest) = text.split_once('\n').unwrap_or((text, ""));
     let version = first_line.strip_prefix(HEADER).and_then(|it| it.trim().parse().ok());
-    match version.unwrap_or(1) {
-        ..document::FIRST_VERSION => script::read(functions, text),
-        document::FIRST_VERSION..=document::VERSION => document::read(functions, rest),
-        found => Err(invalid(format!(
-            "it has version {found} of the format 'catalog', and this release reads versions up \
-             to {}; use a newer release",
-            document::VERSION
-        ))),
+    let version = version.unwrap_or(1);
+    FORMAT.check(version).map_err(|newer| invalid(newer.to_string()))?;
+    if version < document::FIRST_VERSION {
+        script::read(functions, text)
+    } else {
+        document::read(functions, rest)
     }
 }
 
