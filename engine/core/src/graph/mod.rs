@@ -1,6 +1,6 @@
 //! The job graph: stages of operators, connected by edges.
 //!
-//! The planner builds a [`JobGraph`], the cluster sends it to workers, and [tasks](crate::task) run
+//! The planner builds a [`JobGraph`], the cluster sends it to workers, and tasks run
 //! it. It is independent of any process: expressions are DataFusion physical expressions over their
 //! operator's input, and connectors are given by name and options.
 

@@ -1,5 +1,5 @@
 //! The specs of all operators, in the same families as their implementations in
-//! [`crate::operator`].
+//! `rainstorm_runtime::operator`.
 //!
 //! To add an operator, implement [`Spec`] in a file of its family and add a line to `operators!`
 //! below.

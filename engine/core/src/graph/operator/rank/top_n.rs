@@ -36,7 +36,7 @@ pub struct TopNSpec {
     /// must be past it for the window to close. Its final rows are then emitted and dropped.
     pub window: Option<(usize, i64)>,
     /// Whether `keys` is the primary key of a sink, so that keys with several rows are counted in
-    /// [`Counts::crowded_keys`](crate::state::Counts::crowded_keys).
+    /// `Counts::crowded_keys`.
     pub expects_one: bool,
     /// A state TTL that overrides the job's; zero means no expiry.
     pub ttl: Option<Duration>,
