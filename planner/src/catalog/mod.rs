@@ -358,7 +358,7 @@ pub enum Relation {
 pub(crate) enum RelationKind<'a> {
     Table(&'a Arc<TableDefinition>),
     View(&'a Arc<ViewDefinition>),
-    MaterializedView(MaterializedView),
+    MaterializedView(Box<MaterializedView>),
 }
 
 impl RelationKind<'_> {
@@ -377,6 +377,7 @@ impl Relation {
     pub(crate) fn kind(&self) -> RelationKind<'_> {
         match self {
             Self::Table(table) => MaterializedView::of(table)
+                .map(Box::new)
                 .map_or(RelationKind::Table(table), RelationKind::MaterializedView),
             Self::View(view) => RelationKind::View(view),
         }

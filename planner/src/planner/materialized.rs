@@ -64,7 +64,7 @@ impl ScriptPlanner<'_> {
             let help = "a script changes only its own definitions: use `rainstorm sql`";
             return Err(refused("belongs to the catalog").with_help(help).into());
         }
-        Ok(view)
+        Ok(*view)
     }
 
     fn push_view_step(&mut self, view: &MaterializedView, action: ViewAction) {
