@@ -160,7 +160,7 @@ async fn what_is_appended_is_shown_by_tail_as_it_comes() {
         run(here, &["fs", "tail", "-f", "/log"]).await.stderr.contains("no cluster is running")
     );
 
-    let _master = crate::clusters::serving(here, &["master", "--listen", "127.0.0.1:0"]).await;
+    let _master = crate::serving(here, &["master", "--listen", "127.0.0.1:0"]).await;
     let mut tail =
         crate::rainstorm(here, &["fs", "tail", "-f", "-n", "1", "/log"]).spawn().unwrap();
     let mut lines = BufReader::new(tail.stdout.take().unwrap()).lines();

@@ -7,9 +7,7 @@ use futures::SinkExt as _;
 use rainstorm_testing::eventually;
 use tokio_postgres::error::SqlState;
 
-use super::{
-    TICKS, command_of, denied, error_of, log_in, logged, restart, rows, start, with_users,
-};
+use super::{TICKS, command_of, denied, error_of, log_in, logged, restart, rows, with_users};
 
 #[tokio::test]
 async fn a_writer_changes_only_its_own_objects_even_after_a_restart() {
