@@ -3,9 +3,8 @@
 use std::io::{ErrorKind, Write};
 
 pub use rainstorm_core::format::Compression;
+use rainstorm_core::{Error, Result};
 use zstd::stream::raw::Operation;
-
-use crate::{Error, Result};
 
 /// The maximum output of one decompression step. A few compressed bytes can expand to gigabytes.
 const STEP_BYTES: usize = 1 << 20;

@@ -2,9 +2,9 @@
 
 use arrow::array::{BinaryArray, Int8Array, RecordBatch};
 use bytes::Bytes;
+use rainstorm_core::Result;
 
 use super::notes::InputNotes;
-use crate::Result;
 
 /// Buffers the records of a text file and decodes them into batches.
 ///

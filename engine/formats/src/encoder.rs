@@ -10,13 +10,13 @@ use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowWriter, add_encoded_arrow_schema_to_metadata};
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
+use rainstorm_core::{Error, Result};
 
 use super::csv::first_row::FirstRowGuard;
 use super::csv::scalars::ScalarColumns;
 use super::csv::writer::{write_header, write_records};
 use super::json::values::JsonValues;
 use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
-use crate::{Error, Result};
 
 /// The maximum number of rows in a row group, which is encoded in memory before it is written.
 const GROUP_ROWS: usize = 96 << 10;
@@ -254,8 +254,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::format::testing::{decode_all, rows_as_text, schema};
-    use crate::format::{CsvDecoder, CsvSyntax, JsonDecoder, first_record};
+    use crate::testing::{decode_all, rows_as_text, schema};
+    use crate::{CsvDecoder, CsvSyntax, JsonDecoder, first_record};
 
     fn batch(rows: &[(Option<String>, i64)]) -> RecordBatch {
         let texts: ArrayRef =

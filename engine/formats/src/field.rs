@@ -16,10 +16,9 @@ use arrow::datatypes::{
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, Utc};
-
-use crate::time::text::with_seconds;
-use crate::wording::type_sql;
-use crate::{Error, Result};
+use rainstorm_core::time::text::with_seconds;
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 /// Rejects a column whose values cannot be written as one field. `format` names the destination in
 /// the message.

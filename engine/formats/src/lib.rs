@@ -70,9 +70,6 @@ pub use protobuf::{decode_varint, encode_varint};
 pub use record_ends::RecordEnds;
 pub use transform::{CarriageReturns, Transform};
 
-#[allow(unused_imports, clippy::wildcard_imports)]
-use {crate as format, rainstorm_core::*};
-
 inventory::submit!(BuiltInFormats(&[
     &avro::AvroFormat,
     &avro_confluent::AvroConfluentFormat,

@@ -151,8 +151,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::format::csv::records::Records;
-    use crate::format::testing::STYLE;
+    use crate::csv::records::Records;
+    use crate::testing::STYLE;
 
     /// Returns the end of the last record according to the CSV parser.
     fn expected(style: &CsvStyle, content: &[u8]) -> Option<usize> {

@@ -3,12 +3,12 @@
 use arrow::array::BinaryArray;
 use bytes::{Buf, Bytes};
 use futures::FutureExt;
+use rainstorm_core::option::Options;
+use rainstorm_core::storage::Storage;
 pub(crate) use rainstorm_core::testing::{rows_as_text, schema};
+use rainstorm_core::time::SystemClock;
 
 use crate::message::{CodecSpec, MessageFormat};
-use crate::option::Options;
-use crate::storage::Storage;
-use crate::time::SystemClock;
 use crate::{CsvStyle, RowDecoder};
 
 /// The default style.

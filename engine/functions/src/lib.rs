@@ -30,6 +30,7 @@ mod window;
 use std::sync::Arc;
 
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
+use rainstorm_core::time::ClockRef;
 
 use self::aggregate::sum;
 use self::internal::{
@@ -39,7 +40,6 @@ use self::internal::{
 use self::overrides::{average, epoch, patched_aggregates, rounding, square_root};
 use self::scalar::datetime::{conversion, current_time, difference, fields, formatting};
 use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
-use crate::time::ClockRef;
 pub use aggregate::composite::Composite;
 pub use aggregate::counted::is_counted;
 #[doc(hidden)]
@@ -106,8 +106,6 @@ pub use variant::{Applies, Variant, function_for, sql_name, variants};
 #[doc(hidden)]
 pub use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
-#[allow(unused_imports, clippy::wildcard_imports)]
-use {crate as function, rainstorm_core::*};
 
 /// Returns the aggregate functions that replace DataFusion's of the same name.
 #[must_use]

@@ -8,10 +8,10 @@ use datafusion::common::DFSchema;
 use datafusion::functions::{string, unicode};
 use datafusion::logical_expr::{Expr, col};
 use datafusion::prelude::SessionContext;
+use rainstorm_core::Result;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::memory::generated::{charging_to, evaluate};
 
-use crate::Result;
-use crate::memory::MemoryBudget;
-use crate::memory::generated::{charging_to, evaluate};
 use crate::overrides::size_limit::wrap_scalar;
 
 const MIB: usize = 1 << 20;

@@ -4,8 +4,9 @@
 //! contain that name. Another meaning is therefore another function, and a [`Variant`] says when a
 //! call in SQL means it.
 
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+
 use super::scalar::datetime::pattern::CORRECTIONS;
-use crate::semantics::{Semantics, SemanticsVersion};
 
 /// The condition under which a variant replaces a function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

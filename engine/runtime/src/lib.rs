@@ -16,5 +16,3 @@ pub mod task;
 // The tests read and write the tables of these connectors.
 #[cfg(test)]
 use rainstorm_builtin as _;
-#[allow(unused_imports, clippy::wildcard_imports)]
-use {rainstorm_core::*, rainstorm_formats as format, rainstorm_functions as function};

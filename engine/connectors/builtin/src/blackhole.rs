@@ -4,17 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
-
-use super::{
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{
     Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
     SinkWriter, TableOptions,
 };
-use crate::batch::Batch;
-use crate::graph::{SinkSpec, SinkTarget};
-use crate::hash::hash_columns;
-use crate::option::{OptionResult, OptionSpec, OptionType, Options};
-use crate::time::Watermark;
-use crate::{Epoch, Error, Result};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::option::{OptionResult, OptionSpec, OptionType, Options};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, Error, Result};
 
 const HASH_ROWS: OptionSpec = OptionSpec::new(
     "hash-rows",

@@ -14,12 +14,6 @@ mod tests;
 pub mod values;
 
 use rainstorm_core::connector::BuiltInConnectors;
-#[allow(unused_imports, clippy::wildcard_imports)]
-use {
-    crate as connector, rainstorm_core::connector::*, rainstorm_core::*,
-    rainstorm_filesystem as filesystem, rainstorm_formats as format,
-    rainstorm_functions as function,
-};
 
 inventory::submit!(BuiltInConnectors(&[
     &blackhole::Blackhole,

@@ -11,18 +11,17 @@ use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
-
-use super::{
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::options::{OptionResult, check_keys, keys_of};
+use rainstorm_core::connector::{
     Capabilities, CommitId, Committable, Connector, ConnectorContext, Sink, SinkMode, SinkRef,
     SinkWriter, TableOptions,
 };
-use crate::batch::Batch;
-use crate::connector::options::{OptionResult, check_keys, keys_of};
-use crate::function::shown_in_zone;
-use crate::graph::{SinkSpec, SinkTarget};
-use crate::option::{OptionSpec, OptionType, Options};
-use crate::time::{Watermark, Zone};
-use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::option::{OptionSpec, OptionType, Options};
+use rainstorm_core::time::{Watermark, Zone};
+use rainstorm_core::{Epoch, Error, Result, RowKind, escape, row_kinds};
+use rainstorm_functions::shown_in_zone;
 
 const IDENTIFIER: OptionSpec =
     OptionSpec::new("print-identifier", OptionType::String, "A prefix for each line.");

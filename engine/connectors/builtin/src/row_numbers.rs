@@ -4,12 +4,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::Split;
+use rainstorm_core::time::{ClockRef, Instant};
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
-
-use super::Split;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::time::{ClockRef, Instant};
-use crate::{Error, Result};
 
 /// Version 1 does not state its version.
 const FORMAT: Format = Format::new("generator position", 1);
@@ -196,8 +195,9 @@ impl Counter {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::time::SimulatedClock;
+
     use super::*;
-    use crate::time::SimulatedClock;
     use std::sync::Arc;
 
     #[test]

@@ -12,18 +12,17 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
 use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
-
-use super::{
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::connector::options::{OptionResult, keys_of};
+use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
     TableOptions,
 };
-use crate::batch::size::held_bytes;
-use crate::connector::options::{OptionResult, keys_of};
-use crate::graph::SourceSpec;
-use crate::option::{OptionSpec, OptionType, Options};
-use crate::storage::{Storage, SystemRows, SystemScan};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{OptionSpec, OptionType, Options};
+use rainstorm_core::storage::{Storage, SystemRows, SystemScan};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 const TABLE: OptionSpec = OptionSpec::new(
     "table",
@@ -249,11 +248,11 @@ mod tests {
     use arrow::array::{Int32Array, Int64Array, StringArray};
     use arrow::datatypes::{DataType, Field, Schema};
     use futures::stream;
+    use rainstorm_core::OperatorId;
+    use rainstorm_core::storage::SystemTables;
+    use rainstorm_core::time::SimulatedClock;
 
     use super::*;
-    use crate::OperatorId;
-    use crate::storage::SystemTables;
-    use crate::time::SimulatedClock;
 
     #[derive(Debug)]
     struct Numbers;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::prelude::{col, lit};
+use rainstorm_core::connector::*;
+use rainstorm_core::format::message::MessageFormat;
 
-use super::*;
 use crate::blackhole::Blackhole;
-use crate::format::message::MessageFormat;
 
 fn table(options: &[(&str, &str)]) -> TableOptions {
     TableOptions {
@@ -132,8 +132,8 @@ fn generic_options_are_checked_for_every_connector() {
 
 #[test]
 fn declared_defaults_have_the_declared_types() {
-    let options = crate::option::Options::default();
-    let of_formats = crate::format::message_formats().flat_map(MessageFormat::options);
+    let options = rainstorm_core::option::Options::default();
+    let of_formats = rainstorm_core::format::message_formats().flat_map(MessageFormat::options);
     for option in connectors().into_iter().flat_map(Connector::options).chain(of_formats) {
         assert!(options.check(option).is_ok(), "{}", option.key);
     }

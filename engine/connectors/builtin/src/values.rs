@@ -11,22 +11,20 @@ use std::time::Duration;
 use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
-
-use super::SourceMode;
-use super::{
-    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
-    TableOptions,
-};
-use crate::batch::size::held_bytes;
-use crate::connector::filesystem::upserts::{Upserts, lines_of};
-use crate::connector::options::{
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::connector::options::{
     CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION, OptionResult, has_order_columns, keys_of,
 };
-use crate::format::{JsonDecoder, RowDecoder};
-use crate::graph::{ScanRequest, SourceSpec};
-use crate::option::{OptionSpec, OptionType, Options};
-use crate::time::{ClockRef, Instant};
-use crate::{Error, Result};
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, Read, Source, SourceMode, SourceRef, Split,
+    SplitReader, TableOptions,
+};
+use rainstorm_core::graph::{ScanRequest, SourceSpec};
+use rainstorm_core::option::{OptionSpec, OptionType, Options};
+use rainstorm_core::time::{ClockRef, Instant};
+use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::upserts::{Upserts, lines_of};
+use rainstorm_formats::{JsonDecoder, RowDecoder};
 
 const ROWS: OptionSpec = OptionSpec::new(
     "rows",
@@ -283,11 +281,11 @@ impl SplitReader for ValuesReader {
 #[cfg(test)]
 mod tests {
     use arrow::datatypes::{DataType, Field, Schema};
+    use rainstorm_core::OperatorId;
+    use rainstorm_core::storage::Storage;
+    use rainstorm_core::time::SimulatedClock;
 
     use super::*;
-    use crate::OperatorId;
-    use crate::storage::Storage;
-    use crate::time::SimulatedClock;
 
     fn source(options: &[(&str, &str)], clock: &Arc<SimulatedClock>) -> Result<ValuesSource> {
         let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, true)]));

@@ -6,6 +6,16 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::ArrayRef;
 use datafusion::logical_expr::Expr;
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, ExportSpec};
+use rainstorm_core::connector::lookup::{LookupSource, ReloadedTable};
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, Source, SourceMode,
+    SourceRef, TableOptions,
+};
+use rainstorm_core::format::message::MessageFormat;
+use rainstorm_core::format::message_format;
+use rainstorm_core::graph::{ScanRequest, SinkSpec, SourceSpec, TargetRead};
+use rainstorm_core::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
+use rainstorm_core::storage::s3;
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
@@ -14,16 +24,6 @@ use super::source::file_metadata;
 use super::source::sequence::FileSequence;
 use super::specs::{ADDED_COLUMNS, ALLOW_EMPTY, LOOKUP_TTL, SPECS, TEXT_OPTIONS};
 use super::{FilesystemSink, FilesystemSource};
-use crate::connector::lookup::{LookupSource, ReloadedTable};
-use crate::connector::{
-    Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, Source, SourceMode,
-    SourceRef, TableOptions,
-};
-use crate::format::message::MessageFormat;
-use crate::format::message_format;
-use crate::graph::{ScanRequest, SinkSpec, SourceSpec, TargetRead};
-use crate::option::{MetadataColumn, OptionError, OptionResult, OptionSpec, Options};
-use crate::storage::s3;
 use crate::upserts::{Upserts, lines_of};
 
 type Values = BTreeMap<String, String>;

@@ -6,16 +6,16 @@ use arrow::datatypes::SchemaRef;
 use futures::StreamExt as _;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
+use rainstorm_core::connector::ConnectorContext;
 pub use rainstorm_core::connector::files::ExportSpec;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, Encoder, Format};
 use tokio::io::AsyncWriteExt as _;
 
 use super::commit::packs::FOLDER;
 use super::file_format::FileFormat;
 use super::options::Options;
 use super::table_root::{FILE, TableRoot, parts};
-use crate::connector::ConnectorContext;
-use crate::format::{Compression, Encoder, Format};
-use crate::{Error, Result};
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;

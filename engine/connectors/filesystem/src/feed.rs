@@ -3,6 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{
+    ConnectorContext, Read, Source as _, Split, SplitReader, SplitState, TableOptions,
+};
 
 use super::commit::log::{CommitLog, Since};
 use super::options::Options;
@@ -11,10 +15,6 @@ use super::source::rank::place_of;
 use super::table_root::TableRoot;
 use super::watch::monitor::{KnownFiles, Unread, next_commits};
 use super::{FilesystemSource, is_read_once};
-use crate::Result;
-use crate::connector::{
-    ConnectorContext, Read, Source as _, Split, SplitReader, SplitState, TableOptions,
-};
 
 type Values = BTreeMap<String, String>;
 

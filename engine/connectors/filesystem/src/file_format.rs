@@ -1,11 +1,11 @@
 //! The format of a table's files.
 
 use arrow::datatypes::Field;
-
-use crate::Result;
-use crate::format::message::{Framing, MessageFormat};
-use crate::format::{Format, ValueRules, message_formats};
-use crate::option::{OptionError, OptionResult, suggest};
+use rainstorm_core::Result;
+use rainstorm_core::format::message::{Framing, MessageFormat};
+use rainstorm_core::format::message_formats;
+use rainstorm_core::option::{OptionError, OptionResult, suggest};
+use rainstorm_formats::{Format, ValueRules};
 
 /// The formats that have file readers and writers of their own.
 const NATIVE: [Format; 3] = [Format::Csv, Format::Json, Format::Parquet];

@@ -38,14 +38,6 @@ pub mod upserts;
 mod watch;
 
 use rainstorm_core::connector::BuiltInConnectors;
-#[allow(unused_imports, clippy::wildcard_imports)]
-use {rainstorm_core::*, rainstorm_formats as format, rainstorm_functions as function};
-#[allow(unused_imports, clippy::wildcard_imports)]
-mod connector {
-    pub(crate) use {crate as filesystem, rainstorm_core::connector::*};
-}
-#[cfg(test)]
-use rainstorm_runtime::task;
 
 pub use options::{OPTIONS, is_read_once};
 pub use overlap::overlap;

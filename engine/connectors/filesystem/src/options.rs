@@ -5,7 +5,17 @@ use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use rainstorm_base::units::parse_size;
-use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_core::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
+use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, ConnectorContext, ErrorPolicy};
+use rainstorm_core::format::message::CodecSpec;
+use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::option::{self, OptionSpec};
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::storage::Input;
+use rainstorm_formats::{
+    Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
+    fails_on_missing_field, written_values,
+};
 
 use super::commit::overwrite;
 use super::file_format::FileFormat;
@@ -17,19 +27,8 @@ use super::specs::{
     STRICT, TRIM_BLANKS, WRITE_HEADER,
 };
 use super::table_root::{FILE, parts};
-use crate::connector::options::{OptionError, OptionResult, OptionSubject, dialect_of};
-use crate::connector::{ConnectorContext, ErrorPolicy};
-use crate::format::message::CodecSpec;
-use crate::format::{
-    Compression, CsvStyle, Encoding, Format, JsonFileOptions, JsonValues, ValueRules, csv_options,
-    fails_on_missing_field, written_values,
-};
-use crate::graph::ScanRequest;
-use crate::option::{self, OptionSpec};
-use crate::semantics::Dialect;
-use crate::storage::Input;
 
-/// The options of release 0.1.0. [`accepted_options`](crate::connector::accepted_options) returns
+/// The options of release 0.1.0. [`accepted_options`](rainstorm_core::connector::accepted_options) returns
 /// all of them.
 pub const OPTIONS: &[&str] = &[
     "path",

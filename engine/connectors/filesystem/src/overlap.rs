@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_core::storage::s3;
+
 use super::pattern::Pattern;
 use super::table_root;
-use crate::storage::s3;
 
 /// Returns whether two tables may share files: one is in the other's directory, or matches its
 /// pattern.

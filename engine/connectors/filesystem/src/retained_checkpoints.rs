@@ -15,6 +15,8 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
+use rainstorm_core::connector::maintenance::RetainedCheckpoints;
+use rainstorm_core::{Error, OperatorId, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -23,8 +25,6 @@ use super::commit::packs::FOLDER;
 use super::commit::record::Author;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
-use crate::connector::maintenance::RetainedCheckpoints;
-use crate::{Error, OperatorId, Result};
 
 const FORMAT: Format = Format::new("table record", 1);
 /// How many records are read at once.
@@ -149,9 +149,10 @@ async fn read_record<T: DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::{Epoch, JobId};
+
     use super::*;
-    use crate::connector::filesystem::testing::Table;
-    use crate::{Epoch, JobId};
+    use crate::testing::Table;
 
     #[tokio::test]
     async fn commits_between_two_checkpoints_share_a_rollback_group() {

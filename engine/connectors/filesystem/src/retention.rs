@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use rainstorm_core::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
+use rainstorm_core::format::message::MessageFormat;
+use rainstorm_core::format::message_format;
+use rainstorm_core::option::{OptionError, OptionResult, Options};
+use rainstorm_core::time::TimestampMs;
+
 use super::partition::commit::PartitionTime;
 use super::sink::rolling::duration;
 use super::specs::{FORMAT, RETENTION};
-use crate::connector::options::{CHANGELOG_COLUMN_OPTION, CHANGELOG_MODE_OPTION};
-use crate::format::message::MessageFormat;
-use crate::format::message_format;
-use crate::option::{OptionError, OptionResult, Options};
-use crate::time::TimestampMs;
 
 /// A merged file spans at most one of this many parts of the retention period.
 const SPANS_PER_PERIOD: u32 = 10;

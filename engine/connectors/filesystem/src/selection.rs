@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::Result;
 
 use super::commit::log::{CommitLog, Entry, Since};
 use super::commit::names::{is_rewritten, is_written_by_job, job_of};
@@ -16,7 +17,6 @@ use super::commit::provenance::in_folder;
 use super::commit::record::folder_of;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
-use crate::Result;
 
 /// The files that a path selects from a table with a commit log.
 #[derive(Debug, Clone)]

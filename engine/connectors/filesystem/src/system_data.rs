@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
-
-use super::table_root::{FILE, SDFS};
-use crate::storage::data_directory::{
+use rainstorm_core::storage::data_directory::{
     IDENTITY_FILE, is_data_directory, is_node_data, is_node_entry,
 };
-use crate::storage::is_system_path;
+use rainstorm_core::storage::is_system_path;
+
+use super::table_root::{FILE, SDFS};
 
 /// Returns whether a table's path leads into system data.
 pub(super) fn is_system_data(scheme: &str, path: &Path) -> bool {

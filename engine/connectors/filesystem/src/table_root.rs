@@ -9,6 +9,9 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
 
 use super::commit::locations;
 use super::commit::log::{CommitLog, Since};
@@ -18,9 +21,6 @@ use super::partition::unescape;
 use super::pattern::Pattern;
 use super::sink::writer::join;
 use super::system_data::{SystemData, is_system_data, is_system_directory};
-use crate::hash::hash_bytes;
-use crate::storage::Storage;
-use crate::{Error, Result};
 
 /// The URL scheme of local files.
 pub(super) const FILE: &str = "file";

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::compute::cast;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{CommitId, Committable, ConnectorContext, Read, Sink, Source};
+use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{SimulatedClock, Watermark};
+use rainstorm_core::{Epoch, Generation, JobId, OperatorId};
 
 use super::{FilesystemSink, FilesystemSource};
-use crate::batch::Batch;
-use crate::connector::{CommitId, Committable, ConnectorContext, Read, Sink, Source};
-use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
-use crate::storage::Storage;
-use crate::time::{SimulatedClock, Watermark};
-use crate::{Epoch, Generation, JobId, OperatorId};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 /// A table in a directory of its own.

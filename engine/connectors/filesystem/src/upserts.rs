@@ -6,15 +6,15 @@ use arrow::array::{AsArray, BooleanArray, Int8Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use async_trait::async_trait;
+use rainstorm_core::batch::{RowKind, record_batch};
+use rainstorm_core::connector::options::has_order_columns;
+use rainstorm_core::connector::{Read, RowDetails, Source, SourceRef, Split, SplitReader};
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::graph::{ScanRequest, SourceSpec};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{RowKind, record_batch};
-use crate::connector::filesystem::ORDER_COLUMNS;
-use crate::connector::options::has_order_columns;
-use crate::connector::{Read, RowDetails, Source, SourceRef, Split, SplitReader};
-use crate::format::notes::InputNotes;
-use crate::graph::{ScanRequest, SourceSpec};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use crate::ORDER_COLUMNS;
 
 /// Returns the source of the lines, if they are to be read as upserts. Their first column is the kind.
 #[doc(hidden)]

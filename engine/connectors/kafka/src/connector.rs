@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, FormatSlot, SinkMode, SinkRef, SourceMode,
     SourceRef, TableOptions,
 };
-use rainstorm_engine::graph::{SinkSpec, SourceSpec};
-use rainstorm_engine::option::{
+use rainstorm_core::graph::{SinkSpec, SourceSpec};
+use rainstorm_core::option::{
     MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options,
 };
 

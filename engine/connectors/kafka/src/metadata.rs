@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, TimeUnit};
-use rainstorm_engine::format::message::MessageFormat;
-use rainstorm_engine::option::MetadataColumn;
-use rainstorm_engine::time::instant_type;
+use rainstorm_core::format::message::MessageFormat;
+use rainstorm_core::option::MetadataColumn;
+use rainstorm_core::time::instant_type;
 
 pub(crate) const TOPIC: &str = "topic";
 pub(crate) const PARTITION: &str = "partition";

@@ -5,10 +5,10 @@ use std::fmt::{self, Display};
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
-use rainstorm_engine::connector::{ConnectorContext, FormatSlot, TableLayout};
-use rainstorm_engine::format::message::{CodecSpec, MessageFormat};
-use rainstorm_engine::format::message_format;
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, Options, suggest};
+use rainstorm_core::connector::{ConnectorContext, FormatSlot, TableLayout};
+use rainstorm_core::format::message::{CodecSpec, MessageFormat};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options, suggest};
+use rainstorm_formats::message_format;
 use regex::Regex;
 
 use crate::client::Properties;

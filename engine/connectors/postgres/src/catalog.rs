@@ -2,8 +2,8 @@
 
 use arrow::datatypes::{Field, Schema};
 use postgres_protocol::escape::escape_identifier;
-use rainstorm_engine::Result;
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::Result;
+use rainstorm_core::wording::type_sql;
 
 use crate::connection::Connection;
 use crate::error::{of_client, permanent};

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 /// Returns an error after which another attempt may succeed.
 pub(crate) fn transient(message: impl Display) -> Error {

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use arrow::array::{BinaryArray, BinaryBuilder};
 use arrow::datatypes::{DataType, TimeUnit};
 use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject};
 
 use super::datum::binary::Input;
 use super::datum::convert::Converter;
@@ -12,10 +16,6 @@ use super::datum::json::{JsonReader, write_json};
 use super::datum::types::Schema;
 use super::options::{ENCODING, LEGACY_TIMESTAMPS};
 use super::rows::{RowReader, RowWriter, table_schema, unwritable};
-use crate::Result;
-use crate::batch::Batch;
-use crate::format::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder};
-use crate::option::{OptionError, OptionResult, OptionSubject};
 
 /// Decodes datums of one schema.
 pub(super) struct DatumDecoder {

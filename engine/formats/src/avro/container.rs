@@ -6,6 +6,10 @@ use std::sync::Arc;
 
 use arrow::array::{BinaryArray, BinaryBuilder, RecordBatch};
 use rainstorm_base::ids::unique_id;
+use rainstorm_core::Result;
+use rainstorm_core::format::message::{CodecSpec, MessageDecoder};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::wording::shortened;
 
 use super::codec::DatumDecoder;
 use super::compression::{Codec, check_size};
@@ -16,10 +20,6 @@ use super::options::{CODEC, mapping};
 use super::rows::{RowWriter, table_schema, unwritable};
 use super::schema::derive::derive;
 use super::schema::parse::parse_written;
-use crate::Result;
-use crate::format::message::{CodecSpec, MessageDecoder};
-use crate::option::OptionResult;
-use crate::wording::shortened;
 
 const MAGIC: &[u8] = b"Obj\x01";
 const SCHEMA_KEY: &[u8] = b"avro.schema";

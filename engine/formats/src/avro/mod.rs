@@ -13,6 +13,8 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
+use rainstorm_core::option::{OptionResult, OptionSpec};
+
 use self::codec::{DatumDecoder, DatumEncoder};
 pub use self::container::{Container, ContainerWriter};
 pub(super) use self::datum::Checked;
@@ -23,7 +25,6 @@ pub(super) use self::schema::declared::adopt;
 pub(super) use self::schema::derive::{Mapping, derive};
 pub(super) use self::schema::parse::{parse, parse_written};
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
-use crate::option::{OptionResult, OptionSpec};
 
 /// Avro without a schema registry.
 #[derive(Debug)]

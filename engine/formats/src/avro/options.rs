@@ -1,7 +1,8 @@
 //! The options of the `avro` format.
 
+use rainstorm_core::option::{OptionResult, OptionSpec, OptionType, Options};
+
 use super::schema::derive::Mapping;
-use crate::option::{OptionResult, OptionSpec, OptionType, Options};
 
 pub(super) const ENCODING: OptionSpec = OptionSpec::new(
     "encoding",

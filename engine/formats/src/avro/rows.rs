@@ -18,17 +18,17 @@ use arrow_avro::schema::{
 };
 use arrow_avro::writer::format::AvroBinaryFormat;
 use arrow_avro::writer::{EncodedRows, Encoder, WriterBuilder};
+use rainstorm_core::batch::map_entries::{has_maps, last_entries};
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::format::message::{CodecSpec, DecodedMessages};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 
 use super::datum::Checked;
 use super::datum::types::Schema;
 use super::schema::derive::{Mapping, derive};
 use super::schema::parse::parse;
-use crate::batch::map_entries::{has_maps, last_entries};
-use crate::batch::{Batch, record_batch};
-use crate::format::message::{CodecSpec, DecodedMessages};
-use crate::option::OptionResult;
-use crate::wording::shortened;
-use crate::{Error, Result};
 
 /// `arrow-avro` expects a schema id before each datum. This is the id 0.
 const PREFIX: [u8; 5] = [0; 5];

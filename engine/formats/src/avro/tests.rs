@@ -8,8 +8,7 @@ use arrow::datatypes::{DataType, Field};
 use proptest::prelude::*;
 
 use super::*;
-use crate::format::testing::{block_on, decode, spec, transcode};
-use crate::format::testing::{rows_as_text, schema};
+use crate::testing::{block_on, decode, rows_as_text, schema, spec, transcode};
 
 const COLUMNS: &str = "id BIGINT NOT NULL, s STRING, d DECIMAL, t TIMESTAMP, r ROW, m MAP";
 const DATUM: &str = "050204c3a40204ff7f02f6a99ff6ab63020202000202026b020e00";

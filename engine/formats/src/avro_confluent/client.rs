@@ -4,18 +4,18 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use rainstorm_base::backoff::Backoff;
+use rainstorm_core::format::message::CodecSpec;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::connection::Connection;
 use super::options::{PAUSE, PAUSE_MAX, Properties, RETRIES};
-use crate::format::avro::{Checked, Schema, parse_written};
-use crate::format::message::CodecSpec;
-use crate::option::OptionResult;
-use crate::storage::Storage;
-use crate::time::ClockRef;
-use crate::wording::shortened;
-use crate::{Error, Result};
+use crate::avro::{Checked, Schema, parse_written};
 
 /// By default the pauses double from 200 ms to 5 s, and add up to about 16 s.
 const DEFAULT_RETRIES: u32 = 7;

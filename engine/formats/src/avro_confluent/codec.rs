@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use arrow::array::{BinaryArray, BinaryBuilder};
 use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder};
+use rainstorm_core::option::{OptionError, OptionResult};
 
 use super::client::Registry;
 use super::options::{FORMAT, OLD_SCHEMA, OLD_SUBJECT, SCHEMA, SUBJECT};
-use crate::Result;
-use crate::batch::Batch;
-use crate::format::avro::{
+use crate::avro::{
     Checked, Converter, Mapping, RowReader, RowWriter, Schema, adopt, derive, parse, table_schema,
     unwritable,
 };
-use crate::format::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder};
-use crate::option::{OptionError, OptionResult};
 
 const MAGIC: u8 = 0;
 

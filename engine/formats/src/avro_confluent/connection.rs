@@ -7,6 +7,10 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::percent_decode_str;
+use rainstorm_core::option::OptionError;
+use rainstorm_core::secret::{has_reference, resolve};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, StatusCode, Url};
 use serde_json::Value;
@@ -16,10 +20,6 @@ use super::options::{
     urls,
 };
 use super::tls::with_tls;
-use crate::option::OptionError;
-use crate::secret::{has_reference, resolve};
-use crate::storage::Storage;
-use crate::{Error, Result};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 

@@ -10,9 +10,10 @@ mod options;
 mod tests;
 mod tls;
 
+use rainstorm_core::option::{OptionResult, OptionSpec};
+
 use self::codec::{RegistryDecoder, RegistryEncoder};
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
-use crate::option::{OptionResult, OptionSpec};
 
 /// Avro with a schema registry.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::option::{OptionError, OptionResult, OptionSpec, OptionType, Options};
-use crate::secret::has_reference;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionType, Options};
+use rainstorm_core::secret::has_reference;
 
 pub(super) const FORMAT: &str = "avro-confluent";
 

@@ -1,7 +1,7 @@
 //! Requests to a registry are tested in `tests/services`.
 
 use super::*;
-use crate::format::testing::{decode, spec};
+use crate::testing::{decode, spec};
 
 const URL: (&str, &str) = ("url", "http://127.0.0.1:1");
 

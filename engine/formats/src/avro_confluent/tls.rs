@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use object_store::ObjectStoreExt;
 use rainstorm_base::tls::{self, TrustStore, Verify};
+use rainstorm_core::option::OptionError;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
 use reqwest::{ClientBuilder, Identity};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::options::{CHAIN, KEY, KEYSTORE, Property, TRUSTED, TRUSTSTORE, URLS, USE_PEM};
-use crate::option::OptionError;
-use crate::storage::Storage;
-use crate::{Error, Result};
 
 /// Applies the trust store and the key store.
 pub(super) async fn with_tls(

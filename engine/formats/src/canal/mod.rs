@@ -1,5 +1,6 @@
 //! The format `canal-json`: the change events that Canal reads from MySQL.
 
+use rainstorm_core::option::{MetadataColumn, OptionResult, OptionSpec, OptionType};
 use regex::Regex;
 
 use super::envelope::{
@@ -11,7 +12,6 @@ use super::json::options::{
     MAP_NULL_KEY_MODE, TIMESTAMP_FORMAT,
 };
 use super::message::{CodecSpec, MessageDecoder, MessageFormat};
-use crate::option::{MetadataColumn, OptionResult, OptionSpec, OptionType};
 use rainstorm_core::json::scan::{Kind, elements};
 use rainstorm_core::json::string::unquoted;
 
@@ -162,8 +162,8 @@ impl Envelope for Canal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::envelope::testing::changes;
-    use crate::format::testing::spec;
+    use crate::envelope::testing::changes;
+    use crate::testing::spec;
 
     #[test]
     fn each_old_row_has_its_own_changed_fields_and_null_is_a_value() {

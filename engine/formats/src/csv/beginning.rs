@@ -7,7 +7,7 @@ use super::header::{
     names_in_words, unique_names,
 };
 use super::records::Records;
-use crate::format::{COMMENT, CsvStyle, CsvSyntax, ENCODING_HINT, bom_length};
+use crate::{COMMENT, CsvStyle, CsvSyntax, ENCODING_HINT, bom_length};
 
 /// How many records, and how many bytes, are searched for a header that is not the first record.
 const SEARCHED_RECORDS: usize = 32;

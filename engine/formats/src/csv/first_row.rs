@@ -3,7 +3,7 @@
 //! If readers would take that row for a header, a real header is written before it.
 
 use super::header::{first_record, is_header, names};
-use crate::format::{CsvStyle, CsvSyntax};
+use crate::{CsvStyle, CsvSyntax};
 
 /// The maximum number of empty lines that are held back. A file that begins with more gets a header.
 const EMPTY_LINES_MAX: usize = 1 << 20;

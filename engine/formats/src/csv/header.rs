@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::records::Records;
-use crate::format::{CsvStyle, CsvSyntax, ExceededLimit, RECORD_BYTES_MAX, bom_length};
+use crate::{CsvStyle, CsvSyntax, ExceededLimit, RECORD_BYTES_MAX, bom_length};
 
 /// The first record of a file, and its extent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -184,7 +184,7 @@ pub(super) fn delimiter_hint(delimiter: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::STYLE;
+    use crate::testing::STYLE;
 
     fn names(names: &str) -> Vec<String> {
         names.split(' ').filter(|name| !name.is_empty()).map(str::to_owned).collect()

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use arrow::array::{BinaryArray, BinaryBuilder, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{
+    CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat, named_rows,
+};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec};
+use rainstorm_core::{Error, Result};
 
 use super::options::{OPTIONS, check_column, csv_options};
 use super::reader::CsvDecoder;
 use super::scalars::ScalarColumns;
 use super::writer::write_records;
-use crate::batch::Batch;
-use crate::format::message::{
-    CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat, named_rows,
-};
-use crate::format::parquet::columns::adapt_fields;
-use crate::format::{BYTE_ORDER_MARK, CsvStyle, Decoded, RowDecoder, ValueRules};
-use crate::option::{OptionError, OptionResult, OptionSpec};
-use crate::{Error, Result};
+use crate::parquet::columns::adapt_fields;
+use crate::{BYTE_ORDER_MARK, CsvStyle, Decoded, RowDecoder, ValueRules};
 
 /// The lines of each message are numbered from a multiple of this, so a line tells its message.
 const LINES_PER_MESSAGE: u64 = 1 << 32;
@@ -121,7 +121,7 @@ impl MessageEncoder for Encoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::{decode, spec, transcode};
+    use crate::testing::{decode, spec, transcode};
 
     #[test]
     fn a_malformed_message_does_not_affect_its_neighbours() {

@@ -9,10 +9,10 @@ use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_core::time::text::column_as_text;
 
-use crate::format::ValueRules;
-use crate::format::field::{parse_column, type_name};
-use crate::time::text::column_as_text;
+use crate::ValueRules;
+use crate::field::{parse_column, type_name};
 
 /// Returns whether a value of a type is one field or element.
 pub(crate) fn is_scalar(data_type: &DataType) -> bool {

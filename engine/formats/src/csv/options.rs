@@ -1,13 +1,15 @@
 //! The options of `csv` that files and messages share.
 
 use arrow::datatypes::Field;
+use rainstorm_core::format::message::{IGNORE_PARSE_ERRORS, nulls_misfits};
+use rainstorm_core::option::{
+    OptionError, OptionResult, OptionSpec, OptionType, Options, dialect_of,
+};
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::{Error, Result};
 
 use super::nested::{is_flat, is_scalar};
-use crate::format::message::{IGNORE_PARSE_ERRORS, nulls_misfits};
-use crate::format::{COMMENT, CsvStyle, CsvSyntax, ValueRules, check_type};
-use crate::option::{OptionError, OptionResult, OptionSpec, OptionType, Options, dialect_of};
-use crate::semantics::Dialect;
-use crate::{Error, Result};
+use crate::{COMMENT, CsvStyle, CsvSyntax, ValueRules, check_type};
 
 const FIELD_DELIMITER: OptionSpec = OptionSpec::new(
     "field-delimiter",

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::wording::{shortened, type_sql};
+use rainstorm_core::{Error, Result};
 
 use super::nested::{Elements, is_flat, is_scalar};
 use super::records::{KeptInput, Records};
 use super::values::{advice, parse_scalars, refuse_changed};
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::format::field::{check_type, type_name};
-use crate::format::{
+use crate::field::{check_type, type_name};
+use crate::{
     CsvStyle, Decoded, ENCODING_HINT, Malformed, RowDecoder, RowOrigins, SAMPLE_HINT, ValueRules,
 };
-use crate::wording::{shortened, type_sql};
-use crate::{Error, Result};
 
 /// Decodes the records of a CSV file after its header.
 pub struct CsvDecoder {
@@ -335,7 +335,7 @@ impl RowDecoder for CsvDecoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::{STYLE, decode_all, schema};
+    use crate::testing::{STYLE, decode_all, schema};
 
     fn names(names: &[&str]) -> Vec<String> {
         names.iter().map(|name| (*name).to_owned()).collect()

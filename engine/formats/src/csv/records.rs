@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use arrow::array::BinaryArray;
 
-use crate::format::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
-use crate::format::{COMMENT, CsvStyle, CsvSyntax, without_line_break};
+use crate::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
+use crate::{COMMENT, CsvStyle, CsvSyntax, without_line_break};
 
 /// The size charged per field in addition to its content, so that empty fields fill a batch too.
 const FIELD_BYTES: usize = 4;
@@ -395,7 +395,7 @@ impl Records {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::STYLE;
+    use crate::testing::STYLE;
 
     #[test]
     fn a_record_without_end_is_not_kept() {

@@ -12,8 +12,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::nested::Elements;
-use crate::format::decimal_text::scientific_texts;
-use crate::format::{CsvStyle, ValueRules};
+use crate::decimal_text::scientific_texts;
+use crate::{CsvStyle, ValueRules};
 
 /// Formats arrays, rows, bytes and some numbers.
 pub(crate) struct ScalarColumns<'a> {

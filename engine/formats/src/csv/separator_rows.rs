@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use memchr::memchr2;
 
-use crate::format::CsvStyle;
+use crate::CsvStyle;
 
 /// The most bytes that are held back. A longer run of such rows is data.
 const HELD_BYTES_MAX: usize = 64 << 20;
@@ -89,7 +89,7 @@ impl SeparatorRows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::STYLE;
+    use crate::testing::STYLE;
 
     #[test]
     fn only_the_last_rows_are_dropped_whatever_the_blocks() {

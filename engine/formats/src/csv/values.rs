@@ -3,8 +3,8 @@
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 
-use crate::format::field::{parse_column, parse_repaired_column};
-use crate::format::{Kind, ValueRules};
+use crate::field::{parse_column, parse_repaired_column};
+use crate::{Kind, ValueRules};
 
 /// Parses a column. An invalid field becomes NULL and is passed to `misfit` with its row. Returns
 /// `None` for unsupported types.

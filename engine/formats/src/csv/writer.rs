@@ -12,9 +12,9 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_core::time::text::TimestampFormatter;
 
-use crate::format::{COMMENT, CsvStyle, CsvSyntax};
-use crate::time::text::TimestampFormatter;
+use crate::{COMMENT, CsvStyle, CsvSyntax};
 
 /// Appends rows to `text`, after a header line if `header` is set. All columns must have scalar
 /// types.

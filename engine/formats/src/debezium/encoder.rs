@@ -5,14 +5,14 @@ use std::sync::Arc;
 use arrow::array::{BinaryArray, BinaryBuilder};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{CodecSpec, MessageEncoder, named_rows};
+use rainstorm_core::option::OptionResult;
 
 use super::schema::event_schema;
-use crate::Result;
-use crate::batch::Batch;
-use crate::format::json::options::check_columns;
-use crate::format::json::writer::JsonWriter;
-use crate::format::message::{CodecSpec, MessageEncoder, named_rows};
-use crate::option::OptionResult;
+use crate::json::options::check_columns;
+use crate::json::writer::JsonWriter;
 
 /// Writes an insertion as `c` and a retraction as `d`. An update is both, as in Flink.
 pub(super) struct Encoder {

@@ -3,6 +3,8 @@
 mod encoder;
 mod schema;
 
+use rainstorm_core::option::{MetadataColumn, OptionResult, OptionSpec, OptionType};
+
 use self::encoder::Encoder;
 use super::envelope::{
     Changes, Envelope, EnvelopeDecoder, MetadataField, MetadataType, Opened, TRUNCATED, bare, find,
@@ -13,7 +15,6 @@ use super::json::options::{
     MAP_NULL_KEY_MODE, TIMESTAMP_FORMAT,
 };
 use super::message::{CodecSpec, MessageDecoder, MessageEncoder, MessageFormat};
-use crate::option::{MetadataColumn, OptionResult, OptionSpec, OptionType};
 use rainstorm_core::json::scan::{Kind, members};
 
 const SCHEMA_INCLUDE: OptionSpec = OptionSpec::new(

@@ -1,8 +1,8 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::format::envelope::testing::{changes, with_metadata};
-use crate::format::testing::{spec, transcode};
+use crate::envelope::testing::{changes, with_metadata};
+use crate::testing::{spec, transcode};
 
 const WITH_SCHEMA: &[(&str, &str)] = &[("schema-include", "true")];
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use rainstorm_core::option::{MetadataColumn, OptionError, OptionResult, metadata_key};
+use rainstorm_core::time::instant_type;
+use rainstorm_core::{Error, Result};
 
 use super::{Envelope, Objects, bare};
-use crate::format::json::rows::{DecodedObjects, JsonRows};
-use crate::option::{MetadataColumn, OptionError, OptionResult, metadata_key};
-use crate::time::instant_type;
-use crate::{Error, Result};
+use crate::json::rows::{DecodedObjects, JsonRows};
 
 /// A value of the envelope that a table can have as a metadata column.
 #[derive(Debug)]

@@ -11,16 +11,16 @@ use arrow::array::{BinaryArray, BooleanArray, Int8Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 
 use self::metadata::MetadataReader;
 pub(crate) use self::metadata::{MetadataField, MetadataType};
 use super::BYTE_ORDER_MARK;
 use super::json::rows::{DecodedObjects, JsonRows};
 use super::message::{CodecSpec, DecodedMessages, MessageDecoder};
-use crate::batch::{Batch, record_batch};
-use crate::option::OptionResult;
-use crate::wording::shortened;
-use crate::{Error, Result};
 use rainstorm_core::json::scan::{Kind, members, validated};
 
 /// The outcome of reading a message. The error is the reason why it is malformed.
@@ -229,11 +229,10 @@ impl<E: Envelope> MessageDecoder for EnvelopeDecoder<E> {
 #[cfg(test)]
 pub(crate) mod testing {
     use arrow::datatypes::Schema;
+    use rainstorm_core::format::message::MessageFormat;
 
     use super::*;
-    use crate::format::message::MessageFormat;
-    use crate::format::testing::block_on;
-    use crate::format::testing::rows_as_text;
+    use crate::testing::{block_on, rows_as_text};
 
     /// Returns `+ROW` or `-ROW` for each change, then `MESSAGE! REASON` for each malformed message.
     pub(crate) fn changes(

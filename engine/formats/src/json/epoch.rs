@@ -11,10 +11,10 @@ use arrow::compute::kernels::cast_utils::parse_decimal;
 use arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, Fields, Int64Type, TimeUnit,
 };
+use rainstorm_core::time::text::per_second;
 
 use super::edit::{Edited, each_value};
-use crate::format::field::overflows_arrow;
-use crate::time::text::per_second;
+use crate::field::overflows_arrow;
 use rainstorm_core::json::scan::Kind;
 
 const SECOND: i128 = 1_000_000_000;

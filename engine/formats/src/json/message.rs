@@ -3,17 +3,17 @@
 use arrow::array::{Array, BinaryArray, BinaryBuilder};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{
+    CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat, named_rows,
+};
+use rainstorm_core::option::{OptionResult, OptionSpec};
 
 use super::options::{OPTIONS, check_columns};
 use super::rows::{DecodedObjects, JsonRows};
 use super::writer::JsonWriter;
-use crate::Result;
-use crate::batch::Batch;
-use crate::format::BYTE_ORDER_MARK;
-use crate::format::message::{
-    CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat, named_rows,
-};
-use crate::option::{OptionResult, OptionSpec};
+use crate::BYTE_ORDER_MARK;
 use rainstorm_core::json::scan::{elements, validated};
 
 /// The format `json`.
@@ -93,7 +93,7 @@ impl MessageEncoder for Encoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::{decode, spec, transcode};
+    use crate::testing::{decode, spec, transcode};
 
     #[test]
     fn a_message_has_any_number_of_rows() {

@@ -1,13 +1,13 @@
 //! The options of `json`, most of which the formats with JSON envelopes have too.
 
 use arrow::datatypes::{DataType, Field, Schema};
+pub(crate) use rainstorm_core::format::message::IGNORE_PARSE_ERRORS;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionType, Options};
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 use super::epoch::EpochUnit;
 use super::values::JsonValues;
-pub(crate) use crate::format::message::IGNORE_PARSE_ERRORS;
-use crate::option::{OptionError, OptionResult, OptionSpec, OptionType, Options};
-use crate::wording::type_sql;
-use crate::{Error, Result};
 
 const FAIL_ON_MISSING_FIELD: OptionSpec = OptionSpec::new(
     "fail-on-missing-field",

@@ -3,18 +3,18 @@
 use arrow::array::BinaryArray;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::format::notes::InputNotes;
 
 use super::irregular::framer::{Framer, Start};
 use super::irregular::{FileRows, JsonFile, lines_before_error};
 use super::options::JsonLayout;
 use super::records::Records;
 use super::rows::{DecodedObjects, JsonRows};
-use crate::Result;
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::format::encoding::ENCODING_HINT;
-use crate::format::limits::{ExceededLimit, JSON_LINE_BYTES_MAX};
-use crate::format::notes::InputNotes;
-use crate::format::{Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, without_line_break};
+use crate::encoding::ENCODING_HINT;
+use crate::limits::{ExceededLimit, JSON_LINE_BYTES_MAX};
+use crate::{Decoded, Malformed, RowDecoder, RowOrigins, ValueRules, without_line_break};
 
 /// The part of a file that a decoder reads.
 #[derive(Debug, Clone, Copy)]
@@ -271,7 +271,7 @@ impl RowDecoder for JsonDecoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::{decode_all, schema};
+    use crate::testing::{decode_all, schema};
 
     fn decode(content: &str, columns: &str) -> (Vec<String>, Vec<String>) {
         let mut all = Vec::new();

@@ -1,9 +1,7 @@
 //! Rewords the errors of Arrow's JSON reader.
 
 use arrow::error::ArrowError;
-
-use crate::wording::shortened;
-use crate::wording::{tidy, with_sql_types};
+use rainstorm_core::wording::{shortened, tidy, with_sql_types};
 
 /// Returns why an object is malformed.
 pub(super) fn reason(error: ArrowError) -> String {

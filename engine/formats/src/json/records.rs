@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use memchr::memchr_iter;
+use rainstorm_core::batch::TARGET_BATCH_BYTES;
 
-use crate::batch::TARGET_BATCH_BYTES;
-use crate::format::limits::JSON_LINE_BYTES_MAX;
+use crate::limits::JSON_LINE_BYTES_MAX;
 
 /// The complete records, and the current one. A blank record is dropped.
 #[derive(Default)]

@@ -8,6 +8,10 @@ use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::json::ReaderBuilder;
 use arrow::json::reader::Decoder;
+use rainstorm_core::batch::map_entries::{has_maps, last_entries};
+use rainstorm_core::format::message::CodecSpec;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{Error, Result};
 
 use super::edit::Edited;
 use super::epoch::{EpochUnit, converted};
@@ -19,11 +23,7 @@ use super::options::{check_columns, epoch_unit, fails_on_missing_field, refuse_f
 use super::reason::reason;
 use super::surrogates::with_even_planes_unescaped;
 use super::text_first::{decoded_field, parse_numbers};
-use crate::batch::map_entries::{has_maps, last_entries};
-use crate::format::limits::{ExceededLimit, is_nested_too_deeply};
-use crate::format::message::CodecSpec;
-use crate::option::OptionResult;
-use crate::{Error, Result};
+use crate::limits::{ExceededLimit, is_nested_too_deeply};
 
 /// How many objects are tried together while the malformed ones of a batch are searched.
 const PROBED_OBJECTS: usize = 32;

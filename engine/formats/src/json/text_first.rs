@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, FieldRef, Fields};
 use arrow::error::ArrowError;
 
 use super::values::bytes_of;
-use crate::format::field::{parse_column, type_name, without_zero_fraction};
+use crate::field::{parse_column, type_name, without_zero_fraction};
 
 /// Returns the field that Arrow decodes. `booleans` says whether booleans are strings in it too.
 pub(super) fn decoded_field(field: &FieldRef, booleans: bool) -> FieldRef {

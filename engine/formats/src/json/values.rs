@@ -11,9 +11,9 @@ use arrow::error::ArrowError;
 use arrow::json::writer::{Encoder, EncoderFactory, EncoderOptions, NullableEncoder, make_encoder};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use rainstorm_core::time::text::column_as_text;
 
-use crate::format::decimal_text::scientific_texts;
-use crate::time::text::column_as_text;
+use crate::decimal_text::scientific_texts;
 use rainstorm_core::json::string::quote;
 
 /// Makes Arrow's JSON writer use these encodings, also in nested values. By default it writes

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use arrow::array::{Array, RecordBatch, StructArray};
 use arrow::datatypes::Field;
 use arrow::json::writer::{EncoderOptions, make_encoder};
+use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_core::{Error, Result};
 
 use super::options::written_values;
 use super::values::JsonValues;
-use crate::option::{OptionResult, Options};
-use crate::{Error, Result};
 
 /// Encodes rows as the options of a format say.
 #[derive(Debug)]

@@ -1,5 +1,7 @@
 //! The format `maxwell-json`: the change events that Maxwell reads from MySQL.
 
+use rainstorm_core::option::{MetadataColumn, OptionResult, OptionSpec};
+
 use super::envelope::{
     Changes, Envelope, EnvelopeDecoder, MetadataField, MetadataType, Opened, bare, required,
     unknown_event, values,
@@ -9,7 +11,6 @@ use super::json::options::{
     MAP_NULL_KEY_MODE, TIMESTAMP_FORMAT,
 };
 use super::message::{CodecSpec, MessageDecoder, MessageFormat};
-use crate::option::{MetadataColumn, OptionResult, OptionSpec};
 use rainstorm_core::json::scan::Kind;
 
 const OPTIONS: &[OptionSpec] = &[
@@ -108,8 +109,8 @@ impl Envelope for MaxwellFormat {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::envelope::testing::changes;
-    use crate::format::testing::spec;
+    use crate::envelope::testing::changes;
+    use crate::testing::spec;
 
     #[test]
     fn the_old_row_is_the_new_one_with_its_previous_values() {

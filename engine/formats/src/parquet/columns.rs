@@ -11,8 +11,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
 use parquet::basic::Type;
 use parquet::schema::types::SchemaDescriptor;
-
-use crate::time::text::per_second;
+use rainstorm_core::time::text::per_second;
 
 /// Returns the schema to decode with. Strings are decoded directly as views, and INT96 timestamps
 /// in `unit`.

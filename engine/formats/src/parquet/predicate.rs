@@ -11,10 +11,10 @@ use arrow::datatypes::{Schema, SchemaRef};
 use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result};
 
 use super::columns::adapt_fields;
-use crate::memory::generated;
-use crate::{Error, Result};
 
 /// A pushed-down predicate.
 #[derive(Debug, Clone)]

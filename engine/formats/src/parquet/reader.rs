@@ -11,6 +11,10 @@ use object_store::{ObjectMeta, ObjectStore};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::wording::tidy;
+use rainstorm_core::{Error, PARQUET_STORE, Result};
 
 use super::columns::{
     adapt_fields, are_same_times, as_read, cut_off_time, has_int96, int96_unit, wanted_leaves,
@@ -19,11 +23,6 @@ use super::fetch::ParquetBytes;
 use super::predicate::{Predicate, RecordingFilter, RowCursor};
 use super::pruning::candidates;
 use super::scan::{Rows, Scan, rows_by_group, within};
-use crate::PARQUET_STORE;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::format::notes::InputNotes;
-use crate::wording::tidy;
-use crate::{Error, Result};
 
 /// An upper estimate of a column's decoded data at any time, from typical page and dictionary
 /// sizes.

@@ -16,11 +16,11 @@ use parquet::arrow::arrow_reader::{
 use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
 use parquet::errors::Result;
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 
 use super::direct::{GroupDecoder, Layout};
 use super::fetch::ParquetBytes;
 use super::predicate::RecordingFilter;
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 
 /// The cache size for predicate columns that are also projected, to avoid decoding them twice.
 const CHOSEN_BYTES: usize = 16 << 20;

@@ -12,18 +12,18 @@ use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Syntax, Value};
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::time::nanos_of_unit;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 
 use super::descriptor::DescriptorSource;
 use super::mapping::{
     Mapped, NANOS_FIELD, SECOND_NANOS, SECONDS_FIELD, check_required, map_columns,
 };
 use super::options::READ_DEFAULT_VALUES;
-use crate::batch::{Batch, record_batch};
-use crate::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
-use crate::option::OptionResult;
-use crate::time::nanos_of_unit;
-use crate::wording::shortened;
-use crate::{Error, Result};
 
 /// The name of an enum number that the descriptor lacks, as in Java.
 const UNKNOWN_ENUM_NAME: &str = "UNRECOGNIZED";

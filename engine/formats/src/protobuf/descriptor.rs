@@ -8,13 +8,13 @@ use object_store::ObjectStoreExt;
 use prost_reflect::{DescriptorPool, FileDescriptor, MessageDescriptor};
 use protox::Compiler;
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
+use rainstorm_core::format::message::CodecSpec;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options, suggest};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 
 use super::options::{CLASS_NAME, DESCRIPTOR_FILE};
-use crate::format::message::CodecSpec;
-use crate::option::{OptionError, OptionResult, OptionSubject, Options, suggest};
-use crate::storage::Storage;
-use crate::wording::shortened;
-use crate::{Error, Result};
 
 /// The most files that a `.proto` file may import, directly or not.
 const IMPORTS_MAX: usize = 1000;

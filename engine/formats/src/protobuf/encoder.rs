@@ -10,18 +10,18 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use prost::Message;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Syntax, Value};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::{CodecSpec, MessageEncoder};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::time::nanos_of_unit;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
 
 use super::descriptor::DescriptorSource;
 use super::mapping::{
     Mapped, NANOS_FIELD, SECOND_NANOS, SECONDS_FIELD, check_required, map_columns,
 };
 use super::options::NULL_STRING;
-use crate::batch::Batch;
-use crate::format::message::{CodecSpec, MessageEncoder};
-use crate::option::OptionResult;
-use crate::time::nanos_of_unit;
-use crate::wording::shortened;
-use crate::{Error, Result};
 
 /// The values of a column. `None` is NULL.
 type Values = Vec<Option<Value>>;

@@ -2,10 +2,9 @@
 
 use arrow::datatypes::{DataType, FieldRef, Fields};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
-
-use crate::option::suggest;
-use crate::wording::type_sql;
-use crate::{Error, Result};
+use rainstorm_core::option::suggest;
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 pub(super) const SECOND_NANOS: i64 = 1_000_000_000;
 

@@ -9,10 +9,11 @@ mod options;
 #[cfg(test)]
 mod tests;
 
+use rainstorm_core::option::{OptionResult, OptionSpec};
+
 use self::decoder::ProtobufDecoder;
 use self::encoder::ProtobufEncoder;
 use super::message::{CodecSpec, Framing, MessageDecoder, MessageEncoder, MessageFormat};
-use crate::option::{OptionResult, OptionSpec};
 pub use prost::encoding::{decode_varint, encode_varint};
 
 /// Protocol Buffers.

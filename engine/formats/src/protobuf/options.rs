@@ -1,6 +1,6 @@
 //! The options of the `protobuf` format.
 
-use crate::option::{OptionSpec, OptionType};
+use rainstorm_core::option::{OptionSpec, OptionType};
 
 pub(super) const CLASS_NAME: OptionSpec = OptionSpec::new(
     "message-class-name",

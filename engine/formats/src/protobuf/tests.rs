@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt};
+use rainstorm_core::storage::Storage;
 
 use super::*;
-use crate::format::testing::{self, block_on, decode, transcode};
-use crate::storage::Storage;
+use crate::testing::{self, block_on, decode, transcode};
 
 const ORDER_PROTO: &str = r#"
     syntax = "proto3";

@@ -15,13 +15,13 @@ use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::error::ArrowError;
 use async_trait::async_trait;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionSubject, OptionType};
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 use self::charset::Charset;
 use super::message::{CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat};
-use crate::batch::Batch;
-use crate::option::{OptionError, OptionResult, OptionSpec, OptionSubject, OptionType};
-use crate::wording::type_sql;
-use crate::{Error, Result};
 
 const CHARSET: OptionSpec = OptionSpec::new(
     "charset",
@@ -226,7 +226,7 @@ impl MessageEncoder for RawCodec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::testing::{block_on, decode, spec, transcode};
+    use crate::testing::{block_on, decode, spec, transcode};
 
     #[test]
     fn values_have_javas_bytes() {

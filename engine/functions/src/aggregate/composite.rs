@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
 
-use crate::function::variant::{Applies, Variant};
+use crate::variant::{Applies, Variant};
 
 /// The least scale of an average or a variance of decimals in Flink.
 const FLINK_SCALE_MIN: i8 = 6;

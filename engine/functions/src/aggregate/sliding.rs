@@ -176,7 +176,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::function::aggregates;
+    use crate::aggregates;
 
     fn number(accumulator: &mut dyn Accumulator) -> Option<f64> {
         let ScalarValue::Float64(number) = accumulator.evaluate().unwrap() else {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-pub use crate::wording::function_names::AS_WRITTEN;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::internal_err;
 use datafusion::error::Result;
@@ -10,6 +9,7 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+pub use rainstorm_core::wording::function_names::AS_WRITTEN;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(AsWritten {

@@ -13,11 +13,11 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_core::Error;
+pub use rainstorm_core::wording::function_names::ASSIGN;
+use rainstorm_core::wording::{reason, type_sql};
 
 use super::floor_cast::floor_cast;
-use crate::Error;
-pub use crate::wording::function_names::ASSIGN;
-use crate::wording::{reason, type_sql};
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let signature = Signature::any(4, Volatility::Immutable);

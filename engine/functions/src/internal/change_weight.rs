@@ -6,10 +6,10 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::batch::RowKind;
+pub use rainstorm_core::wording::function_names::CHANGE_WEIGHT;
 
-use crate::batch::RowKind;
-use crate::function::udf::SimpleUdf;
-pub use crate::wording::function_names::CHANGE_WEIGHT;
+use crate::udf::SimpleUdf;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

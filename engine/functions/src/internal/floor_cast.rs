@@ -15,10 +15,10 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+pub use rainstorm_core::wording::function_names::TO_COARSER;
+use rainstorm_core::wording::type_sql;
 
-use crate::function::nested::map_leaves;
-pub use crate::wording::function_names::TO_COARSER;
-use crate::wording::type_sql;
+use crate::nested::map_leaves;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(FloorCast {

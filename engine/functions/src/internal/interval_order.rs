@@ -19,9 +19,9 @@ use arrow::error::ArrowError;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::nanos_of_unit;
 
-use crate::function::udf::{Body, Returns, SimpleUdf};
-use crate::time::nanos_of_unit;
+use crate::udf::{Body, Returns, SimpleUdf};
 
 /// The name of the function that returns the length of an interval or duration in nanoseconds.
 pub const INTERVAL_LENGTH: &str = "interval_length";
@@ -162,7 +162,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::call;
+    use crate::udf::testing::call;
 
     /// Intervals in ascending order of length. Those on one line are equally long.
     fn ordered() -> Vec<Vec<IntervalMonthDayNano>> {

@@ -8,7 +8,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::udf::{SimpleUdf, Strings};
 
 /// The name of the function that rewrites a LIKE pattern to use backslash escapes, the only kind
 /// that DataFusion supports.
@@ -57,7 +57,7 @@ pub fn like_pattern(pattern: &str, escape: Option<char>, out: &mut String) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::function::udf::testing::{call, results, text, texts};
+    use crate::udf::testing::{call, results, text, texts};
 
     #[test]
     fn patterns_are_escaped_with_backslashes() {

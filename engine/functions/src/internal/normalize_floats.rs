@@ -15,10 +15,10 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+pub use rainstorm_core::wording::function_names::EQUAL_FLOATS;
+pub use rainstorm_core::wording::function_names::EQUAL_NANS;
 
-use crate::function::nested::map_leaves;
-pub use crate::wording::function_names::EQUAL_FLOATS;
-pub use crate::wording::function_names::EQUAL_NANS;
+use crate::nested::map_leaves;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |name| EqualFloats { name, signature: Signature::any(1, Volatility::Immutable) };
@@ -98,7 +98,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::call;
+    use crate::udf::testing::call;
 
     fn numbers() -> Float64Array {
         let other_nan = f64::from_bits(f64::NAN.to_bits() | 1 << 63 | 1);

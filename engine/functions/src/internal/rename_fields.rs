@@ -14,9 +14,9 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+pub use rainstorm_core::wording::function_names::RENAME_FIELDS;
 
-use crate::function::nested::map_leaves;
-pub use crate::wording::function_names::RENAME_FIELDS;
+use crate::nested::map_leaves;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(RenameFields {
@@ -97,7 +97,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::call;
+    use crate::udf::testing::call;
 
     fn row(names: [&str; 2], inner: DataType) -> DataType {
         let fields =

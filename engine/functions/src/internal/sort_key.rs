@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 
-pub use crate::wording::function_names::SORT_KEY;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, UInt32Array, make_comparator};
 use arrow::compute::{SortOptions, take};
 use arrow::datatypes::DataType;
@@ -17,6 +16,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Accumulator, ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+pub use rainstorm_core::wording::function_names::SORT_KEY;
 
 /// `first_in_order(array, descending)` returns the least or greatest non-NULL element.
 pub const FIRST_IN_ORDER: &str = "first_in_order";

@@ -6,14 +6,13 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, lit};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-
-use crate::time::{ClockRef, SimulatedClock};
-use crate::wording::expression_sql;
+use rainstorm_core::time::{ClockRef, SimulatedClock};
+use rainstorm_core::wording::expression_sql;
 
 #[test]
 fn functions_that_replace_operators_are_written_as_operators() {
     let clock: ClockRef = Arc::new(SimulatedClock::new(0));
-    let registry = crate::function::registry(&clock);
+    let registry = crate::registry(&clock);
     let config = Arc::new(datafusion::config::ConfigOptions::default());
     let call = |name: &str, args: Vec<Arc<dyn PhysicalExpr>>| -> Arc<dyn PhysicalExpr> {
         let function = registry.scalar(name).unwrap();

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use crate::function::{is_current_time, with_own_sequence};
+use crate::{is_current_time, with_own_sequence};
 
 /// The next call number. Numbers are unique in the process, so calls in different queries of one
 /// job differ too.

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, ReversedUDAF, Signature,
 };
 
-use crate::function::rounded_quotient;
+use crate::rounded_quotient;
 
 pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     vec![Arc::new(AggregateUDF::from(Average))]
@@ -51,7 +51,7 @@ impl AggregateUDFImpl for Average {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        crate::function::aggregate::sliding::accumulator(self.name(), &args)
+        crate::aggregate::sliding::accumulator(self.name(), &args)
             .map_or_else(|| self.accumulator(args), Ok)
     }
 

@@ -12,10 +12,10 @@ use arrow::datatypes::{DataType, Int64Type, IntervalUnit, TimeUnit};
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, TypeSignature};
+use rainstorm_core::time::instant_type;
 
-use crate::function::internal::floor_cast::per_second;
-use crate::function::udf::with_signature;
-use crate::time::instant_type;
+use crate::internal::floor_cast::per_second;
+use crate::udf::with_signature;
 
 const NANOSECONDS: i64 = 1_000_000_000;
 const NANOSECONDS_PER_DAY: i64 = 86_400 * NANOSECONDS;

@@ -13,8 +13,8 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::internal::floor_cast::per_second;
-use crate::function::udf::with_invoke;
+use crate::internal::floor_cast::per_second;
+use crate::udf::with_invoke;
 
 /// Wraps the function if it is DATE_TRUNC.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {

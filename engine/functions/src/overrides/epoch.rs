@@ -15,10 +15,10 @@ use datafusion::functions::datetime;
 use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
+use rainstorm_core::wording::type_sql;
 
-use crate::function::internal::floor_cast::floor_cast;
-use crate::function::scalar::datetime::calendar::counts_of_numbers;
-use crate::wording::type_sql;
+use crate::internal::floor_cast::floor_cast;
+use crate::scalar::datetime::calendar::counts_of_numbers;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let config = ConfigOptions::default();
@@ -137,7 +137,7 @@ mod tests {
     use datafusion::common::ScalarValue;
 
     use super::*;
-    use crate::function::udf::testing::{call, number, text};
+    use crate::udf::testing::{call, number, text};
 
     #[test]
     fn numbers_and_times_go_down_and_what_is_no_time_is_refused() {

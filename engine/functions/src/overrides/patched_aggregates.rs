@@ -29,8 +29,8 @@ use datafusion::logical_expr::{
 };
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
 
-use crate::function::aggregate::sliding;
-use crate::function::internal::sort_key::ByKeys;
+use crate::aggregate::sliding;
+use crate::internal::sort_key::ByKeys;
 
 pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     let is_wrong = |function: &Arc<AggregateUDF>| match function.name() {

@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Int64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{SimpleUdf, with_invoke};
+use crate::udf::{SimpleUdf, with_invoke};
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let kinds = [

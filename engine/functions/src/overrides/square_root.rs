@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Float64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::SimpleUdf;
+use crate::udf::SimpleUdf;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let number = DataType::Float64;

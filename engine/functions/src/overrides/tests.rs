@@ -8,9 +8,9 @@ use arrow::util::display::array_value_to_string;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::prelude::{SessionConfig, SessionContext};
+use rainstorm_core::time::{ClockRef, SimulatedClock};
 
-use crate::function::registry;
-use crate::time::{ClockRef, SimulatedClock};
+use crate::registry;
 
 /// 9999-12-31 10:00:00, which nanoseconds cannot represent.
 const FAR_FUTURE: &str = "ARROW_CAST(253402250400000, 'Timestamp(ms)')";

@@ -8,19 +8,17 @@ use std::sync::Arc;
 
 use datafusion::common::plan_err;
 use datafusion::error::Result;
-use datafusion::execution::FunctionRegistry;
-use datafusion::execution::SessionStateDefaults;
+use datafusion::execution::{FunctionRegistry, SessionStateDefaults};
 use datafusion::logical_expr::planner::ExprPlanner;
 use datafusion::logical_expr::{AggregateUDF, HigherOrderUDF, ScalarUDF, WindowUDF};
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::wording::function_names::{DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN};
+use rainstorm_core::wording::use_sql_names;
 
 use super::aggregate::percentile;
 use super::internal::arithmetic::{Links, LongQuotients};
 use super::internal::cast::{BINARY_LENGTH, CAST_V2, FLINK_CAST};
-use super::overrides::date_bin;
-use super::overrides::date_trunc;
-use super::overrides::rounding;
-use super::overrides::size_limit;
-use super::overrides::sql_types;
+use super::overrides::{date_bin, date_trunc, rounding, size_limit, sql_types};
 use super::scalar::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
 use super::window::session::{SESSION_PARTS, session_parts};
 use super::{
@@ -29,9 +27,6 @@ use super::{
     LIKE_PATTERN, RENAME_FIELDS, SORT_KEY, STAGED, TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM,
     WITH_ORDINALITY, WRAPPING_SUM,
 };
-use crate::time::ClockRef;
-use crate::wording::function_names::{DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN};
-use crate::wording::use_sql_names;
 
 /// All functions, by name and alias. Lookup is case-insensitive.
 ///
@@ -183,7 +178,7 @@ impl Registry {
             .map(String::as_str)
             .filter(|name| !INTERNAL.contains(name) && !SESSION_PARTS.contains(name))
             .filter(|name| !super::ZONE_FUNCTIONS.contains(name))
-            .filter(|name| !crate::wording::json::INTERNAL.contains(name))
+            .filter(|name| !rainstorm_core::wording::json::INTERNAL.contains(name))
             .filter(|name| Arithmetic::of(name).is_none() && super::sql_name(name) == *name)
             .collect();
         names.sort_unstable();

@@ -12,11 +12,11 @@ use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::physical_expr::aggregate::AggregateExprBuilder;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use rainstorm_core::time::SimulatedClock;
+use rainstorm_core::wording::type_sql;
 
 use super::*;
-use crate::function::sql_type;
-use crate::time::SimulatedClock;
-use crate::wording::type_sql;
+use crate::sql_type;
 
 /// Strings that some function accepts as an option.
 const TEXTS: [&str; 3] = ["1", "day", "hex"];

@@ -5,8 +5,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::wording::function_names::ANY_FUNCTIONS;
-pub use crate::wording::function_names::operator_of;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBuilder, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -19,6 +17,8 @@ use datafusion::logical_expr::{
     Signature, Volatility, in_list,
 };
 use datafusion::physical_expr_common::datum::apply_cmp;
+use rainstorm_core::wording::function_names::ANY_FUNCTIONS;
+pub use rainstorm_core::wording::function_names::operator_of;
 
 /// Returns the name of the function for `value op ANY(array)`. The function is true if the
 /// comparison is true for any element. Otherwise it is NULL if any comparison is NULL, and false if

@@ -16,12 +16,12 @@ use datafusion::logical_expr::{
     Signature,
 };
 use datafusion::physical_expr_common::datum::apply_cmp;
+use rainstorm_core::semantics::SemanticsVersion;
 
 use super::regexp::compiled;
-use crate::function::derived::{Derived, null_on_null, with_nulls};
-use crate::function::udf::{SimpleUdf, Strings};
-use crate::function::variant::{Applies, Variant};
-use crate::semantics::SemanticsVersion;
+use crate::derived::{Derived, null_on_null, with_nulls};
+use crate::udf::{SimpleUdf, Strings};
+use crate::variant::{Applies, Variant};
 
 const NVL2_V2: &str = "nvl2_v2";
 const NULL_ON_NULL: &str = "returns NULL if any argument is NULL";

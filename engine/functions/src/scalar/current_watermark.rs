@@ -9,8 +9,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
-
-use crate::time::Watermark;
+use rainstorm_core::time::Watermark;
 
 /// The name of the function.
 pub const CURRENT_WATERMARK: &str = "current_watermark";

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use sha1::{Digest, Sha1};
 
 use super::datetime::conversion::TEXT;
-use crate::function::udf::SimpleUdf;
+use crate::udf::SimpleUdf;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |name, body| {
@@ -97,7 +97,7 @@ fn texts(digests: &ArrayRef) -> ArrayRef {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::function::udf::testing::{call, text};
+    use crate::udf::testing::{call, text};
 
     #[test]
     fn digests_are_texts() {

@@ -20,12 +20,12 @@ use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExp
 use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Operator, ScalarFunctionArgs, ScalarUDF,
 };
-
-use crate::function::internal::interval_order::in_days_function;
-use crate::function::udf::SimpleUdf;
-use crate::time::DAY_MS;
+use rainstorm_core::time::DAY_MS;
 #[doc(hidden)]
-pub use crate::wording::function_names::INTERVAL_TIMES;
+pub use rainstorm_core::wording::function_names::INTERVAL_TIMES;
+
+use crate::internal::interval_order::in_days_function;
+use crate::udf::SimpleUdf;
 
 /// The name of the function that marks the interval of TIMESTAMPADD, whose hours count for a DATE
 /// in every dialect. It returns its argument, and the binder removes it.

@@ -4,11 +4,11 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::{cast, try_binary};
 use arrow::datatypes::{IntervalMonthDayNano, IntervalMonthDayNanoType};
 use arrow::error::ArrowError;
+use rainstorm_core::time::calendar::months_later;
+use rainstorm_core::time::{Zone, nanos_of_unit, without_instants};
 
 use super::{numbers, out_of_range};
-use crate::function::internal::floor_cast::floor_cast;
-use crate::time::calendar::months_later;
-use crate::time::{Zone, nanos_of_unit, without_instants};
+use crate::internal::floor_cast::floor_cast;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 

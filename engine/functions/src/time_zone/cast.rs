@@ -6,11 +6,11 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatc
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
+use rainstorm_core::time::{Zone, is_instant, map_leaf_types};
 
 use super::{UTC_OFFSET, numbers, out_of_range};
-use crate::function::internal::floor_cast::{floor_cast, loses_time_precision, per_second};
-use crate::function::nested::map_leaves;
-use crate::time::{Zone, is_instant, map_leaf_types};
+use crate::internal::floor_cast::{floor_cast, loses_time_precision, per_second};
+use crate::nested::map_leaves;
 
 /// Replaces the instants in rows, also nested ones, with their local time in a session's zone.
 ///

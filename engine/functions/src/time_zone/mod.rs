@@ -18,14 +18,14 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility, lit,
 };
-
-pub use self::cast::shown_in_zone;
-use crate::time::{Zone, instant_type};
-pub use crate::wording::function_names::{
+use rainstorm_core::time::{Zone, instant_type};
+pub use rainstorm_core::wording::function_names::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
     WITH_TIME_ZONE,
 };
-use crate::wording::type_sql;
+use rainstorm_core::wording::type_sql;
+
+pub use self::cast::shown_in_zone;
 
 /// The names of the functions.
 pub const ZONE_FUNCTIONS: [&str; 7] = [

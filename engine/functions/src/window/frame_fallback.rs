@@ -24,13 +24,13 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_plan::windows::create_udwf_window_expr;
+use rainstorm_core::cancellation::check_cancelled;
+use rainstorm_core::memory::generated::Tally;
+use rainstorm_core::time::calendar::months_later;
+use rainstorm_core::time::{DAY_MS, nanos_of_unit};
 
-use crate::cancellation::check_cancelled;
-use crate::function::aggregate::sliding;
-use crate::function::{aggregate_name, interval_length, is_counted};
-use crate::memory::generated::Tally;
-use crate::time::calendar::months_later;
-use crate::time::{DAY_MS, nanos_of_unit};
+use crate::aggregate::sliding;
+use crate::{aggregate_name, interval_length, is_counted};
 
 /// A window function call with its frame. The fallback function takes the call's arguments, then
 /// its FILTER predicate, then its ORDER BY keys.

@@ -9,8 +9,7 @@ use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldA
 use datafusion::logical_expr::{
     PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
-
-use crate::batch::columns::milliseconds;
+use rainstorm_core::batch::columns::milliseconds;
 
 pub(crate) const SESSION_PARTS: [&str; 3] =
     ["start_of_session", "end_of_session", "time_of_session"];

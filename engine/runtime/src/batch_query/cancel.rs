@@ -23,10 +23,9 @@ use datafusion::physical_plan::joins::{
 };
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
+use rainstorm_core::cancellation::check;
+use rainstorm_core::memory::generated;
 use tokio_util::sync::CancellationToken;
-
-use crate::cancellation::check;
-use crate::memory::generated;
 
 /// Adds a check after each batch of `rows`.
 pub(super) fn checked_rows(
@@ -121,9 +120,9 @@ mod tests {
     use arrow::array::{ArrayRef, Int64Array};
     use datafusion::physical_plan::collect;
     use datafusion::prelude::{SessionConfig, SessionContext};
+    use rainstorm_core::Error;
 
     use super::*;
-    use crate::Error;
 
     /// Runs a query over 100 equal numbers with checks in its joins only.
     async fn count_rows(sql: &str, cancelled: &CancellationToken) -> Result<usize> {

@@ -29,8 +29,8 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
 };
 use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_core::batch::size::row_bytes;
 
-use crate::batch::size::row_bytes;
 use crate::operator::MatchCounts;
 
 /// Replaces such joins by [`CountingJoin`]. It has to run before the sides of joins are swapped.
@@ -220,11 +220,11 @@ mod tests {
     use datafusion::execution::session_state::SessionStateBuilder;
     use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
     use datafusion::prelude::SessionContext;
+    use rainstorm_core::batch::Batch;
+    use rainstorm_core::work;
 
     use super::*;
-    use crate::batch::Batch;
     use crate::operator::testing::{oracle, table, text};
-    use crate::work;
 
     /// Runs a query of the table `input` with the rule, on the current thread.
     fn counted(input: &RecordBatch, sql: &str) -> Vec<String> {

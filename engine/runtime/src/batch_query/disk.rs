@@ -13,9 +13,8 @@ use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::spill_file::{self, SpillWriter, TempFileFactory};
 use datafusion::prelude::SessionConfig;
 use futures::Stream;
-
-use crate::batch::views;
-use crate::memory::{Extent, MemoryBudget, SpillDisk, SpillFile, lock};
+use rainstorm_core::batch::views;
+use rainstorm_core::memory::{Extent, MemoryBudget, SpillDisk, SpillFile, lock};
 
 /// The size of the blocks in which a file is written and read.
 const BLOCK_BYTES: usize = 128 << 10;
@@ -72,7 +71,7 @@ pub(super) fn pieces(rows: RecordBatch, rows_max: usize) -> Vec<Result<RecordBat
     (0..count).step_by(rows_max).map(piece).collect()
 }
 
-fn external(error: crate::Error) -> DataFusionError {
+fn external(error: rainstorm_core::Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
@@ -108,12 +107,12 @@ impl TempFileFactory for Files {
 #[derive(Clone)]
 struct Blocks {
     file: Arc<Mutex<SpillFile>>,
-    extents: Arc<Mutex<Vec<crate::Result<Extent>>>>,
+    extents: Arc<Mutex<Vec<rainstorm_core::Result<Extent>>>>,
     is_exchange: bool,
 }
 
 impl Blocks {
-    fn append(&self, block: &[u8]) -> crate::Result<()> {
+    fn append(&self, block: &[u8]) -> rainstorm_core::Result<()> {
         let extent = lock(&self.file).append(block);
         lock(&self.extents).push(extent.clone());
         // An exchange never finishes a file after a failed write, and its reader would wait for
@@ -149,7 +148,7 @@ struct Writer {
 }
 
 impl Writer {
-    fn write_block(&mut self) -> crate::Result<()> {
+    fn write_block(&mut self) -> rainstorm_core::Result<()> {
         if !self.block.is_empty() {
             self.blocks.append(&self.block)?;
             self.block.clear();

@@ -21,12 +21,12 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use rainstorm_core::Error;
+use rainstorm_core::memory::{MemoryBudget, generated};
 use tokio_util::sync::CancellationToken;
 
 use super::cancel::{checked_join, checked_rows};
 use super::wide_rows::Reader;
-use crate::Error;
-use crate::memory::{MemoryBudget, generated};
 
 /// The plan's orderings have determined its operators, so they must not be recomputed.
 const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);

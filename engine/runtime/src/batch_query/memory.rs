@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
+use rainstorm_core::memory::MemoryBudget;
 
 use super::{table, window_memory};
-use crate::memory::MemoryBudget;
 
 /// Operators spill early enough to leave this fraction of the budget for merging and for the others.
 const SPARE_DIVISOR: usize = 3;
@@ -22,7 +22,7 @@ pub(super) struct BudgetPool {
     partitions: usize,
     reserved_bytes: AtomicUsize,
     /// The error of the last refused allocation.
-    refusal: Mutex<Option<crate::Error>>,
+    refusal: Mutex<Option<rainstorm_core::Error>>,
 }
 
 impl BudgetPool {
@@ -41,7 +41,7 @@ impl BudgetPool {
         }
     }
 
-    fn refusal(&self) -> MutexGuard<'_, Option<crate::Error>> {
+    fn refusal(&self) -> MutexGuard<'_, Option<rainstorm_core::Error>> {
         // A poisoned lock still has consistent data.
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -61,7 +61,7 @@ impl BudgetPool {
         reservation: &MemoryReservation,
         before: usize,
         now: usize,
-    ) -> crate::Result<()> {
+    ) -> rainstorm_core::Result<()> {
         let operator = operator_name(reservation.consumer().name());
         let times = if operator == "Aggregate" { 2 } else { 1 };
         self.memory.resize(operator, times * before, times * now)

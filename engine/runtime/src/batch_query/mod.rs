@@ -42,7 +42,13 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_core::Error;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::format::notes::InputNotes;
 pub use rainstorm_core::graph::QueryTable;
+use rainstorm_core::graph::{BatchQuery, SourceSpec};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_functions::{is_current_time, with_current_time};
 use tokio_util::sync::CancellationToken;
 
 use self::memory::BudgetPool;
@@ -53,12 +59,6 @@ pub use self::table::BatchTable;
 pub(crate) use self::table_counts::TableCounts;
 pub use self::table_counts::TableRows;
 use self::threads::QueryThreads;
-use crate::Error;
-use crate::connector::ConnectorContext;
-use crate::format::notes::InputNotes;
-use crate::function::{is_current_time, with_current_time};
-use crate::graph::{BatchQuery, SourceSpec};
-use crate::memory::MemoryBudget;
 
 type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 

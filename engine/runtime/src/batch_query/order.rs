@@ -2,8 +2,7 @@
 
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
-
-use crate::graph::is_order_sensitive;
+use rainstorm_core::graph::is_order_sensitive;
 
 /// Returns whether the row order of any table is observable by the client, a `LIMIT`, a window
 /// function or an aggregate function. `shown` says whether that of `plan`'s output is.

@@ -11,8 +11,7 @@ use datafusion::logical_expr::expr::{WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
 };
-
-use crate::function::FramedCall;
+use rainstorm_functions::FramedCall;
 
 /// Turns computed partition and sort keys into columns, and makes calls compute their own frames
 /// [if necessary](FramedCall).

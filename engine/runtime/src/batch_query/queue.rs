@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
 use tokio::sync::Mutex;
 
 use super::read_ahead::{ReadAhead, join};
-use crate::Result;
-use crate::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
 
 /// A table's splits, each whole or in pieces.
 pub(super) struct Queue {

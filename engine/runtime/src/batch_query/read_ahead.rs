@@ -7,15 +7,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_core::connector::{
+    Divisible, PieceSize, Pieces, Read, RowDetails, Split, SplitReader,
+};
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::s3;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
-
-use crate::connector::{Divisible, PieceSize, Pieces, Read, RowDetails, Split, SplitReader};
-use crate::format::notes::InputNotes;
-use crate::graph::SourceSpec;
-use crate::storage::s3;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// How many files are opened ahead.
 const FILES_MAX: usize = 16;

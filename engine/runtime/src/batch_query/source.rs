@@ -7,12 +7,14 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::TryStreamExt;
+use rainstorm_core::connector::{
+    self, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
+};
+use rainstorm_core::graph::{BatchQuery, SourceSpec};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Error, Result};
 
 use super::{TableCounts, run_counting};
-use crate::connector::{self, ConnectorContext, Read, Source, SourceRef, Split, SplitReader};
-use crate::graph::{BatchQuery, SourceSpec};
-use crate::memory::MemoryBudget;
-use crate::{Error, Result};
 
 /// The position of a query's only split before and after its first row.
 const START: &str = "\"start\"";

@@ -19,19 +19,17 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::TryStreamExt;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
+use rainstorm_core::graph::{RowCheck, SourceSpec};
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::{Error, Result};
 use tracing::{Instrument as _, Span};
 
-use super::TableCounts;
-use super::disk;
 use super::queue::Queue;
-use super::read_ahead;
-use crate::batch::Batch;
-use crate::connector::{self, ConnectorContext, Read, RowDetails, SplitReader};
-use crate::graph::{RowCheck, SourceSpec};
+use super::{TableCounts, disk, read_ahead};
 use crate::operator::{self, Operator, OperatorContext, Output};
 use crate::reject::RowFilter;
-use crate::time::ClockRef;
-use crate::{Error, Result};
 
 /// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Table";
@@ -331,12 +329,12 @@ mod tests {
     use datafusion::logical_expr::Operator as Op;
     use datafusion::physical_expr::expressions::{binary, col, lit};
     use datafusion::prelude::SessionContext;
+    use rainstorm_core::OperatorId;
+    use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+    use rainstorm_core::storage::Storage;
+    use rainstorm_core::time::SimulatedClock;
 
     use super::*;
-    use crate::OperatorId;
-    use crate::graph::{OperatorNode, OperatorSpec};
-    use crate::storage::Storage;
-    use crate::time::SimulatedClock;
     use rainstorm_core::testing::schema;
 
     fn table(directory: &tempfile::TempDir, prepare: Vec<OperatorNode>) -> BatchTable {

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::format::notes::InputNotes;
+use rainstorm_core::format::notes::InputNotes;
 
 /// The rows that a query has read from one table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

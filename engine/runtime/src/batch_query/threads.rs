@@ -14,15 +14,14 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, stream};
 use rainstorm_base::runtime::OwnRuntime;
+use rainstorm_core::Error;
+use rainstorm_core::cancellation::own_thread;
+use rainstorm_core::graph::BatchQuery;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
-
-use crate::Error;
-use crate::cancellation::own_thread;
-use crate::graph::BatchQuery;
 
 /// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but
 /// all of it counts towards `ulimit -d`, so small plans get a smaller one.

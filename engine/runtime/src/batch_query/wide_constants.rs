@@ -14,8 +14,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs,
     ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
-
-use crate::memory::generated::{self, WIDE_LITERAL_BYTES};
+use rainstorm_core::memory::generated::{self, WIDE_LITERAL_BYTES};
 
 /// Wraps the large literals and the scalar subqueries whose values may be copied for each row.
 pub(super) fn counted(plan: LogicalPlan) -> Result<LogicalPlan> {

@@ -13,11 +13,10 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::unnest::UnnestExec;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-
-use crate::batch::wide::{copied_row_bytes, first_rows, is_copied};
-use crate::batch::{TARGET_BATCH_ROWS, views};
-use crate::memory::MemoryBudget;
-use crate::memory::generated::{Tally, charging_to};
+use rainstorm_core::batch::wide::{copied_row_bytes, first_rows, is_copied};
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, views};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::memory::generated::{Tally, charging_to};
 
 /// What the reader of a node's rows does with wide ones.
 #[derive(Debug, Clone)]

@@ -20,8 +20,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
 };
 use futures::{Stream, StreamExt};
-
-use crate::batch::size::row_bytes;
+use rainstorm_core::batch::size::row_bytes;
 
 /// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Window";

@@ -12,10 +12,10 @@ pub mod single_node;
 use std::ops::Range;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::graph::OperatorNode;
+use rainstorm_core::{Error, Result};
 
-use crate::graph::OperatorNode;
 use crate::state::StateUpgrade;
-use crate::{Error, Result};
 
 /// Converts the rows of one state table from one version to the next.
 struct Upgrade {

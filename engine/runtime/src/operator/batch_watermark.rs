@@ -4,11 +4,10 @@ use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::max;
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::physical_expr::PhysicalExprRef;
-
-use crate::batch::columns::milliseconds;
-use crate::function::floor_cast;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::floor_cast;
 
 /// Returns the maximum of a watermark expression over `rows`, minus one millisecond.
 pub(crate) fn batch_watermark(expr: &PhysicalExprRef, rows: &RecordBatch) -> Result<TimestampMs> {

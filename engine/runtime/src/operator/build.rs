@@ -1,5 +1,8 @@
 //! Builds operators from the nodes of a job graph.
 
+use rainstorm_core::Result;
+use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+
 use super::aggregate::group_aggregate::GroupAggregate;
 use super::changelog::complete::ChangelogComplete;
 use super::changelog::drop_update_before::DropUpdateBefore;
@@ -32,8 +35,6 @@ use super::window::session_assign::SessionAssign;
 use super::window::window_aggregate::WindowAggregate;
 use super::window::window_assign::WindowAssign;
 use super::{Operator, OperatorContext};
-use crate::Result;
-use crate::graph::{OperatorNode, OperatorSpec};
 
 /// Returns whether the operator that a node describes can spill its state to disk.
 #[must_use]

@@ -3,13 +3,13 @@
 use arrow::array::{Array, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, not, take_record_batch};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::{Error, Result};
 
 use super::{OperatorContext, Output};
-use crate::batch::columns::milliseconds;
-use crate::hash::hash_keys;
 use crate::state::Counts;
 use crate::state::table::watermarks::KeyGroupWatermarks;
-use crate::{Error, Result};
 
 /// Drops the rows whose time is NULL or at or below the watermark of their key group.
 pub(super) struct LateRowFilter {

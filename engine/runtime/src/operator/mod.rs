@@ -36,12 +36,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::memory::{MemoryBudget, Reservation};
+use rainstorm_core::time::{TimestampMs, Watermark};
 
-use crate::Result;
-use crate::batch::Batch;
-use crate::memory::{MemoryBudget, Reservation};
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub(crate) use batch_watermark::batch_watermark;
 pub use build::{build, can_spill};
@@ -72,7 +72,7 @@ pub const AT_ONCE: TimestampMs = TimestampMs::MIN;
 /// have only port 0. If the input can contain retractions, its batches carry
 /// [weights](Batch::weights). An operator must never retract a row that it has not emitted.
 ///
-/// To use a new operator in jobs, give it a [`Spec`](crate::graph::Spec) and add it to [`build`].
+/// To use a new operator in jobs, give it a [`Spec`](rainstorm_core::graph::Spec) and add it to [`build`].
 ///
 /// # Example
 ///
@@ -404,7 +404,7 @@ impl Output {
         self.lookup.0.take()
     }
 
-    /// Stores the result of a [lookup](crate::connector::lookup::LookupSource::look_up).
+    /// Stores the result of a [lookup](rainstorm_core::connector::lookup::LookupSource::look_up).
     pub(crate) fn answer(&mut self, found: Option<Vec<RecordBatch>>) {
         self.lookup.1 = found;
     }
@@ -466,8 +466,9 @@ impl OperatorContext {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::batch::Batch;
+
     use super::*;
-    use crate::batch::Batch;
 
     #[test]
     fn what_is_emitted_at_once_counts_until_it_is_handed_on() {

@@ -18,15 +18,15 @@ use datafusion::logical_expr::AggregateUDF;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::prelude::SessionContext;
+use rainstorm_core::OperatorId;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::graph::{AggregateCall, OperatorNode, OperatorSpec};
+use rainstorm_core::hash::{hash_columns, key_group, key_groups_of};
+use rainstorm_core::memory::{MemoryBudget, SpillDisk};
+use rainstorm_core::time::{TimestampMs, Watermark};
 
 use super::{Operator, OperatorContext, Output, Spilling, build};
-use crate::OperatorId;
-use crate::batch::{Batch, record_batch};
-use crate::graph::{AggregateCall, OperatorNode, OperatorSpec};
-use crate::hash::{hash_columns, key_group, key_groups_of};
-use crate::memory::{MemoryBudget, SpillDisk};
 use crate::state::{Merger, StateKind, StateReader, StateTable, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 
 const KEY_GROUPS: u16 = 16;
 

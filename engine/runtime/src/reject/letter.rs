@@ -9,12 +9,11 @@ use arrow::compute::cast;
 use arrow::datatypes::{Field, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-
-use crate::connector::RejectedRow;
-use crate::format::json_text;
-use crate::graph::{LetterColumn, SideOutput};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use rainstorm_core::connector::RejectedRow;
+use rainstorm_core::graph::{LetterColumn, SideOutput};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::json_text;
 
 /// One row of a dead-letter table, without the values that a whole batch shares.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Logs rejected rows at a limited rate.
 
-use crate::connector::RejectedRow;
-use crate::time::TimestampMs;
+use rainstorm_core::connector::RejectedRow;
+use rainstorm_core::time::TimestampMs;
 
 /// This many rows are logged at once.
 const FIRST_ROWS: u64 = 5;

@@ -3,16 +3,16 @@
 use std::ops::Range;
 
 use arrow::array::{BooleanArray, RecordBatch};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{ErrorPolicy, Origin, Origins, RejectedRow, RowDetails};
+use rainstorm_core::graph::{RowCheck, SourceSpec};
+use rainstorm_core::memory::generated;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::wording::reason;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::with_current_time;
 
 use super::{DeadLetter, RejectionLog};
-use crate::batch::Batch;
-use crate::connector::{ErrorPolicy, Origin, Origins, RejectedRow, RowDetails};
-use crate::function::with_current_time;
-use crate::graph::{RowCheck, SourceSpec};
-use crate::memory::generated;
-use crate::time::TimestampMs;
-use crate::wording::reason;
-use crate::{Error, Result};
 
 /// Applies a table's [`ErrorPolicy`] to malformed input, and to the rows that fail a [`RowCheck`].
 #[derive(Debug)]
@@ -138,7 +138,7 @@ impl RowFilter {
             |origins| origins.origin(row),
         );
         if origin.bytes.is_none() && self.letters.is_some() {
-            let line = crate::format::json_text(&batch.rows().slice(row, 1)).ok();
+            let line = rainstorm_formats::json_text(&batch.rows().slice(row, 1)).ok();
             origin.bytes = line.map(|line| line.trim_ascii_end().to_vec());
         }
         origin
@@ -184,9 +184,9 @@ mod tests {
     use arrow::datatypes::Int64Type;
     use datafusion::logical_expr::Operator;
     use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+    use rainstorm_core::OperatorId;
 
     use super::*;
-    use crate::OperatorId;
 
     /// Returns rows of these numbers, and a filter that divides by them.
     fn dividing(numbers: Vec<i64>, on_error: &str) -> (RowFilter, RecordBatch) {

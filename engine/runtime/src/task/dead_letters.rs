@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{JobGraph, SideOutput, Stage};
+use rainstorm_core::time::ClockRef;
 
 use super::Task;
 use super::exchange::writer::{Control, EdgeWriter, FlushWhen};
-use crate::Result;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{JobGraph, SideOutput, Stage};
 use crate::reject::{DeadLetter, letter_rows};
-use crate::time::ClockRef;
 
 /// A batch of letters ends once it has this many bytes.
 const BATCH_BYTES: usize = 1 << 20;

@@ -3,15 +3,16 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
+use rainstorm_core::graph::{LOOKUP_TABLE, Stage};
+use rainstorm_core::memory::MemoryUsage;
+use rainstorm_core::{Epoch, Result};
+
 use super::chain::Ports;
 use super::exchange::gate::{Event, Gate};
 use super::source::SourceEvent;
 use super::source::task_source::TaskSource;
 use super::{LocalSources, Meter, Task};
-use crate::graph::{LOOKUP_TABLE, Stage};
-use crate::memory::MemoryUsage;
 use crate::operator::OperatorContext;
-use crate::{Epoch, Result};
 
 /// A command that the event loop handles.
 pub(super) enum Command {

@@ -4,6 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{self, CommitId, Committable, ConnectorContext, SplitState};
+use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -12,12 +17,7 @@ use super::{
     ClientSink, KnownSplits, LocalSources, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
     run_with, share_splits,
 };
-use crate::batch::Batch;
 use crate::batch_query::source_of;
-use crate::connector::{self, CommitId, Committable, ConnectorContext, SplitState};
-use crate::graph::{JobGraph, SinkTarget, Stage};
-use crate::memory::MemoryBudget;
-use crate::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 
 /// Runs a job on the current runtime until its input ends or its limit is reached. Commits its
 /// sinks and returns the client's rows in arrival order.
@@ -227,15 +227,15 @@ mod tests {
     use datafusion::logical_expr::Operator;
     use datafusion::physical_expr::PhysicalExpr;
     use datafusion::physical_expr::expressions::{binary, col, lit};
-
-    use super::*;
-    use crate::graph::{
+    use rainstorm_core::graph::{
         ChangelogMode, Edge, JobSettings, OperatorNode, OperatorSpec, Partitioning, SinkSpec,
         SourceSpec,
     };
-    use crate::storage::Storage;
-    use crate::time::SimulatedClock;
-    use crate::{OperatorId, StageId};
+    use rainstorm_core::storage::Storage;
+    use rainstorm_core::time::SimulatedClock;
+    use rainstorm_core::{OperatorId, StageId};
+
+    use super::*;
 
     fn schema() -> SchemaRef {
         Arc::new(Schema::new(vec![Field::new("event_type", DataType::Int32, false)]))

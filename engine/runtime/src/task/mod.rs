@@ -27,14 +27,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{Committable, ConnectorContext, SplitState};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};
 use tokio::sync::mpsc;
 
-use crate::batch::Batch;
-use crate::connector::{Committable, ConnectorContext, SplitState};
-use crate::graph::JobGraph;
-use crate::memory::MemoryBudget;
 use crate::state::{StateTable, TaskSnapshot};
-use crate::time::Watermark;
 pub use exchange::channel::{Receiver, Sender, channel};
 pub use exchange::wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
 pub use local::{run_local, run_local_to};
@@ -46,8 +47,6 @@ pub use source::alignment::Alignment;
 pub use source::local_sources::{KnownSplits, LocalSources};
 pub use source::pool::{SplitPool, share_splits};
 pub use source::watermark_splits::{SplitWatermark, WatermarkSplits};
-
-use crate::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};
 
 /// Identifies a subtask within its job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

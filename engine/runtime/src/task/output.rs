@@ -2,16 +2,16 @@
 
 use arrow::array::Array;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{self, Committable, SinkWriter};
+use rainstorm_core::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
+use rainstorm_core::memory::MemoryUsage;
+use rainstorm_core::time::{Instant, TimestampMs, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 
 use super::exchange::writer::{Control, EdgeWriter, FlushWhen};
 use super::{ClientSink, Task};
-use crate::batch::Batch;
-use crate::connector::{self, Committable, SinkWriter};
-use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
-use crate::memory::MemoryUsage;
 use crate::reject::{DeadLetter, RejectionLog};
-use crate::time::{Instant, TimestampMs, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// Writes to a table and enforces its `NOT NULL` constraints.
 pub(crate) struct TableWriter {

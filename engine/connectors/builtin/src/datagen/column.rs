@@ -6,16 +6,16 @@ use arrow::array::{Array, ArrayRef, Int64Array, ListArray, MapArray, StructArray
 use arrow::buffer::{BooleanBuffer, NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Fields};
+use rainstorm_core::batch::map_entries::last_entries;
+use rainstorm_core::connector::options::{OptionError, OptionResult, OptionSubject, parse_millis};
+use rainstorm_core::option::{OptionSpec, Options};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 use super::options::{END, KIND, LENGTH, MAX, MAX_PAST, MIN, NULL_RATE, START, VAR_LEN};
 use super::values::{self, Length};
-use crate::batch::map_entries::last_entries;
-use crate::connector::options::{OptionError, OptionResult, OptionSubject, parse_millis};
-use crate::connector::random::{RandomStream, unit};
-use crate::option::{OptionSpec, Options};
-use crate::time::TimestampMs;
-use crate::wording::type_sql;
-use crate::{Error, Result};
+use crate::random::{RandomStream, unit};
 
 /// The default length of strings and binaries, as in Flink.
 const DEFAULT_LENGTH: usize = 100;

@@ -8,6 +8,17 @@ mod options;
 mod tests;
 mod values;
 
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::options::{OptionError, OptionResult, is_for_others, keys_of};
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
+    TableOptions,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{OptionSpec, Options};
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::{Error, Result};
+
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -17,16 +28,6 @@ use std::sync::Arc;
 use self::column::Column;
 use self::options::{NUMBER_OF_ROWS, ROWS_PER_SECOND, SEED, SPECS};
 use super::row_numbers::{Counter, Next, RateLimiter, Stripe, block_size};
-use super::{
-    Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
-    TableOptions,
-};
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::options::{OptionError, OptionResult, is_for_others, keys_of};
-use crate::graph::SourceSpec;
-use crate::option::{OptionSpec, Options};
-use crate::time::ClockRef;
-use crate::{Error, Result};
 
 /// The keys of the connector's options, other than those of columns.
 pub const OPTIONS: &[&str] = &keys_of::<3>(SPECS);

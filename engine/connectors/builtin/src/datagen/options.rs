@@ -1,6 +1,6 @@
 //! The options of a `datagen` table.
 
-use crate::option::{OptionSpec, OptionType};
+use rainstorm_core::option::{OptionSpec, OptionType};
 
 pub(super) const ROWS_PER_SECOND: OptionSpec =
     OptionSpec::new("rows-per-second", OptionType::Integer, "The rate of all tasks together.")

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use arrow::array::{Array, AsArray};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, Field, Int32Type, Int64Type, Schema, TimeUnit};
+use rainstorm_core::OperatorId;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, SimulatedClock};
 
 use super::*;
-use crate::OperatorId;
-use crate::storage::Storage;
-use crate::time::{Clock, SimulatedClock};
 
 const START_MS: i64 = 1_704_067_200_000;
 

@@ -6,9 +6,9 @@ use arrow::array::{
     ArrayRef, BinaryBuilder, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array,
     StringViewBuilder, Time64MicrosecondArray, TimestampMillisecondArray,
 };
+use rainstorm_core::time::{DAY_MS, TimestampMs};
 
-use crate::connector::random::{RandomStream, unit};
-use crate::time::{DAY_MS, TimestampMs};
+use crate::random::{RandomStream, unit};
 
 /// Generates integers in `min..=max`.
 pub(super) fn integers(draws: RandomStream, numbers: &[u64], min: i64, max: i64) -> ArrayRef {

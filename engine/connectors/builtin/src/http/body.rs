@@ -10,16 +10,16 @@ use arrow::compute::concat_batches;
 use arrow::datatypes::{Fields, Schema, SchemaRef};
 use bytes::Bytes;
 use memchr::memmem;
+use rainstorm_core::Error;
+use rainstorm_core::connector::{DIALECT, TableLayout, TableOptions};
+use rainstorm_core::format::message::IGNORE_PARSE_ERRORS;
+use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_filesystem::PostedFile;
+use rainstorm_formats::{Format, Malformed, adapt_fields, bom_length, without_views};
 use serde::de::IgnoredAny;
 
 use super::log::size_of_rows;
 use super::options::FORMAT;
-use crate::Error;
-use crate::connector::filesystem::PostedFile;
-use crate::connector::{DIALECT, TableLayout, TableOptions};
-use crate::format::message::IGNORE_PARSE_ERRORS;
-use crate::format::{Format, Malformed, adapt_fields, bom_length, without_views};
-use crate::option::{OptionResult, Options};
 
 /// The largest size of the rows of one request. Short lines can become wide rows.
 const ROWS_BYTES_MAX: u64 = 64 << 20;

@@ -24,11 +24,10 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
-
-use crate::storage::Storage;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const FORMAT: Format = Format::new("http log", 1);
 /// The smallest alignment of buffers that Arrow allows.

@@ -18,6 +18,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::{DataType, TimeUnit};
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, FormatSlot, SourceRef, TableOptions, enumerated,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{MetadataColumn, OptionResult, OptionSpec};
+use rainstorm_core::time::instant_type;
+use rainstorm_filesystem::TEXT_OPTIONS;
 
 #[doc(hidden)]
 pub use self::body::{Body, read_body};
@@ -25,13 +32,6 @@ pub use self::body::{BodyError, BodyFormat, decode_body};
 pub use self::options::{DIRECTORY, LogSettings};
 use self::source::LogSource;
 pub use self::writer::{Append, IdempotencyKey, LogWriter, Outcome};
-use super::filesystem::TEXT_OPTIONS;
-use super::{
-    Capabilities, Connector, ConnectorContext, FormatSlot, SourceRef, TableOptions, enumerated,
-};
-use crate::graph::SourceSpec;
-use crate::option::{MetadataColumn, OptionResult, OptionSpec};
-use crate::time::instant_type;
 
 /// The `http` connector.
 #[derive(Debug)]

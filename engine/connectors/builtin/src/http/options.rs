@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::option::{OptionResult, OptionSpec, OptionType, Options};
+use rainstorm_core::option::{OptionResult, OptionSpec, OptionType, Options};
 
 pub(super) const NAME: &str = "http";
 /// The directory that has a subdirectory for each log.

@@ -13,19 +13,19 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use object_store::UpdateVersion;
 use rainstorm_base::format::Format;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::{
+    ConnectorContext, Fetch, Origin, Origins, RowDetails, SourceReader, Split, SplitEnumerator,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{OptionResult, Options, metadata_key};
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::adapt;
 use serde::{Deserialize, Serialize};
 
 use super::log::{Log, LogFile, Segment};
 use super::options::{BOUNDED_MODE, LogSettings, STARTUP_MODE};
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::{
-    ConnectorContext, Fetch, Origin, Origins, RowDetails, SourceReader, Split, SplitEnumerator,
-};
-use crate::format::adapt;
-use crate::graph::SourceSpec;
-use crate::option::{OptionResult, Options, metadata_key};
-use crate::time::ClockRef;
-use crate::{Error, Result};
 
 /// The keys of the metadata columns.
 pub(super) const OFFSET: &str = "offset";

@@ -6,12 +6,12 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use futures::TryStreamExt as _;
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_core::connector::{JobPositions, PositionStore, Read, Split};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
+use rainstorm_formats::json_text;
 
 use super::*;
-use crate::connector::{JobPositions, PositionStore, Read, Split};
-use crate::format::json_text;
-use crate::storage::Storage;
-use crate::time::SimulatedClock;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -72,7 +72,7 @@ impl Table {
         PositionStore::open(&self.context).unwrap().write(&positions).await.unwrap();
     }
 
-    async fn read_from(&self, next: Option<u64>) -> crate::Result<Vec<i64>> {
+    async fn read_from(&self, next: Option<u64>) -> rainstorm_core::Result<Vec<i64>> {
         let source = Http.source(&self.definition.source_spec("http"), &self.context).unwrap();
         let Split { id, position } = source.splits(1).await?.remove(0);
         let position = position.replace("null", &serde_json::json!(next).to_string());

@@ -11,12 +11,12 @@ use arrow::error::ArrowError;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{PutMode, UpdateVersion};
+use rainstorm_core::connector::{ConnectorContext, PositionStore};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::log::{Log, LogFile, Receipt, Segment, size_of_rows};
 use super::options::LogSettings;
-use crate::connector::{ConnectorContext, PositionStore};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// How long an idempotency key lasts.
 const KEY_LIFETIME: Duration = Duration::from_hours(24);

@@ -9,7 +9,7 @@ use super::generator::{
 use super::price::Prices;
 use super::selection::Selection;
 use super::texts::{Pool, TEXTS};
-use crate::connector::random::below;
+use crate::random::below;
 
 pub(super) const COLUMNS: &[Column] = &[
     Column { name: "id", data_type: BIGINT, generate: |_, events| events.integers(auction_id) },

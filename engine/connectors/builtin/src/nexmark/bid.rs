@@ -11,7 +11,7 @@ use super::generator::{
 use super::price::Prices;
 use super::selection::Selection;
 use super::texts::{HOT, TEXTS};
-use crate::connector::random::below;
+use crate::random::below;
 
 pub(super) const COLUMNS: &[Column] = &[
     Column { name: "auction", data_type: BIGINT, generate: auction },

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use arrow::compute::kernels::cast_utils::string_to_datetime;
-
-use crate::connector::options::{OptionResult, check_keys, keys_of};
-use crate::option::{OptionSpec, OptionType, Options};
-use crate::time::TimestampMs;
+use rainstorm_core::connector::options::{OptionResult, check_keys, keys_of};
+use rainstorm_core::option::{OptionSpec, OptionType, Options};
+use rainstorm_core::time::TimestampMs;
 
 const EVENTS: OptionSpec = OptionSpec::new(
     "events",

@@ -6,9 +6,9 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr as LogicalBinary, Expr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use rainstorm_core::{Error, Result};
 
 use super::Kind;
-use crate::{Error, Result};
 
 /// The name of the column with the event type.
 pub(super) const EVENT_TYPE: &str = "event_type";

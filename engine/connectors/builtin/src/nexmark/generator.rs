@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use super::config::Config;
 use super::selection::Selection;
 use super::{Kind, auction, bid, person};
-use crate::connector::random::{RandomStream, below};
+use crate::random::{RandomStream, below};
 
 /// Of every [`ROUND`] events the first is a person, then come auctions, then bids.
 pub(super) const ROUND: u64 = 50;

@@ -22,6 +22,15 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use datafusion::logical_expr::Expr;
+use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::options::OptionResult;
+use rainstorm_core::connector::{
+    Capabilities, Connector, ConnectorContext, Source, SourceRef, Split, SplitReader, TableOptions,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::OptionSpec;
+use rainstorm_core::time::ClockRef;
 
 pub use config::OPTIONS;
 pub use filter::enforces;
@@ -31,15 +40,6 @@ use self::filter::Kinds;
 use self::generator::ROUND;
 use self::reader::{ColumnPlan, NexmarkReader};
 use super::row_numbers::{Counter, Linger, RateLimiter, Stripe, block_size};
-use super::{
-    Capabilities, Connector, ConnectorContext, Source, SourceRef, Split, SplitReader, TableOptions,
-};
-use crate::Result;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::options::OptionResult;
-use crate::graph::SourceSpec;
-use crate::option::OptionSpec;
-use crate::time::ClockRef;
 
 /// A block holds whole rounds and fits a batch.
 const FULL_BLOCK: u64 = TARGET_BATCH_ROWS as u64 / ROUND * ROUND;

@@ -7,7 +7,7 @@ use arrow::array::{ArrayRef, StringViewBuilder};
 use super::generator::{BIGINT, Column, Generator, Stream, TIMESTAMP, VARCHAR, person_id};
 use super::selection::Selection;
 use super::texts::{TEXTS, extra_lengths, letter, letters};
-use crate::connector::random::below;
+use crate::random::below;
 
 pub(super) const COLUMNS: &[Column] = &[
     Column { name: "id", data_type: BIGINT, generate: |_, events| events.integers(person_id) },

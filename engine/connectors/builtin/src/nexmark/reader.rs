@@ -6,18 +6,18 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, RecordBatchOptions, StructArray};
 use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use async_trait::async_trait;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::options::{OptionError, OptionResult, OptionSubject};
+use rainstorm_core::connector::{Read, SplitReader};
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 use super::Kind;
 use super::config::Config;
 use super::filter::{EVENT_TYPE, Kinds};
 use super::generator::{Column, Generator, columns};
 use super::selection::Selection;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::options::{OptionError, OptionResult, OptionSubject};
-use crate::connector::row_numbers::{Counter, Next};
-use crate::connector::{Read, SplitReader};
-use crate::wording::type_sql;
-use crate::{Error, Result};
+use crate::row_numbers::{Counter, Next};
 
 /// The maximum number of blocks per batch if a filter leaves few rows of each. More would let the
 /// split run ahead of the others in event time.

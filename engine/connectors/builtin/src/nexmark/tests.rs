@@ -9,13 +9,13 @@ use arrow::datatypes::{DataType, Field, Int32Type, Int64Type, Schema, TimestampM
 use datafusion::logical_expr::{Operator, col, lit};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, lit as literal};
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::Read;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, SimulatedClock};
 
 use super::generator::columns;
 use super::*;
-use crate::OperatorId;
-use crate::connector::Read;
-use crate::storage::Storage;
-use crate::time::{Clock, SimulatedClock};
 
 fn table_schema() -> Arc<Schema> {
     let row = |name, kind| {

@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::buffer::Buffer;
 use arrow::compute::take;
 
-use crate::connector::random::{RandomStream, below};
+use crate::random::{RandomStream, below};
 
 /// The size of the buffer of random letters that views point into. It fits in a core's cache and,
 /// in a batch sent over the network, is smaller than the strings that it represents.

@@ -22,7 +22,7 @@ use object_store::{
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
-use crate::connector::filesystem::table_root::TableRoot;
+use crate::table_root::TableRoot;
 
 /// Returns the name under which a rewritten file is written.
 pub(crate) fn unplaced(name: &str) -> String {
@@ -63,7 +63,7 @@ fn fallbacks(path: &Path) -> impl Iterator<Item = Path> {
 pub(crate) async fn open(
     root: &TableRoot,
     path: &Path,
-) -> crate::Result<Option<(TableRoot, ObjectMeta)>> {
+) -> rainstorm_core::Result<Option<(TableRoot, ObjectMeta)>> {
     if let Some(file) = root.head(path).await? {
         return Ok(Some((following(root, &file), file)));
     }
@@ -85,7 +85,10 @@ pub(super) fn is_too_long(name: &str) -> bool {
     split(name).1.len() > NAME_BYTES_MAX
 }
 
-fn too_long(path: &Path, error: crate::Error) -> crate::Result<Option<ObjectMeta>> {
+fn too_long(
+    path: &Path,
+    error: rainstorm_core::Error,
+) -> rainstorm_core::Result<Option<ObjectMeta>> {
     if is_too_long(path.as_ref()) { Ok(None) } else { Err(error) }
 }
 

@@ -6,15 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use rainstorm_core::connector::CommitId;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Epoch, Error, Generation, OperatorId, Result};
+
 use super::log_files::{create, exists, read, was_packed};
 use super::packs::{self, CommitRange, FOLDER};
 use super::record::{
     Author, Change, Commit, LogState, Origin, Rewritten, TableFile, folder_of, folders,
 };
-use crate::connector::CommitId;
-use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
-use crate::time::TimestampMs;
-use crate::{Epoch, Error, Generation, OperatorId, Result};
+use crate::table_root::{TableRoot, is_hidden};
 
 /// How many commits are read at once.
 const READS_AT_ONCE: usize = 16;
@@ -501,7 +502,7 @@ fn names<'a>(commits: impl Iterator<Item = &'a Commit>) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connector::filesystem::commit::record::tests::{author, commit, roll_back};
+    use crate::commit::record::tests::{author, commit, roll_back};
 
     fn log(commits: impl IntoIterator<Item = Commit>) -> CommitLog {
         let mut log = CommitLog::default();

@@ -2,12 +2,12 @@
 
 use object_store::path::Path;
 use object_store::{ObjectStore as _, PutMode};
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
 use super::packs::{self, CommitRange, FOLDER};
 use super::record::{Commit, FORMAT};
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::{Error, Result};
+use crate::table_root::TableRoot;
 
 pub(super) fn path_of(root: &TableRoot, file: CommitRange) -> Path {
     root.path.clone().join(FOLDER).join(file.name())

@@ -8,18 +8,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::{FieldRef, Schema};
+use rainstorm_core::graph::{OverwriteClause, SinkRequest, TargetRead};
+use rainstorm_core::option::{OptionResult, Options, dialect_of};
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::parse_value;
 
 use super::log::Entry;
 use super::record::Change;
-use crate::connector::filesystem::partition;
-use crate::connector::filesystem::partition::partitioner::partition_folder;
-use crate::connector::filesystem::specs::OVERWRITE_MODE;
-use crate::connector::filesystem::table_root::parts;
-use crate::format::parse_value;
-use crate::graph::{OverwriteClause, SinkRequest, TargetRead};
-use crate::option::{OptionResult, Options, dialect_of};
-use crate::semantics::Dialect;
-use crate::{Error, Result};
+use crate::partition;
+use crate::partition::partitioner::partition_folder;
+use crate::specs::OVERWRITE_MODE;
+use crate::table_root::parts;
 
 /// Classifies a source that overlaps the target of an overwrite, given the options of both.
 pub(crate) fn target_read(

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use object_store::path::Path;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, Format};
 
 use super::log::{CommitLog, Since};
 use super::packs::{CommitRange, FOLDER};
-use crate::connector::filesystem::file_format::FileFormat;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
-use crate::format::{Compression, Format};
-use crate::{Error, Result};
+use crate::file_format::FileFormat;
+use crate::sink::writer::join;
+use crate::table_root::{TableRoot, is_hidden};
 
 /// Lists the files of a directory that has no commit log, all of which an overwrite may delete.
 /// Returns `None` if the directory has a commit log after all.

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::time::TimestampMs;
 
 use super::record::{Added, Author, Change, Commit, folders};
-use crate::time::TimestampMs;
 
 /// The folder of the commits.
 pub(crate) const FOLDER: &str = "_commits";

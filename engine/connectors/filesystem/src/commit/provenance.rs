@@ -11,14 +11,14 @@ use std::ops::Range;
 
 use object_store::ObjectStoreExt as _;
 use rainstorm_base::format::{Format, Unreadable};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::packs::FOLDER;
 use super::record::{Author, Origin, Rewritten};
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 const FORMAT: Format = Format::new("provenance", 1);
 

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use rainstorm_base::format::Format;
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::CommitId;
+use rainstorm_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::OperatorId;
-use crate::connector::CommitId;
-use crate::time::TimestampMs;
 
 /// The format of commits and packs. Version 2 adds [`Change::Replace`]. Version 3 adds
 /// compaction, removal and adoption.

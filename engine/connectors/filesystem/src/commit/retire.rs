@@ -16,6 +16,8 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt};
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -24,10 +26,8 @@ use super::log::{CommitLog, Since};
 use super::ownership::table_of_commit;
 use super::packs::{self, FOLDER};
 use super::provenance::{self, base_name};
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 const FORMAT: Format = Format::new("edit", 1);
 /// How many files are renamed at once.

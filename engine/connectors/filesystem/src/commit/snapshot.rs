@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
+
 use super::log::{CommitLog, Entry, Since};
 use super::log_files::pack;
 use super::provenance::Provenance;
 use super::record::{Added, Author, Change, Commit, Reason, Rewritten, TableFile};
 use super::retire::{self, EditRecord};
 use super::{locations, ownership};
-use crate::connector::filesystem::file_format::FileFormat;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use crate::file_format::FileFormat;
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 /// A change to the files of a table that is not the output of a job.
 #[derive(Debug, Clone)]

@@ -1,13 +1,13 @@
 //! Decides which files can be joined without changing how their rows are read.
 
 use arrow::datatypes::{Fields, Schema};
+use rainstorm_core::Result;
+use rainstorm_formats::{RECORD_BYTES_MAX, first_record, is_header, names};
 
-use crate::Result;
-use crate::connector::filesystem::commit::splice::text::Content;
-use crate::connector::filesystem::commit::splice::{Opened, extensions, parquet};
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::partition;
-use crate::format::{RECORD_BYTES_MAX, first_record, is_header, names};
+use crate::commit::splice::text::Content;
+use crate::commit::splice::{Opened, extensions, parquet};
+use crate::options::Options;
+use crate::partition;
 
 /// What the files of one merge have in common, apart from their extensions.
 #[derive(Debug, Clone, PartialEq)]

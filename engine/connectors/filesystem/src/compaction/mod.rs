@@ -14,6 +14,9 @@ use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use futures::{StreamExt, TryStreamExt};
+use rainstorm_core::time::ClockRef;
+use rainstorm_core::{ErrorKind, Result};
+use rainstorm_formats::Format;
 
 use self::layout::Layout;
 use self::policy::Limits;
@@ -22,9 +25,6 @@ use super::commit::log::Entry;
 use super::commit::snapshot::{Edit, Snapshot, missing_file};
 use super::commit::splice::{Input, Opened, extensions, splice};
 use super::options::Options;
-use crate::format::Format;
-use crate::time::ClockRef;
-use crate::{ErrorKind, Result};
 
 /// How many files are examined at once.
 const READS_AT_ONCE: usize = 8;

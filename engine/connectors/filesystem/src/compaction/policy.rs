@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::connector::filesystem::commit::log::Entry;
+use crate::commit::log::Entry;
 
 /// How many files of a level start a merge in the background.
 const TIER_FILES: usize = 10;

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_core::{Error, Result, option};
+use rainstorm_formats::{
+    CsvStyle, CsvSyntax, Kind, csv_options, names, names_in_words, unique_names,
+};
+
 use super::csv_layout::{Row, first_rows, has_header, rows, score, title_lines};
 use super::sample::{Text, Values, refused};
-use crate::format::{CsvStyle, CsvSyntax, Kind, csv_options, names, names_in_words, unique_names};
-use crate::{Error, Result, option};
 
 const DELIMITER: &str = "csv.field-delimiter";
 const HEADER: &str = "csv.header";

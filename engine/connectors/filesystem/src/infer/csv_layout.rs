@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rainstorm_core::Result;
+use rainstorm_formats::{CsvStyle, CsvSyntax, Kind, Records, has_blank_after_delimiters};
+
 use super::sample::{Text, refused};
-use crate::Result;
-use crate::format::{CsvStyle, CsvSyntax, Kind, Records, has_blank_after_delimiters};
 
 /// The number of rows from which the layout is detected.
 const LAYOUT_ROWS: usize = 1000;

@@ -7,14 +7,14 @@ use object_store::ObjectMeta;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::statistics::Statistics;
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{ParquetBytes, ParquetFile, SAMPLE_HINT, is_fine_time};
 
 use super::super::table_root::TableRoot;
 use super::SEQUENCE;
 use super::sample::{Values, read_all, refused};
-use crate::format::notes::InputNotes;
-use crate::format::{ParquetBytes, ParquetFile, SAMPLE_HINT, is_fine_time};
-use crate::wording::type_sql;
-use crate::{Error, Result};
 
 /// Returns the names and types of the columns that any of the files has. Those that some file lacks
 /// are listed in `options`.

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_core::wording::identifier_sql;
+use rainstorm_formats::Kind;
+
 use super::sample::Text;
-use crate::format::Kind;
-use crate::wording::identifier_sql;
 
 /// A value that is nested more deeply becomes a STRING.
 const TYPE_DEPTH_MAX: usize = 10;

@@ -21,6 +21,9 @@ use std::collections::BTreeMap;
 
 use object_store::ObjectMeta;
 pub use rainstorm_core::connector::files::InferredTable;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Format, Kind};
 
 pub(super) use self::footer::compare_footer;
 pub use self::record::InferredTables;
@@ -29,9 +32,6 @@ use super::options::is_read_once;
 use super::partition;
 use super::specs::STRICT;
 use super::table_root::TableRoot;
-use crate::format::{Format, Kind};
-use crate::storage::Storage;
-use crate::{Error, Result};
 
 /// The maximum number of inferred columns.
 const COLUMNS_MAX: usize = 10_000;

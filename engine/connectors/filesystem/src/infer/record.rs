@@ -4,11 +4,11 @@
 //! its columns must not.
 
 use rainstorm_base::format::Format;
+use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::InferredTable;
 use super::sample::Values;
-use crate::{Error, Result};
 
 const FORMAT: Format = Format::new("inferred tables", 1).with_field("format");
 

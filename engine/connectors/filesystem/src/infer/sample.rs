@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectMeta, ObjectStoreExt};
+use rainstorm_core::option::Options;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, Decompressor, Encoding, Format};
 
 use super::super::options::sample_bytes;
 use super::super::table_root::TableRoot;
-use crate::format::{Compression, Decompressor, Encoding, Format};
-use crate::option::Options;
-use crate::{Error, Result};
 
 /// The options of a table.
 pub(super) type Values = BTreeMap<String, String>;

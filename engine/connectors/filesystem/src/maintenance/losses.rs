@@ -7,17 +7,15 @@
 use std::collections::{BTreeMap, HashSet};
 
 use object_store::path::Path;
+use rainstorm_core::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::Result;
-use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::commit::record::{Author, Reason};
-use crate::connector::filesystem::commit::snapshot::Snapshot;
-use crate::connector::filesystem::retained_checkpoints::{
-    WriterCheckpoints, read_records, write_record,
-};
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
+use crate::commit::packs::FOLDER;
+use crate::commit::record::{Author, Reason};
+use crate::commit::snapshot::Snapshot;
+use crate::retained_checkpoints::{WriterCheckpoints, read_records, write_record};
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 #[derive(Serialize, Deserialize)]
 struct Record {

@@ -18,6 +18,11 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::maintenance::{BackgroundMaintenance, RetainedCheckpoints};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::time::{Instant, TimestampMs};
+use rainstorm_core::{Epoch, Error, JobId, Result};
 use tokio::sync::Mutex;
 
 use self::partitions::PartitionColumns;
@@ -32,11 +37,6 @@ use super::retained_checkpoints::WriterCheckpoints;
 use super::retention::Retention;
 use super::sink::writer::join;
 use super::table_root::TableRoot;
-use crate::connector::ConnectorContext;
-use crate::connector::maintenance::{BackgroundMaintenance, RetainedCheckpoints};
-use crate::graph::{SinkSpec, SinkTarget};
-use crate::time::{Instant, TimestampMs};
-use crate::{Epoch, Error, JobId, Result};
 
 /// Maintains the table of a sink.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::ScalarValue;
+use rainstorm_core::connector::maintenance::PartitionSpec;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::parse_value;
 
-use crate::connector::filesystem::partition::partitioner::partition_folder;
-use crate::connector::filesystem::partition::{folder, values};
-use crate::connector::maintenance::PartitionSpec;
-use crate::format::parse_value;
-use crate::{Error, Result};
+use crate::partition::partitioner::partition_folder;
+use crate::partition::{folder, values};
 
 /// Stands for NULL in the name of a partition, as in Flink.
 const DEFAULT_NAME: &str = "__DEFAULT_PARTITION__";

@@ -2,15 +2,16 @@
 
 use std::collections::HashSet;
 
+use rainstorm_core::Result;
+
 use super::Maintainer;
 use super::statements::{ATTEMPTS_MAX, count};
-use crate::Result;
-use crate::connector::filesystem::commit::names::is_written_by_job;
-use crate::connector::filesystem::commit::ownership::deletable;
-use crate::connector::filesystem::commit::provenance::base_name;
-use crate::connector::filesystem::commit::record::{Reason, TableFile};
-use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
-use crate::connector::filesystem::table_root::is_hidden;
+use crate::commit::names::is_written_by_job;
+use crate::commit::ownership::deletable;
+use crate::commit::provenance::base_name;
+use crate::commit::record::{Reason, TableFile};
+use crate::commit::snapshot::{Edit, Snapshot};
+use crate::table_root::is_hidden;
 
 /// Repairs a table, and describes the changes.
 pub(super) async fn run(table: &Maintainer, snapshot: &mut Snapshot) -> Result<String> {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::units::parse_duration;
+use rainstorm_core::option::{OptionResult, Options};
 
-use crate::connector::filesystem::options::positive_size;
-use crate::connector::filesystem::retention::Retention;
-use crate::connector::filesystem::specs::{AUTO_COMPACTION, COMPACTION_FILE_SIZE, GRACE_PERIOD};
-use crate::option::{OptionResult, Options};
+use crate::options::positive_size;
+use crate::retention::Retention;
+use crate::specs::{AUTO_COMPACTION, COMPACTION_FILE_SIZE, GRACE_PERIOD};
 
 /// The bounds of the time between rounds while nothing is committed.
 const IDLE_INTERVAL_MIN: Duration = Duration::from_secs(1);

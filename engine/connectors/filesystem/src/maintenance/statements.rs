@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use rainstorm_core::connector::maintenance::{Maintenance, Outcome, PartitionSpec};
+use rainstorm_core::{Error, Result};
+
 use super::partitions::Partition;
 use super::{Maintainer, Modified, repair};
-use crate::connector::filesystem::commit::ownership::deletable;
-use crate::connector::filesystem::commit::record::Reason;
-use crate::connector::filesystem::commit::snapshot::Snapshot;
-use crate::connector::filesystem::compaction::Policy;
-use crate::connector::filesystem::selection::table_above;
-use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
-use crate::connector::maintenance::{Maintenance, Outcome, PartitionSpec};
-use crate::{Error, Result};
+use crate::commit::ownership::deletable;
+use crate::commit::record::Reason;
+use crate::commit::snapshot::Snapshot;
+use crate::compaction::Policy;
+use crate::selection::table_above;
+use crate::table_root::{TableRoot, is_hidden};
 
 /// How many times a statement starts again because other commits have replaced its files.
 pub(super) const ATTEMPTS_MAX: usize = 100;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
+use rainstorm_core::connector::maintenance::{Maintenance, Outcome, RetainedCheckpoints};
+use rainstorm_core::connector::{ConnectorContext, Sink};
+use rainstorm_core::time::SimulatedClock;
+use rainstorm_core::{Epoch, JobId};
 
-use crate::connector::filesystem::FilesystemSink;
-use crate::connector::filesystem::testing::{Table, id};
-use crate::connector::maintenance::{Maintenance, Outcome, RetainedCheckpoints};
-use crate::connector::{ConnectorContext, Sink};
-use crate::time::SimulatedClock;
-use crate::{Epoch, JobId};
+use crate::FilesystemSink;
+use crate::testing::{Table, id};
 
 const DAY_MS: i64 = 86_400_000;
 

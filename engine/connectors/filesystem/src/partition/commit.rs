@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_core::Result;
+use rainstorm_core::connector::options::parse_millis;
+use rainstorm_core::option::{OptionError, OptionResult, Options};
+use rainstorm_core::time::{TimestampMs, Watermark, Zone};
+
 use super::time::{self, Pattern};
-use crate::Result;
-use crate::connector::filesystem::sink::name_limits::is_portable;
-use crate::connector::filesystem::specs::{
+use crate::sink::name_limits::is_portable;
+use crate::specs::{
     COMMIT_DELAY, COMMIT_KIND, COMMIT_TRIGGER, SPECS, SUCCESS_FILE, TIME_EXTRACTOR, TIME_FORMATTER,
     TIME_PATTERN, TIME_ZONE,
 };
-use crate::connector::options::parse_millis;
-use crate::option::{OptionError, OptionResult, Options};
-use crate::time::{TimestampMs, Watermark, Zone};
 
 /// The prefixes of the partition commit options.
 pub const PREFIXES: &[&str] = &["sink.partition-commit.", "partition.time-extractor."];

@@ -9,10 +9,9 @@ use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, SortField};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use hashbrown::HashMap;
-
-use crate::time::text::column_as_text;
-use crate::time::without_instants;
-use crate::{Error, Result};
+use rainstorm_core::time::text::column_as_text;
+use rainstorm_core::time::without_instants;
+use rainstorm_core::{Error, Result};
 
 /// Splits batches by their partition columns, and removes those columns.
 pub(crate) struct Partitioner {

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use chrono::{DateTime, Months, NaiveDate, NaiveTime};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::commit::values;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const DAY_MS: i64 = 86_400_000;
 /// The lengths of a day, an hour, a minute and a second.

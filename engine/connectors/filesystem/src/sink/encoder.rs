@@ -2,15 +2,15 @@
 
 use arrow::array::BinaryArray;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::format::message::{Framing, MessageEncoder};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::avro::ContainerWriter;
+use rainstorm_formats::{Compression, Compressor, Encoder, MESSAGE_BYTES_MAX, encode_varint};
 
-use crate::batch::Batch;
-use crate::connector::ConnectorContext;
-use crate::connector::filesystem::file_format::FileFormat;
-use crate::connector::filesystem::options::Options;
-use crate::format::avro::ContainerWriter;
-use crate::format::message::{Framing, MessageEncoder};
-use crate::format::{Compression, Compressor, Encoder, MESSAGE_BYTES_MAX, encode_varint};
-use crate::{Error, Result};
+use crate::file_format::FileFormat;
+use crate::options::Options;
 
 /// Turns batches into the bytes of one file.
 pub(crate) enum PartEncoder {

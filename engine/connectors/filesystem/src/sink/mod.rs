@@ -14,6 +14,14 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
+use rainstorm_core::connector::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
+use rainstorm_core::connector::options::has_order_columns;
+use rainstorm_core::connector::{
+    CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot,
+};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::{Error, Generation, JobId, OperatorId, Result};
+use rainstorm_formats::{Format, check_type};
 use tokio::sync::Mutex;
 
 use self::encoder::PartEncoder;
@@ -29,12 +37,6 @@ use super::options::Options;
 use super::partition::commit::Trigger;
 use super::selection::table_above;
 use super::table_root::TableRoot;
-use crate::connector::maintenance::{BackgroundMaintenance, Maintenance, Outcome};
-use crate::connector::options::has_order_columns;
-use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
-use crate::format::{Format, check_type};
-use crate::graph::{SinkSpec, SinkTarget};
-use crate::{Error, Generation, JobId, OperatorId, Result};
 
 /// Writes a table's files. They are staged until a commit moves them into the table.
 #[derive(Debug)]

@@ -3,9 +3,10 @@
 //! A file is staged under a short name and moved into its partition only after the checkpoint. A
 //! name that fails then would fail again at every restart, so writers check it beforehand.
 
+use rainstorm_core::{Error, Result};
+
 use super::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::{Error, Result};
+use crate::table_root::TableRoot;
 
 /// The longest name of a local file or directory, in bytes.
 const LOCAL_NAME_BYTES_MAX: usize = 255;

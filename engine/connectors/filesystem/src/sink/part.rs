@@ -7,15 +7,15 @@ use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
 use tokio::io::AsyncWriteExt;
 
 use super::encoder::PartEncoder;
 use super::spool::{Extent, Spool};
 use super::writer::Staged;
-use crate::batch::Batch;
-use crate::connector::filesystem::commit::record::TableFile;
-use crate::time::Instant;
-use crate::{Error, Result};
+use crate::commit::record::TableFile;
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::connector::filesystem::specs::{CHECK_INTERVAL, ROLLOVER_INTERVAL};
-use crate::connector::options::parse_millis;
-use crate::option::{OptionResult, OptionSpec, Options};
+use rainstorm_core::connector::options::parse_millis;
+use rainstorm_core::option::{OptionResult, OptionSpec, Options};
+
+use crate::specs::{CHECK_INTERVAL, ROLLOVER_INTERVAL};
 
 /// Returns the age at which a new file is started, if one is set. The check interval is validated
 /// but not used, because the age is checked for every batch.

@@ -12,13 +12,13 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
+use rainstorm_core::connector::Committable;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
-use crate::connector::Committable;
-use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use crate::commit::packs::FOLDER;
+use crate::table_root::{TableRoot, is_hidden};
 
 /// The name of the column, and of the floor's file in the folder of the commits.
 const NAME: &str = "_sequence";

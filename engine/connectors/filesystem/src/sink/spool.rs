@@ -9,9 +9,8 @@ use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
-
-use crate::batch::views;
-use crate::{Error, Result};
+use rainstorm_core::batch::views;
+use rainstorm_core::{Error, Result};
 
 /// An anonymous temporary file. It is created on first use and deleted when it is dropped.
 #[derive(Default)]
@@ -101,7 +100,7 @@ impl Spool {
         work: impl FnOnce(&mut File) -> std::io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let file = Arc::clone(&self.file);
-        let done = crate::spawn_blocking(&tokio::runtime::Handle::current(), move || {
+        let done = rainstorm_core::spawn_blocking(&tokio::runtime::Handle::current(), move || {
             // The file is still usable if a holder of the lock panicked.
             let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
             let file = match &mut *file {

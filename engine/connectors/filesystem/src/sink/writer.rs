@@ -10,6 +10,11 @@ use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use rainstorm_base::format::Format;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{Committable, ConnectorContext, SinkWriter};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, Error, Result};
+use rainstorm_formats::Compression;
 use serde_json::{Value, json};
 
 use super::encoder::PartEncoder;
@@ -17,16 +22,11 @@ use super::name_limits::{check_length, check_not_a_file};
 use super::part::{Content, Part};
 use super::sequence::{self, Sequence};
 use super::spool::Spool;
-use crate::batch::Batch;
-use crate::connector::filesystem::commit::record::TableFile;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::partition::commit::{PartitionCommit, check_folder};
-use crate::connector::filesystem::partition::partitioner::Partitioner;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Committable, ConnectorContext, SinkWriter};
-use crate::format::Compression;
-use crate::time::Watermark;
-use crate::{Epoch, Error, Result};
+use crate::commit::record::TableFile;
+use crate::options::Options;
+use crate::partition::commit::{PartitionCommit, check_folder};
+use crate::partition::partitioner::Partitioner;
+use crate::table_root::TableRoot;
 
 /// The folder of files that have not been committed.
 pub(crate) const STAGING: &str = "_staging";

@@ -7,18 +7,18 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Read, RowDetails, Split, SplitReader};
 
 use super::locate::parse_path;
 use super::position::Position;
 use super::reader::FileReader;
 use super::{FilesystemSource, rank};
-use crate::Result;
-use crate::connector::filesystem::commit::log::Entry;
-use crate::connector::filesystem::commit::record::folder_of;
-use crate::connector::filesystem::selection::covering_log;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::watch::monitor::missed_deletions;
-use crate::connector::{Read, RowDetails, Split, SplitReader};
+use crate::commit::log::Entry;
+use crate::commit::record::folder_of;
+use crate::selection::covering_log;
+use crate::sink::writer::join;
+use crate::watch::monitor::missed_deletions;
 
 /// For each base file, the split that reads it. Many unread files may be in the same base.
 #[derive(Debug, Default)]

@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use object_store::ObjectMeta;
+use rainstorm_core::storage::InputBlocks;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::format::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
-use crate::storage::InputBlocks;
-use crate::{Error, Result};
+use crate::options::Options;
+use crate::table_root::TableRoot;
 
 /// The size of one fetch: large enough to amortize its cost, and small enough for a task that reads
 /// hundreds of files concurrently.

@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use arrow::array::{Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
+use rainstorm_core::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Malformed, RowOrigins};
 
-use crate::connector::filesystem::commit::names;
-use crate::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
-use crate::format::{Malformed, RowOrigins};
-use crate::{Error, Result};
+use crate::commit::names;
 
 /// How many rows of a file are logged if their fields were replaced with NULL.
 const LOGGED_ROWS: u64 = 5;

@@ -1,10 +1,11 @@
 //! Reports the beginning of a CSV file if it may not mean what the table takes it for.
 
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Beginning, names, names_in_words, unique_names};
+
 use super::text_file::TextFile;
-use crate::format::notes::InputNotes;
-use crate::format::{Beginning, names, names_in_words, unique_names};
-use crate::wording::shortened;
-use crate::{Error, Result};
 
 impl TextFile<'_> {
     /// Warns of a name in a header that is not among the `columns`, if those were inferred.

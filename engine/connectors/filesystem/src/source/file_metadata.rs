@@ -3,9 +3,8 @@
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
-
-use crate::option::MetadataColumn;
-use crate::time::{INSTANT_ZONE, instant_type};
+use rainstorm_core::option::MetadataColumn;
+use rainstorm_core::time::{INSTANT_ZONE, instant_type};
 
 /// Returns the columns, with Flink's keys and types.
 pub(crate) fn columns() -> [MetadataColumn; 4] {

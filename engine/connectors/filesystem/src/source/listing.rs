@@ -1,15 +1,15 @@
 //! Lists the splits of a bounded table.
 
 use object_store::ObjectMeta;
+use rainstorm_core::connector::Split;
+use rainstorm_core::{Error, Result};
 
 use super::position::Position;
-use crate::connector::Split;
-use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::commit::names::is_rewritten;
-use crate::connector::filesystem::selection::Selection;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::watch::monitor::Unread;
-use crate::{Error, Result};
+use crate::commit::log::CommitLog;
+use crate::commit::names::is_rewritten;
+use crate::selection::Selection;
+use crate::table_root::TableRoot;
+use crate::watch::monitor::Unread;
 
 /// Returns the splits by name. Their ranks follow the commits, or the names if there is no log.
 pub(super) async fn splits(

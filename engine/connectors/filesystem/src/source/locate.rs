@@ -4,17 +4,17 @@ use std::collections::HashSet;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::connector::{Split, SplitState};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::Format;
 
 use super::position::Position;
 use super::{FilesystemSource, sequence};
-use crate::connector::filesystem::commit::locations;
-use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::selection::covering_log;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::watch::monitor;
-use crate::connector::{Split, SplitState};
-use crate::format::Format;
-use crate::{Error, Result};
+use crate::commit::locations;
+use crate::commit::log::CommitLog;
+use crate::selection::covering_log;
+use crate::table_root::TableRoot;
+use crate::watch::monitor;
 
 impl FilesystemSource {
     /// Finds the file of a split, and the root to read it through. If the file has been compacted

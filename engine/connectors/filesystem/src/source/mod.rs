@@ -32,6 +32,15 @@ use std::sync::Arc;
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use object_store::path::Path;
+use rainstorm_core::connector::options::{OptionError, OptionResult, has_order_columns};
+use rainstorm_core::connector::{
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState,
+    TableLayout, Watch,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::Input;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::Format;
 
 use self::base_files::Claims;
 use self::pieces::{FilePieces, OnlyPiece};
@@ -45,15 +54,6 @@ use super::table_root::TableRoot;
 use super::watch::follow::{GuardedPieces, LogFollower};
 use super::watch::monitor::{self, DirectoryMonitor, Poller};
 use super::watch::undecided::{self, Undecided};
-use crate::connector::options::{OptionError, OptionResult, has_order_columns};
-use crate::connector::{
-    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState,
-    TableLayout, Watch,
-};
-use crate::format::Format;
-use crate::graph::SourceSpec;
-use crate::storage::Input;
-use crate::{Error, Result};
 
 /// Reads a table's files.
 #[derive(Debug)]

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rainstorm_core::connector::{PieceSize, Pieces, Split, SplitReader};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::ParquetFile;
 
 use super::context::FileContext;
 use super::position::Position;
 use super::reader::{FileReader, OpenFile, Opened};
 use super::text_pieces::{Growth, TextPieces};
 use super::text_reader::TextLayout;
-use crate::connector::{PieceSize, Pieces, Split, SplitReader};
-use crate::format::ParquetFile;
-use crate::{Error, Result};
 
 /// Cuts a file into pieces.
 pub(crate) struct FilePieces {

@@ -2,10 +2,10 @@
 
 use object_store::ObjectMeta;
 use rainstorm_base::format::Format;
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
 use super::tail::Tail;
-use crate::{Error, Result};
 
 /// Version 1 does not state its version.
 /// Version 2 adds [`Position::moved`], and is written only with it.

@@ -6,6 +6,11 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::option::{OptionError, OptionResult};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Format, Malformed};
 
 use super::context::FileContext;
 use super::position::Position;
@@ -13,12 +18,7 @@ use super::pushdown::Predicates;
 use super::reader::{OpenFile, Opened, ReadRequest};
 use super::text_file::{TextFile, TextOrigin};
 use super::text_reader::TextRows;
-use crate::connector::ConnectorContext;
-use crate::connector::filesystem::options::Options;
-use crate::format::notes::InputNotes;
-use crate::format::{Format, Malformed};
-use crate::option::{OptionError, OptionResult};
-use crate::{Error, Result};
+use crate::options::Options;
 
 /// How the bodies of one format are read.
 #[doc(hidden)]

@@ -10,12 +10,12 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conjunction};
+use rainstorm_core::connector::TableOptions;
+use rainstorm_core::wording::function_names::EQUAL_NANS;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Format, Predicate};
 
-use crate::connector::TableOptions;
-use crate::connector::filesystem::options::Options;
-use crate::format::{Format, Predicate};
-use crate::wording::function_names::EQUAL_NANS;
-use crate::{Error, Result};
+use crate::options::Options;
 
 /// The operators that a pushed-down predicate may use.
 const COMPARISONS: &[Operator] = &[

@@ -7,6 +7,11 @@ use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
+use rainstorm_core::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Format, Kind, ParquetFile, ParquetRows, parse_value};
 
 use super::context::{ColumnSource, FileContext, Places, Projection};
 use super::file_metadata;
@@ -16,15 +21,10 @@ use super::pushdown::{InFile, Predicates};
 use super::text_content::TextContent;
 use super::text_file::{TextFile, TextOrigin};
 use super::text_reader::{CsvLayout, TextLayout, TextRows};
-use crate::connector::filesystem::infer::compare_footer;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::partition;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
-use crate::format::notes::InputNotes;
-use crate::format::{Format, Kind, ParquetFile, ParquetRows, parse_value};
-use crate::wording::shortened;
-use crate::{Error, Result};
+use crate::infer::compare_footer;
+use crate::options::Options;
+use crate::partition;
+use crate::table_root::TableRoot;
 
 /// The options, columns and predicates with which a file is read.
 pub(crate) struct ReadRequest<'a> {

@@ -4,16 +4,16 @@
 use std::collections::HashMap;
 
 use object_store::path::Path;
+use rainstorm_core::Result;
 use tokio::sync::Mutex;
 
 use super::position::Position;
-use crate::Result;
-use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
-use crate::connector::filesystem::commit::provenance::{Provenance, Span, base_name};
-use crate::connector::filesystem::commit::record::folder_of;
-use crate::connector::filesystem::selection::covering_log;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
+use crate::commit::log::{CommitLog, Entry, Since};
+use crate::commit::provenance::{Provenance, Span, base_name};
+use crate::commit::record::folder_of;
+use crate::selection::covering_log;
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 /// How many spans are cached before the cache is emptied. The provenance of one file may add more.
 const CACHED_SPANS_MAX: usize = 250_000;

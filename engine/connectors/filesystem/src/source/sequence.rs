@@ -11,14 +11,14 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use rainstorm_base::format::Format;
+use rainstorm_core::connector::{
+    Divisible, PieceSize, Pieces, Read, RowDetails, Source, Split, SplitReader, SplitState, Watch,
+};
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
 use super::FilesystemSource;
-use crate::connector::{
-    Divisible, PieceSize, Pieces, Read, RowDetails, Source, Split, SplitReader, SplitState, Watch,
-};
-use crate::time::Instant;
-use crate::{Error, Result};
 
 const FORMAT: Format = Format::new("file sequence", 1);
 /// The id of the split. No file path begins with a slash.

@@ -1,9 +1,8 @@
 //! The fingerprint of the bytes before a position in a followed file.
 
 use bytes::Bytes;
+use rainstorm_core::hash::hash_bytes;
 use serde_json::{Value, json};
-
-use crate::hash::hash_bytes;
 
 /// The length and hash of the last bytes that were read. They identify the file after it has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

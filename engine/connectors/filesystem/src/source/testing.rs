@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::connector::{ConnectorContext, Read, Source, Split};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
+use rainstorm_core::{OperatorId, Result};
 
 use super::FilesystemSource;
-use crate::connector::{ConnectorContext, Read, Source, Split};
-use crate::graph::SourceSpec;
-use crate::storage::Storage;
-use crate::time::SimulatedClock;
-use crate::{OperatorId, Result};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 /// A directory with files, and the table of one of its paths.

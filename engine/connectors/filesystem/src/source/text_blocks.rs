@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::{Buf, Bytes};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{RECORD_BYTES_MAX, SeparatorRows, Transform};
 
 use super::blocks::Blocks;
-use crate::format::{RECORD_BYTES_MAX, SeparatorRows, Transform};
-use crate::{Error, Result};
 
 /// The blocks of a text file after its transforms. Its beginning can be examined first.
 pub(crate) struct TextBlocks {

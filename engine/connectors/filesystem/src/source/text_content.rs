@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use futures::FutureExt;
+use rainstorm_core::Result;
 
 use super::text_blocks::TextBlocks;
-use crate::Result;
 
 /// The buffered blocks of a text file, and the source of the remaining ones.
 pub(crate) struct TextContent {

@@ -6,21 +6,21 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::ObjectMeta;
+use rainstorm_core::storage::{Input, Storage};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{CarriageReturns, Encoding, Format, RecordEnds, SeparatorRows};
 
 use super::blocks::Blocks;
 use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
-use crate::connector::filesystem::commit::names::is_written_by_job;
-use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::infer::SEQUENCE;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::partition;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::format::{CarriageReturns, Encoding, Format, RecordEnds, SeparatorRows};
-use crate::storage::{Input, Storage};
-use crate::{Error, Result};
+use crate::commit::names::is_written_by_job;
+use crate::commit::packs::FOLDER;
+use crate::infer::SEQUENCE;
+use crate::options::Options;
+use crate::partition;
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 /// Begins the names of the files that the sink writes.
 const PART: &str = "part-";

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use memchr::memchr_iter;
+use rainstorm_core::connector::PieceSize;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{RECORD_BYTES_MAX, RecordEnds};
 
 use super::tail::Tail;
 use super::text_content::TextContent;
-use crate::connector::PieceSize;
-use crate::format::{RECORD_BYTES_MAX, RecordEnds};
-use crate::{Error, Result};
 
 /// Whether a file is a followed log, whose position must stay at a record boundary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,9 +176,9 @@ impl TextPieces {
 mod tests {
     use futures::FutureExt;
     use proptest::prelude::*;
+    use rainstorm_formats::CsvStyle;
 
     use super::*;
-    use crate::format::CsvStyle;
 
     const SIZE: PieceSize = PieceSize { readers: 2, bytes: 1..=20 };
 

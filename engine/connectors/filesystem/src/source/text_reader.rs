@@ -3,6 +3,16 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
+use rainstorm_core::format::message::{CodecSpec, MessageFormat};
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::wording::shortened;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{
+    Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
+    IGNORED_KEYS_MAX, JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout,
+    MESSAGE_BYTES_MAX, Malformed, MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
+    SeparatorRows, ValueRules, bom_length, hint,
+};
 
 use super::context::FileContext;
 use super::messages::MessageLayout;
@@ -10,17 +20,7 @@ use super::position::Position;
 use super::text_blocks::TextBlocks;
 use super::text_content::TextContent;
 use super::text_file::{Provenance, TextFile, TextOrigin};
-use crate::connector::filesystem::options::TextOptions;
-use crate::format::message::{CodecSpec, MessageFormat};
-use crate::format::notes::InputNotes;
-use crate::format::{
-    Beginning, CsvDecoder, CsvStyle, Decoded, Detection, ExceededLimit, Expected, Extent,
-    IGNORED_KEYS_MAX, JSON_LINE_BYTES_MAX, JsonDecoder, JsonFile, JsonHead, JsonLayout,
-    MESSAGE_BYTES_MAX, Malformed, MissedHeader, RECORD_BYTES_MAX, RecordEnds, RowDecoder,
-    SeparatorRows, ValueRules, bom_length, hint,
-};
-use crate::wording::shortened;
-use crate::{Error, Result};
+use crate::options::TextOptions;
 
 /// The fields of a CSV file. They depend only on its first lines, so every reader gets the same
 /// layout.

@@ -7,16 +7,16 @@ use std::sync::OnceLock;
 
 use async_trait::async_trait;
 use object_store::ObjectMeta;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Split, SplitState, Watch};
 
 use super::follow::LogFollower;
 use super::monitor::{self, DirectoryMonitor, Poller, Shard, Unread};
-use crate::Result;
-use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::commit::names::is_written_by_job;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::selection::Selection;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Split, SplitState, Watch};
+use crate::commit::log::CommitLog;
+use crate::commit::names::is_written_by_job;
+use crate::options::Options;
+use crate::selection::Selection;
+use crate::table_root::TableRoot;
 
 /// The position of a shard until the choice is made. Release 0.1.0 refuses its version.
 const UNDECIDED: &str = r#"{"version":3,"undecided":true}"#;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use rainstorm_engine::Error;
+use rainstorm_core::Error;
 use rdkafka::error::RDKafkaErrorCode as Code;
 
 pub(crate) type ClientResult<T> = Result<T, ClientError>;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
-use rainstorm_engine::secret::Resolved;
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::secret::Resolved;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Error, Result};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;

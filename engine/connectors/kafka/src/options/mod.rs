@@ -5,8 +5,8 @@ pub(crate) mod sink;
 
 use std::sync::LazyLock;
 
-use rainstorm_engine::connector::FormatSlot;
-use rainstorm_engine::option::{OptionSpec, OptionType};
+use rainstorm_core::connector::FormatSlot;
+use rainstorm_core::option::{OptionSpec, OptionType};
 
 pub(crate) const TOPIC: OptionSpec =
     OptionSpec::new("topic", OptionType::List, "The topic, or several separated by semicolons.");

@@ -1,6 +1,6 @@
 //! The options of sources.
 
-use rainstorm_engine::option::{OptionSpec, OptionType};
+use rainstorm_core::option::{OptionSpec, OptionType};
 
 pub(crate) const STARTUP_MODE: OptionSpec = OptionSpec::new(
     "scan.startup.mode",

@@ -1,8 +1,8 @@
 //! The options of sinks.
 
-use rainstorm_engine::connector::SINK_DEAD_LETTER_TABLE;
-use rainstorm_engine::connector::outbox::{ACCEPT_DUPLICATES, STAGED_SIZE_MAX};
-use rainstorm_engine::option::{OptionSpec, OptionType};
+use rainstorm_core::connector::SINK_DEAD_LETTER_TABLE;
+use rainstorm_core::connector::outbox::{ACCEPT_DUPLICATES, STAGED_SIZE_MAX};
+use rainstorm_core::option::{OptionSpec, OptionType};
 
 const GUARANTEES: OptionType = OptionType::Choice(&["at-least-once", "exactly-once", "none"]);
 

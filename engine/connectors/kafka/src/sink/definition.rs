@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::{ConnectorContext, SINK_DEAD_LETTER_TABLE};
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, Options};
+use rainstorm_core::Result;
+use rainstorm_core::connector::{ConnectorContext, SINK_DEAD_LETTER_TABLE};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options};
 
 use crate::client::Settings;
 use crate::metadata;

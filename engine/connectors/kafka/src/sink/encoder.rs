@@ -6,10 +6,10 @@ use arrow::array::{
     Array, AsArray, BinaryArray, BooleanArray, Int8Array, MapArray, RecordBatch,
     RecordBatchOptions, StringViewArray, TimestampMillisecondArray,
 };
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::format::message::MessageEncoder;
-use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::format::message::MessageEncoder;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{Error, Result};
 
 use super::definition::SinkTable;
 use super::record::Record;

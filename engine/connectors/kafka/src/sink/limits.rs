@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_base::backoff::Backoff;
-use rainstorm_engine::Result;
-use rainstorm_engine::time::{ClockRef, TimestampMs};
+use rainstorm_core::Result;
+use rainstorm_core::time::{ClockRef, TimestampMs};
 
 use super::definition::SinkTable;
 use super::record::Record;

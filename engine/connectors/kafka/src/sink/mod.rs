@@ -17,13 +17,13 @@ mod writer;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::connector::outbox::{Outbox, Stager, Staging};
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::outbox::{Outbox, Stager, Staging};
+use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, Sink, SinkRef, SinkWriter,
 };
-use rainstorm_engine::graph::SinkSpec;
-use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{OperatorId, Result};
+use rainstorm_core::graph::SinkSpec;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{OperatorId, Result};
 
 use self::definition::{Guarantee, SinkTable};
 use self::encoder::RecordEncoder;

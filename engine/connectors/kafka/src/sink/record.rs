@@ -8,7 +8,7 @@
 //! headers  one record for each header, with its name as the key
 //! ```
 
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 const TOPIC: u8 = 1;
 const KEY: u8 = 2;

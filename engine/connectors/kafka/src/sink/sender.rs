@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::time::ClockRef;
+use rainstorm_core::Result;
+use rainstorm_core::time::ClockRef;
 
 use super::definition::{Partitioner, SinkTable};
 use super::limits::Limits;

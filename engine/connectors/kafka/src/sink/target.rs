@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use rainstorm_base::ids::unique_id;
-use rainstorm_engine::connector::outbox::{Entries, Lane, Session, Target, Visibility};
-use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::outbox::{Entries, Lane, Session, Target, Visibility};
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{Error, Result};
 
 use super::definition::SinkTable;
 use super::limits::Limits;

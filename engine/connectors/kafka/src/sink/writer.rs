@@ -4,11 +4,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::outbox::Stager;
-use rainstorm_engine::connector::{Committable, Origin, RejectedRow, SinkWriter};
-use rainstorm_engine::time::{ClockRef, Watermark};
-use rainstorm_engine::{Epoch, Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::outbox::Stager;
+use rainstorm_core::connector::{Committable, Origin, RejectedRow, SinkWriter};
+use rainstorm_core::time::{ClockRef, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 

@@ -9,10 +9,10 @@ use arrow::array::{
 use arrow::compute::take;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
-use rainstorm_engine::connector::{ConnectorContext, Origin, Origins, RejectedRow, RowDetails};
-use rainstorm_engine::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
-use rainstorm_engine::option::{OptionResult, metadata_field_name, metadata_key};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::{ConnectorContext, Origin, Origins, RejectedRow, RowDetails};
+use rainstorm_core::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
+use rainstorm_core::option::{OptionResult, metadata_field_name, metadata_key};
+use rainstorm_core::{Error, Result};
 
 use super::columns::Metadata;
 use crate::client::{Contents, Messages, PartitionId};

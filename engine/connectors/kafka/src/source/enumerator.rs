@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     ConnectorContext, SourceReader, SourceRef, Split, SplitEnumerator, enumerated,
 };
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{Error, Result};
 
 use super::decoder::RowDecoder;
 use super::offsets::initial_positions;

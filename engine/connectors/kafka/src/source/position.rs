@@ -4,8 +4,8 @@
 //! is bounded, with `topic_id` once that is known, and with `deleted` after the topic's deletion.
 
 use rainstorm_base::format::Format;
-use rainstorm_engine::connector::Split;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::Split;
+use rainstorm_core::{Error, Result};
 use serde_json::json;
 
 use crate::client::PartitionId;

@@ -5,8 +5,8 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use rainstorm_engine::connector::{Fetch, RowDetails, SourceReader, Split};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::{Fetch, RowDetails, SourceReader, Split};
+use rainstorm_core::{Error, Result};
 
 use super::decoder::RowDecoder;
 use super::offsets::{LogRange, Loss, has_group, ranges, reset};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSpec, OptionSubject, Options};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionSubject, Options};
 
 use crate::options::scan::{
     BOUNDED_MODE, BOUNDED_OFFSETS, BOUNDED_TIMESTAMP, DISCOVERY_INTERVAL, STARTUP_MODE,

@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     ConnectorContext, Fetch, PRIMARY_KEY, SourceReader, Split, SplitEnumerator, TableOptions,
 };
-use rainstorm_engine::option::OptionResult;
+use rainstorm_core::option::OptionResult;
 
 use super::position::Position;
 use crate::client::mock::MockBroker;
@@ -33,7 +33,7 @@ fn source(
     let mut fields = ["k", "v"].map(|name| Field::new(name, DataType::Int64, true)).to_vec();
     let columns = metadata::columns(None);
     let used = columns.iter().filter(|column| metadata_keys.contains(&column.key.as_str()));
-    fields.extend(used.map(rainstorm_engine::option::MetadataColumn::field));
+    fields.extend(used.map(rainstorm_core::option::MetadataColumn::field));
     let kind = if options.contains_key(PRIMARY_KEY) { TableKind::Upsert } else { TableKind::Plain };
     let table = TableOptions {
         table: "t".to_owned(),
@@ -231,7 +231,7 @@ async fn a_matching_topic_without_metadata_is_not_left_out() {
     let more = [BOUNDED, ("properties.default.api.timeout.ms", "500")];
     let source = source(&broker.address(), &[&PATTERN[..], &more].concat(), &[]).unwrap();
     let error = source.initial_splits().await.unwrap_err();
-    assert_eq!(error.kind(), rainstorm_engine::ErrorKind::Retry, "{error}");
+    assert_eq!(error.kind(), rainstorm_core::ErrorKind::Retry, "{error}");
 }
 
 #[tokio::test]

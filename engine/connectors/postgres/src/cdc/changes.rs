@@ -8,9 +8,9 @@ use arrow::array::{
 };
 use arrow::datatypes::SchemaRef;
 use postgres_protocol::escape::escape_identifier;
-use rainstorm_engine::connector::{CONTROL_COLUMNS, RowAction, TableLayout};
-use rainstorm_engine::time::TimestampMs;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::{CONTROL_COLUMNS, RowAction, TableLayout};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::options::Database;
 use super::pgoutput::{Relation, Value};

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::{Lease, SourceReader, Split, SplitEnumerator};
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Lease, SourceReader, Split, SplitEnumerator};
 
 use super::options::{Database, SLOT};
 use super::position::Position;

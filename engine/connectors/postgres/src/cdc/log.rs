@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postgres_protocol::escape::escape_identifier;
-use rainstorm_engine::Result;
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::Result;
+use rainstorm_core::time::TimestampMs;
 use tokio::sync::watch;
 
 use super::changes::Changes;

@@ -20,14 +20,14 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use futures::future::BoxFuture;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::{
+use rainstorm_core::Result;
+use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, DEAD_LETTER_TABLE, ON_ERROR, SourceMode, SourceRef,
     TableOptions, enumerated,
 };
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::{MetadataColumn, OptionResult, OptionSpec, Options};
-use rainstorm_engine::time::instant_type;
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{MetadataColumn, OptionResult, OptionSpec, Options};
+use rainstorm_core::time::instant_type;
 
 use self::options::{Database, DeclaredTable};
 use crate::Values;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use rainstorm_engine::connector::{ConnectorContext, SharedTable};
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::OptionType::{self, Choice, Integer};
-use rainstorm_engine::option::{OptionResult, OptionSpec, Options};
+use rainstorm_core::connector::{ConnectorContext, SharedTable};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::OptionType::{self, Choice, Integer};
+use rainstorm_core::option::{OptionResult, OptionSpec, Options};
 
 use crate::Values;
 use crate::connection::{PASSWORD, SSL_MODE, SSL_ROOT_CERTIFICATE, Server, Tls, USERNAME};

@@ -1,7 +1,7 @@
 //! Parses the messages of the `pgoutput` plugin, in version 1 of its protocol.
 
-use rainstorm_engine::Result;
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_core::Result;
+use rainstorm_core::time::TimestampMs;
 
 use crate::connection::fields::{Fields, malformed};
 use crate::connection::replication::Lsn;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rainstorm_base::format::Format;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
 use crate::connection::replication::Lsn;

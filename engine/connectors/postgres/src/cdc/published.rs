@@ -1,8 +1,8 @@
 //! Checks that the changes of a table can be read, and publishes them.
 
 use postgres_protocol::escape::escape_identifier;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::TableLayout;
+use rainstorm_core::Result;
+use rainstorm_core::connector::TableLayout;
 use tokio_postgres::error::SqlState;
 
 use super::options::DeclaredTable;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use rainstorm_engine::connector::{Fetch, RowDetails, SourceReader, Split};
-use rainstorm_engine::time::TimestampMs;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::{Fetch, RowDetails, SourceReader, Split};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
 

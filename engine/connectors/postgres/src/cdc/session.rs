@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
-use rainstorm_engine::connector::LOOKUPS_READY;
-use rainstorm_engine::time::{Instant, TimestampMs};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::LOOKUPS_READY;
+use rainstorm_core::time::{Instant, TimestampMs};
+use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
 
 use super::changes::Changes;

@@ -1,6 +1,6 @@
 //! The server's log, and the replication slot that retains it.
 
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 use tokio_postgres::error::SqlState;
 
 use super::position::Position;

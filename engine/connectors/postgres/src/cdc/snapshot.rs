@@ -2,8 +2,8 @@
 
 use futures::TryStreamExt;
 use postgres_protocol::escape::escape_literal;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::LOOKUPS_READY;
+use rainstorm_core::Result;
+use rainstorm_core::connector::LOOKUPS_READY;
 
 use super::changes::Changes;
 use super::session::{Piece, Session};

@@ -1,6 +1,6 @@
 //! Reads the fields of a message from the server.
 
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 use crate::error::permanent;
 

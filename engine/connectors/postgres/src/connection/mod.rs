@@ -7,9 +7,9 @@ mod tls;
 use std::fmt;
 use std::time::Duration;
 
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::option::{OptionSpec, OptionType};
-use rainstorm_engine::{Result, secret};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::option::{OptionSpec, OptionType};
+use rainstorm_core::{Result, secret};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_postgres::config::SslMode;

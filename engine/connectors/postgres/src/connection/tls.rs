@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use rainstorm_base::tls::{self, TrustStore, Verify};
-use rainstorm_engine::option::{OptionResult, OptionSpec, OptionType, Options};
-use rainstorm_engine::storage::Storage;
-use rainstorm_engine::{Result, secret};
+use rainstorm_core::option::{OptionResult, OptionSpec, OptionType, Options};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{Result, secret};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, TimeUnit};
 use async_trait::async_trait;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::lookup::{CachePolicy, CachedLookup, LookupSource, ReloadedTable};
-use rainstorm_engine::connector::{ConnectorContext, enumerated};
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, Options};
+use rainstorm_core::Result;
+use rainstorm_core::connector::lookup::{CachePolicy, CachedLookup, LookupSource, ReloadedTable};
+use rainstorm_core::connector::{ConnectorContext, enumerated};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options};
 
 use super::options::{
     AFTER_ACCESS, AFTER_WRITE, CACHE, CACHE_MISSING, CACHE_ROWS, LOOKUP_RETRIES, OLD_AFTER_WRITE,

@@ -14,13 +14,13 @@ mod url;
 use std::sync::Arc;
 
 use datafusion::logical_expr::Expr;
-use rainstorm_engine::connector::lookup::LookupSource;
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::lookup::LookupSource;
+use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, SinkMode, SinkRef, SourceMode, SourceRef,
     TableOptions, enumerated,
 };
-use rainstorm_engine::graph::{SinkSpec, SourceSpec};
-use rainstorm_engine::option::{OptionResult, OptionSpec, Options};
+use rainstorm_core::graph::{SinkSpec, SourceSpec};
+use rainstorm_core::option::{OptionResult, OptionSpec, Options};
 
 use self::options::JdbcTable;
 use crate::Values;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::outbox::{ACCEPT_DUPLICATES, STAGED_SIZE_MAX};
-use rainstorm_engine::option::OptionType::{self, Boolean, Choice, Integer};
-use rainstorm_engine::option::{OptionResult, OptionSpec, Options};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::outbox::{ACCEPT_DUPLICATES, STAGED_SIZE_MAX};
+use rainstorm_core::option::OptionType::{self, Boolean, Choice, Integer};
+use rainstorm_core::option::{OptionResult, OptionSpec, Options};
 
 use super::url;
 use crate::Values;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rainstorm_base::format::Format;
-use rainstorm_engine::connector::{
+use rainstorm_core::connector::{
     ConnectorContext, Fetch, RowDetails, SourceReader, Split, SplitEnumerator,
 };
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::{OptionResult, Options};
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_core::{Error, Result};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;

@@ -9,10 +9,10 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use datafusion::physical_expr::{PhysicalExprRef, conjunction_opt};
 use futures::TryStreamExt;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::graph::SourceSpec;
-use rainstorm_engine::option::OptionResult;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::option::OptionResult;
+use rainstorm_core::{Error, Result};
 use tokio_postgres::CopyOutStream;
 use tokio_postgres::types::Type;
 

@@ -1,8 +1,8 @@
 //! Parses `jdbc:postgresql://host:port/database?name=value&…`.
 
 use percent_encoding::percent_decode_str;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::option::{OptionResult, Options};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::option::{OptionResult, Options};
 
 use super::options::{OWNER, URL};
 use crate::Values;

@@ -9,8 +9,8 @@ use arrow::array::{
 use arrow::buffer::{MutableBuffer, OffsetBuffer};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::error::ArrowError;
-use rainstorm_engine::wording::type_sql;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::wording::type_sql;
+use rainstorm_core::{Error, Result};
 
 use super::parse;
 use crate::copy::{BATCH_BYTES, BATCH_ROWS};

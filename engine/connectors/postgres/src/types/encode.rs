@@ -3,7 +3,7 @@
 use arrow::array::{Array, AsArray, ListArray, StringViewArray};
 use arrow::datatypes::DataType;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 
 use crate::error::permanent;
 

@@ -5,9 +5,9 @@ mod encode;
 mod parse;
 
 use arrow::datatypes::{DataType, Schema};
-use rainstorm_engine::connector::TableLayout;
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject};
-use rainstorm_engine::wording::type_sql;
+use rainstorm_core::connector::TableLayout;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject};
+use rainstorm_core::wording::type_sql;
 use tokio_postgres::types::Type;
 
 pub(crate) use self::decode::RowDecoder;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::format::avro::datum::Checked;
-use crate::format::avro::datum::convert::Converter;
-use crate::format::avro::datum::types::{Schema, Type, TypeId, in_field};
+use crate::avro::datum::Checked;
+use crate::avro::datum::convert::Converter;
+use crate::avro::datum::types::{Schema, Type, TypeId, in_field};
 
 /// Gives the fields of `table` the defaults and aliases of those of `declared`.
 ///

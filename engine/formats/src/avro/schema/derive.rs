@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 
 use arrow::datatypes::{DataType, Field, Fields, TimeUnit};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject};
+use rainstorm_core::wording::type_sql;
 
-use crate::format::avro::datum::Checked;
-use crate::option::{OptionError, OptionResult, OptionSubject};
-use crate::wording::type_sql;
+use crate::avro::datum::Checked;
 
 const NAMESPACE: &str = "org.apache.flink.avro.generated";
 

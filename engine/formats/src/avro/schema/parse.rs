@@ -4,9 +4,9 @@ use std::collections::{HashMap, HashSet};
 
 use serde_json::Value;
 
-use crate::format::avro::datum::Checked;
-use crate::format::avro::datum::json::JsonReader;
-use crate::format::avro::datum::types::{Field, MILLIS, Schema, Type, TypeId, in_field};
+use crate::avro::datum::Checked;
+use crate::avro::datum::json::JsonReader;
+use crate::avro::datum::types::{Field, MILLIS, Schema, Type, TypeId, in_field};
 
 /// The largest `fixed`.
 const FIXED_BYTES_MAX: u64 = 16 << 20;

@@ -3,7 +3,7 @@
 use super::framer::{Framer, Start};
 use super::keys::twin_keys;
 use super::not_finite::as_object;
-use crate::format::json::options::JsonLayout;
+use crate::json::options::JsonLayout;
 
 /// How much of a file decides its layout. Every reader of the file examines the same bytes.
 const HEAD_BYTES: usize = 64 << 10;

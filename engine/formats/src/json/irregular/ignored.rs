@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::Fields;
+use rainstorm_core::wording::shortened;
 
 use super::keys::each_row;
-use crate::format::limits::IGNORED_KEYS_MAX;
-use crate::wording::shortened;
+use crate::limits::IGNORED_KEYS_MAX;
 use rainstorm_core::json::scan::{Kind, members};
 use rainstorm_core::json::string::unquoted;
 

@@ -7,11 +7,11 @@ use std::ops::Range;
 
 use arrow::datatypes::{DataType, Fields};
 use memchr::memchr2;
+use rainstorm_core::wording::shortened;
 
-use crate::format::field::type_name;
-use crate::format::json::edit::Edited;
-use crate::format::{Kind, SAMPLE_HINT};
-use crate::wording::shortened;
+use crate::field::type_name;
+use crate::json::edit::Edited;
+use crate::{Kind, SAMPLE_HINT};
 use rainstorm_core::json::string::unquoted;
 
 /// What is expected of a value.

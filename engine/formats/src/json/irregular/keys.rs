@@ -7,7 +7,7 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use memchr::memchr_iter;
 
-use crate::format::json::edit::{Edited, Editor, has_same_letters, valid_object};
+use crate::json::edit::{Edited, Editor, has_same_letters, valid_object};
 use rainstorm_core::json::scan::{Kind, elements, members};
 use rainstorm_core::json::string::{quote, unquoted};
 

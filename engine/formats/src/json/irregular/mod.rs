@@ -15,6 +15,8 @@ mod tests;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Fields;
+use rainstorm_core::Result;
+use rainstorm_core::format::notes::{InputNotes, Note};
 use serde::de::IgnoredAny;
 
 use self::head::JsonHead;
@@ -27,10 +29,8 @@ use super::edit::{Edited, each_value};
 use super::epoch::EpochUnit;
 use super::one_pass::Seen;
 use super::rows::{DecodedObjects, JsonRows};
-use crate::Result;
-use crate::format::ValueRules;
-use crate::format::field::repaired;
-use crate::format::notes::{InputNotes, Note};
+use crate::ValueRules;
+use crate::field::repaired;
 
 /// How many objects are searched together for a key in another letter case.
 const PROBED_OBJECTS: usize = 32;

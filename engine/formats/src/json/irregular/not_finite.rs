@@ -1,6 +1,6 @@
 //! Reads the bare words `NaN` and `Infinity`, which Python and other writers add to JSON.
 
-use crate::format::json::edit::Edited;
+use crate::json::edit::Edited;
 use rainstorm_core::json::scan::validated;
 
 /// Puts the words in quotes, which is how Flink writes these numbers.

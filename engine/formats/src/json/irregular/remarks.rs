@@ -3,13 +3,13 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::Fields;
 use memchr::memmem::Finder;
+use rainstorm_core::format::notes::{InputNotes, Note};
+use rainstorm_core::wording::shortened;
 
 use super::keys::is_plain;
-use crate::format::json::edit::{each_value, valid_object};
-use crate::format::json::epoch::{EpochUnit, complaint, has_implausible_time};
-use crate::format::json::one_pass::Seen;
-use crate::format::notes::{InputNotes, Note};
-use crate::wording::shortened;
+use crate::json::edit::{each_value, valid_object};
+use crate::json::epoch::{EpochUnit, complaint, has_implausible_time};
+use crate::json::one_pass::Seen;
 use rainstorm_core::json::scan::members;
 use rainstorm_core::json::string::unquoted;
 

@@ -4,10 +4,10 @@ use arrow::datatypes::SchemaRef;
 
 use super::JsonFile;
 use super::head::{Detection, JsonHead};
-use crate::format::json::epoch::EpochUnit;
-use crate::format::json::reader::{Extent, JsonDecoder};
-use crate::format::testing::{rows_as_text, schema};
-use crate::format::{RowDecoder, ValueRules};
+use crate::json::epoch::EpochUnit;
+use crate::json::reader::{Extent, JsonDecoder};
+use crate::testing::{rows_as_text, schema};
+use crate::{RowDecoder, ValueRules};
 
 const WHOLE: Extent = Extent { line: 1, byte: 0, is_first: true, is_last: true };
 

@@ -13,8 +13,8 @@ use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 
 use super::KeyUse;
 use super::times::TimestampParser;
-use crate::format::Kind;
-use crate::format::field::parse_column;
+use crate::Kind;
+use crate::field::parse_column;
 
 /// The values of a field. All rows begin as NULL, so a missing key costs nothing.
 pub(super) struct Column<'a> {

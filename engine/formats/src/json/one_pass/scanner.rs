@@ -12,8 +12,8 @@ use arrow::datatypes::DataType;
 use super::columns::{Columns, Values};
 use super::members::{Members, ROOT};
 use super::tokens::{double, has_valid_escapes, integer, skip_number, skip_string};
-use crate::format::Kind;
-use crate::format::json::edit::has_same_letters;
+use crate::Kind;
+use crate::json::edit::has_same_letters;
 use rainstorm_core::json::scan::{DEPTH_MAX, skip_list, skip_space, skip_value};
 use rainstorm_core::json::string::unquoted;
 

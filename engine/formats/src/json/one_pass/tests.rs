@@ -7,12 +7,12 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
+use rainstorm_core::batch::map_entries::last_entries;
 
 use super::*;
-use crate::batch::map_entries::last_entries;
-use crate::format::json::epoch::EpochUnit;
-use crate::format::json::rows::JsonRows;
-use crate::format::testing::{rows_as_text, schema};
+use crate::json::epoch::EpochUnit;
+use crate::json::rows::JsonRows;
+use crate::testing::{rows_as_text, schema};
 
 const LONG_KEY: &str = "a key of more than sixteen bytes";
 

@@ -3,9 +3,9 @@
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 use arrow::datatypes::TimeUnit;
 use chrono::{NaiveDate, NaiveTime, Utc};
+use rainstorm_core::time::text::per_second;
 
 use super::tokens::{digits_of_word, skip_string, word};
-use crate::time::text::per_second;
 
 const DATE_LENGTH: usize = "2001-02-03 ".len();
 

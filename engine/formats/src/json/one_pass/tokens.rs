@@ -7,7 +7,7 @@
 
 use memchr::{memchr, memchr2};
 
-use crate::format::json::surrogates::escaped_unit;
+use crate::json::surrogates::escaped_unit;
 
 const ONES: u64 = u64::from_le_bytes([1; 8]);
 

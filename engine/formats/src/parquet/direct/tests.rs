@@ -23,8 +23,8 @@ use proptest::prelude::*;
 use proptest::sample::{Index, subsequence};
 
 use super::*;
-use crate::format::parquet::columns::as_read;
-use crate::format::{ParquetFile, Predicate};
+use crate::parquet::columns::as_read;
+use crate::{ParquetFile, Predicate};
 
 /// The leaves of [`table`] that are supported: all but the list.
 const LEAVES: [usize; 9] = [0, 2, 3, 4, 5, 6, 7, 8, 9];

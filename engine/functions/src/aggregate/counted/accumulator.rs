@@ -16,7 +16,7 @@ use datafusion::common::{ScalarValue, exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::Accumulator;
 
-use crate::function::aggregate::percentile::Fraction;
+use crate::aggregate::percentile::Fraction;
 
 /// An estimate of the memory of an entry apart from its key, in bytes.
 const ENTRY_BYTES: usize = 64;

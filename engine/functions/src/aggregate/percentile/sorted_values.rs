@@ -1,6 +1,6 @@
 //! A multiset that finds the value of a rank while values are inserted and removed.
 
-use crate::work;
+use rainstorm_core::work;
 
 /// A run with more values than this is split.
 const RUN_VALUES_MAX: usize = 256;

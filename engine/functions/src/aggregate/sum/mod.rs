@@ -23,15 +23,15 @@ use datafusion::logical_expr::utils::{AggregateOrderSensitivity, format_state_na
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature,
 };
+use rainstorm_core::wording::aggregate_sql;
+pub use rainstorm_core::wording::function_names::WIDE_SUM;
+pub use rainstorm_core::wording::function_names::WRAPPING_SUM;
+pub use rainstorm_core::wording::function_names::aggregate_name;
 
 use self::groups::SumGroups;
 use self::single::{DistinctSum, SingleSum};
 #[doc(hidden)]
 pub use self::total::{SumResult, Total, total_type};
-use crate::wording::aggregate_sql;
-pub use crate::wording::function_names::WIDE_SUM;
-pub use crate::wording::function_names::WRAPPING_SUM;
-pub use crate::wording::function_names::aggregate_name;
 
 pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     ["sum", WRAPPING_SUM, WIDE_SUM].map(|name| Arc::new(AggregateUDF::from(Sum { name }))).to_vec()

@@ -33,7 +33,7 @@ fn a_sum_that_comes_back_into_range_was_never_out_of_it() {
     sum.update_batch(&numbers(&[Some(i64::MAX), Some(i64::MAX), None])).unwrap();
     let error = sum.evaluate().unwrap_err();
     assert_eq!(
-        crate::wording::reason(&error),
+        rainstorm_core::wording::reason(&error),
         "SUM(v) is 18446744073709551614, which does not fit BIGINT"
     );
     sum.retract_batch(&numbers(&[Some(i64::MAX)])).unwrap();
@@ -70,7 +70,7 @@ fn sums_of_long_decimals_are_held_in_256_bits() {
     assert_eq!(sums.as_primitive::<Decimal128Type>().value(0), most);
     sum.update_batch(&decimals(&[most, 1]), &[0; 2], None, 1).unwrap();
     assert_eq!(
-        crate::wording::reason(&sum.evaluate(EmitTo::All).unwrap_err()),
+        rainstorm_core::wording::reason(&sum.evaluate(EmitTo::All).unwrap_err()),
         "SUM(v) is 1000000000000000000000000000000000000.00, which does not fit DECIMAL(38, 2)"
     );
 }
@@ -82,7 +82,7 @@ fn distinct_values_count_once_and_travel_as_a_list() {
     let mut part = call.create_accumulator().unwrap();
     part.update_batch(&numbers(&[most, most, Some(1), None])).unwrap();
     let error = part.evaluate().unwrap_err();
-    assert!(crate::wording::reason(&error).contains("9223372036854775808"), "{error}");
+    assert!(rainstorm_core::wording::reason(&error).contains("9223372036854775808"), "{error}");
     let state: Vec<ArrayRef> =
         part.state().unwrap().iter().map(|value| value.to_array().unwrap()).collect();
     assert_eq!(state[0].data_type(), call.state_fields().unwrap()[0].data_type());

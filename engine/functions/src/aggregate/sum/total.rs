@@ -9,9 +9,9 @@ use arrow::datatypes::{
 };
 use datafusion::common::{exec_datafusion_err, internal_err};
 use datafusion::error::{DataFusionError, Result};
+use rainstorm_core::wording::type_sql;
 
 use super::WRAPPING_SUM;
-use crate::wording::type_sql;
 
 /// Decimals with more digits are summed in 256 bits. With this many, it takes 10¹⁴ rows to overflow
 /// 128 bits.

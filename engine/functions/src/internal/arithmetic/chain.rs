@@ -12,10 +12,10 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility, lit,
 };
+pub use rainstorm_core::wording::function_names::CHECKED_CHAIN;
+use rainstorm_core::wording::function_names::chain_operator;
 
 use super::{Arithmetic, result_type, step};
-pub use crate::wording::function_names::CHECKED_CHAIN;
-use crate::wording::function_names::chain_operator;
 
 /// Encodes operators as the first argument of [`CHECKED_CHAIN`].
 #[must_use]

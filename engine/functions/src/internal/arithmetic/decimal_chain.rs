@@ -14,11 +14,13 @@ use datafusion::logical_expr::{
     Signature, Volatility, lit,
 };
 use datafusion::physical_expr_common::datum::apply;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::wording::function_names::{
+    DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN, chain_operator,
+};
 
 use super::decimal_kernel::Kernel;
 use super::decimal_types::Digits;
-use crate::semantics::Dialect;
-use crate::wording::function_names::{DECIMAL_CHAIN_V2, FLINK_DECIMAL_CHAIN, chain_operator};
 
 pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
     [Dialect::Default, Dialect::Flink].map(|dialect| Arc::new(DecimalRules(dialect).function()))

@@ -7,10 +7,10 @@ use arrow::compute::kernels::arity::try_binary;
 use arrow::datatypes::{Decimal128Type, DecimalType, i256};
 use arrow::error::ArrowError;
 use datafusion::logical_expr::Operator;
+use rainstorm_core::wording::type_sql;
 
 use super::decimal_types::Digits;
 use super::rounded_quotient;
-use crate::wording::type_sql;
 
 /// An operation with the types of its operands and its result.
 pub(super) struct Kernel {

@@ -2,8 +2,7 @@
 
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::Operator;
-
-use crate::semantics::Dialect;
+use rainstorm_core::semantics::Dialect;
 
 const PRECISION_MAX: i32 = 38;
 /// The scale that Flink keeps when it gives up fractional digits for integer digits.

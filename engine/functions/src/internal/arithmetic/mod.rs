@@ -28,6 +28,7 @@ use datafusion::logical_expr::{
     Signature, Volatility,
 };
 use datafusion::physical_expr_common::datum::apply;
+use rainstorm_core::wording::{function_names, type_sql};
 
 pub use self::chain::{CHECKED_CHAIN, chain_operators, operators_of_chain};
 pub use self::decimal_chain::DecimalRules;
@@ -36,7 +37,6 @@ pub use self::decimals::rounded_quotient;
 pub use self::links::LINK;
 pub(crate) use self::links::Links;
 pub(crate) use self::quotient::LongQuotients;
-use crate::wording::{function_names, type_sql};
 
 /// An arithmetic operation with an overflow check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

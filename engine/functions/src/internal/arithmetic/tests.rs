@@ -5,7 +5,7 @@ use arrow::datatypes::{Int8Type, Int16Type, Int32Type, Int64Type, UInt64Type};
 use datafusion::common::ScalarValue;
 
 use super::*;
-use crate::function::udf::testing::call;
+use crate::udf::testing::call;
 
 fn numbers<T: ArrowPrimitiveType>(values: &[Option<T::Native>]) -> ColumnarValue {
     let values: PrimitiveArray<T> = values.iter().copied().collect();
@@ -36,7 +36,7 @@ fn check(arithmetic: Arithmetic, args: Vec<ColumnarValue>, expected: &ColumnarVa
 #[track_caller]
 fn check_misfit(arithmetic: Arithmetic, args: Vec<ColumnarValue>, expected: &str) {
     let error = computed(arithmetic, args).unwrap_err();
-    assert_eq!(crate::wording::reason(&error), expected);
+    assert_eq!(rainstorm_core::wording::reason(&error), expected);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn quotients_of_long_decimals_need_no_room_on_the_way() {
         Arithmetic::Divide,
         vec![decimals(&[Some(one), Some(one)], 38, 18), decimals(&[Some(one), Some(0)], 38, 18)],
     );
-    assert_eq!(crate::wording::reason(&error.unwrap_err()), "division by zero");
+    assert_eq!(rainstorm_core::wording::reason(&error.unwrap_err()), "division by zero");
 }
 
 #[test]

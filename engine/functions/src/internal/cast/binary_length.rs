@@ -8,8 +8,8 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::MAX_LENGTH;
-use crate::function::udf::{Integers, SimpleUdf};
+use crate::MAX_LENGTH;
+use crate::udf::{Integers, SimpleUdf};
 
 /// `binary_length(bytes, least, most)` truncates bytes, or pads them with zeros.
 pub const BINARY_LENGTH: &str = "binary_length";

@@ -18,12 +18,12 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility, lit, try_cast,
 };
+use rainstorm_core::semantics::Dialect;
+pub(crate) use rainstorm_core::wording::function_names::{CAST_V2, FLINK_CAST};
 
 pub use self::binary_length::BINARY_LENGTH;
 use super::floor_cast::floor_cast;
-use crate::function::nested::map_leaves;
-use crate::semantics::Dialect;
-pub(crate) use crate::wording::function_names::{CAST_V2, FLINK_CAST};
+use crate::nested::map_leaves;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of = |dialect| Arc::new(CastFunction::udf(dialect));

@@ -13,10 +13,10 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 use arrow::util::display::array_value_to_string;
+use rainstorm_core::semantics::Dialect;
+use rainstorm_core::wording::type_sql;
 
 use super::{Conversion, parsing};
-use crate::semantics::Dialect;
-use crate::wording::type_sql;
 
 /// The most digits that a DOUBLE always represents exactly.
 const EXACT_DIGITS: u8 = 15;

@@ -9,9 +9,8 @@ use arrow::datatypes::{
     IntervalUnit, Time64NanosecondType, TimeUnit,
 };
 use arrow::error::ArrowError;
-
-use crate::time::DAY_MS;
-use crate::time::text::TimestampFormatter;
+use rainstorm_core::time::DAY_MS;
+use rainstorm_core::time::text::TimestampFormatter;
 
 /// Formats each value. A timestamp gets at least `digits` fractional digits, by default as many as
 /// its unit has.

@@ -6,11 +6,11 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
 use arrow::error::ArrowError;
+use rainstorm_core::wording::type_sql;
 
-use crate::function::internal::floor_cast::floor_cast;
-use crate::function::scalar::datetime::java_pattern::Style;
-use crate::function::scalar::datetime::parsing::StandardForm;
-use crate::wording::type_sql;
+use crate::internal::floor_cast::floor_cast;
+use crate::scalar::datetime::java_pattern::Style;
+use crate::scalar::datetime::parsing::StandardForm;
 
 /// Returns whether Flink converts between two types differently than Arrow.
 pub(super) fn differs(from: &DataType, to: &DataType) -> bool {

@@ -25,12 +25,12 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionConfig;
 use datafusion_proto::bytes::Serializeable;
+use rainstorm_core::time::{ClockRef, SystemClock};
+pub use rainstorm_core::wording::function_names::STAGED;
 
 use self::evaluation::Program;
-use crate::function::pattern_cache::PatternCache;
-use crate::function::registry;
-use crate::time::{ClockRef, SystemClock};
-pub use crate::wording::function_names::STAGED;
+use crate::pattern_cache::PatternCache;
+use crate::registry;
 
 /// The description, the steps and the typed NULL come before the arguments.
 const HEADER_ARGUMENTS: usize = 3;

@@ -12,13 +12,13 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use rainstorm_core::batch::size::array_bytes;
+use rainstorm_core::memory::generated;
+pub use rainstorm_core::wording::function_names::CHECKED_CONCAT;
 
 use super::{MAX_LENGTH, check_sizes, element_bytes, string_argument};
-use crate::batch::size::array_bytes;
-use crate::function::scalar::regexp::compiled;
-use crate::function::udf::{Integers, Strings};
-use crate::memory::generated;
-pub use crate::wording::function_names::CHECKED_CONCAT;
+use crate::scalar::regexp::compiled;
+use crate::udf::{Integers, Strings};
 
 /// The functions that [`check`] knows.
 pub(crate) const ESTIMATED: &[&str] = &[
@@ -221,8 +221,8 @@ mod tests {
     use datafusion::functions::{regex, string};
 
     use super::*;
-    use crate::function::overrides::size_limit::wrap_scalar;
-    use crate::function::udf::testing::{call, results, text, texts};
+    use crate::overrides::size_limit::wrap_scalar;
+    use crate::udf::testing::{call, results, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> Result<ArrayRef> {
         let functions =

@@ -15,11 +15,11 @@ use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{ScalarValue, exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::batch::size::array_bytes;
+use rainstorm_core::memory::generated;
 
 use self::estimate::ESTIMATED;
-use crate::batch::size::array_bytes;
-use crate::function::udf::{Integers, Strings, is_wrapped, with_invoke};
-use crate::memory::generated;
+use crate::udf::{Integers, Strings, is_wrapped, with_invoke};
 
 /// Functions that generate a series of numbers or times.
 const SERIES: &[&str] = &["generate_series", "range"];
@@ -53,7 +53,7 @@ pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
 /// Returns whether a function can return values that are much larger than its arguments.
 #[must_use]
 pub fn has_size_limit(name: &str) -> bool {
-    let name = crate::function::sql_name(name);
+    let name = crate::sql_name(name);
     [WITH_LENGTH, SERIES, ESTIMATED, SELF_CHECKED].iter().any(|functions| functions.contains(&name))
 }
 
@@ -296,7 +296,7 @@ mod tests {
     use datafusion::functions_nested::{repeat::array_repeat_udf, resize::array_resize_udf};
 
     use super::*;
-    use crate::function::udf::testing::{call, number, text, texts};
+    use crate::udf::testing::{call, number, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> Result<ArrayRef> {
         let functions = [

@@ -6,9 +6,9 @@ use arrow::datatypes::{DataType, Int64Type, IntervalMonthDayNano, IntervalMonthD
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
+use rainstorm_core::time::{DAY_MS, nanos_of_unit};
 
 use super::check_sizes;
-use crate::time::{DAY_MS, nanos_of_unit};
 
 const DAY_NANOS: i128 = DAY_MS as i128 * 1_000_000;
 

@@ -77,7 +77,7 @@ pub fn sql_type(data_type: &DataType) -> DataType {
         DataType::Timestamp(TimeUnit::Second, None) => {
             DataType::Timestamp(TimeUnit::Millisecond, None)
         }
-        DataType::Timestamp(unit, Some(_)) => crate::time::instant_type(*unit),
+        DataType::Timestamp(unit, Some(_)) => rainstorm_core::time::instant_type(*unit),
         DataType::Dictionary(_, values) => sql_type(values),
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
             DataType::List(sql_field(item))

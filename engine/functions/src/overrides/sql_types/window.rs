@@ -16,10 +16,10 @@ use datafusion::logical_expr::{
     LimitEffect, PartitionEvaluator, ReversedUDWF, Signature, WindowUDF, WindowUDFImpl,
 };
 use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::memory::generated::Tally;
 
 use super::{cast_to_planned, sql_type};
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::memory::generated::Tally;
 
 /// Wraps a window function so that its result has a SQL type.
 pub(crate) fn sql_window(inner: Arc<WindowUDF>) -> Arc<WindowUDF> {

@@ -22,14 +22,14 @@ use datafusion::functions_nested::sort::array_sort_udf;
 use datafusion::functions_nested::string::array_to_string_udf;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use hashbrown::HashSet;
+use rainstorm_core::semantics::SemanticsVersion;
 
 use super::layout::{Layout, elements, entries};
 use super::maps::comparable;
-use crate::function::derived::{Derived, invoked, null_on_null, nulls_of, overloaded, with_nulls};
-use crate::function::overrides::size_limit::{ELEMENT_BYTES, SizeCheck, from_zero};
-use crate::function::udf::{Integers, SimpleUdf, Strings, coerce_strictly};
-use crate::function::variant::{Applies, Variant};
-use crate::semantics::SemanticsVersion;
+use crate::derived::{Derived, invoked, null_on_null, nulls_of, overloaded, with_nulls};
+use crate::overrides::size_limit::{ELEMENT_BYTES, SizeCheck, from_zero};
+use crate::udf::{Integers, SimpleUdf, Strings, coerce_strictly};
+use crate::variant::{Applies, Variant};
 
 /// ARRAY_SLICE with Flink's meaning, which the form without an end has in both dialects.
 pub const FLINK_ARRAY_SLICE: &str = "flink_array_slice";

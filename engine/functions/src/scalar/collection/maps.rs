@@ -13,9 +13,9 @@ use hashbrown::{HashMap, HashSet};
 
 use super::element_type::common_type;
 use super::layout::{Layout, elements, entries, map_type};
-use crate::function::overrides::size_limit::estimate;
-use crate::function::udf::SimpleUdf;
-use crate::function::variant::Variant;
+use crate::overrides::size_limit::estimate;
+use crate::udf::SimpleUdf;
+use crate::variant::Variant;
 
 pub(crate) const VARIANTS: &[Variant] = &[Variant::in_flink(
     &["map"],

@@ -8,9 +8,8 @@ use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, TimeUni
 use chrono::DateTime;
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
-
-use crate::time::Zone;
-use crate::time::calendar::{civil_from_days, days_from_civil};
+use rainstorm_core::time::Zone;
+use rainstorm_core::time::calendar::{civil_from_days, days_from_civil};
 
 pub(crate) const MICROS_PER_SECOND: i64 = 1_000_000;
 pub(crate) const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;

@@ -8,15 +8,15 @@ use arrow::datatypes::{DataType, Date32Type, Float64Type, TimeUnit, TimestampMic
 use datafusion::common::{exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::instant_type;
 
 use super::calendar::{MICROS_PER_SECOND, counts_of_numbers};
 use super::java_pattern::{JavaPattern, Style};
 use super::parsing::{Parsing, StandardForm, YEARS};
 use super::pattern::{DatePattern, Rules};
 use super::zones::{ZONE, Zones};
-use crate::function::internal::floor_cast::{floor_cast, per_second};
-use crate::function::udf::{Body, Check, Integers, Returns, SimpleUdf};
-use crate::time::instant_type;
+use crate::internal::floor_cast::{floor_cast, per_second};
+use crate::udf::{Body, Check, Integers, Returns, SimpleUdf};
 
 /// `to_timestamp_in_zone(string [, pattern], zone)` is TO_TIMESTAMP in a session outside UTC. It
 /// converts a string with an offset to the local time of the zone, which must be a constant.
@@ -272,7 +272,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::{call, number, text, texts};
+    use crate::udf::testing::{call, number, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> ArrayRef {
         call(&functions(), name, args, rows).unwrap_or_else(|error| panic!("{error}"))

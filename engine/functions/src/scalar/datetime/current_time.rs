@@ -11,14 +11,14 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
     Volatility,
 };
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::time::{ClockRef, DAY_MS, INSTANT_ZONE, TimestampMs, instant_type, is_instant};
 
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
 use super::java_pattern::Style;
 use super::pattern::Rules;
-use crate::function::udf::coerce_strictly;
-use crate::function::variant::{Applies, Variant};
-use crate::semantics::SemanticsVersion;
-use crate::time::{ClockRef, DAY_MS, INSTANT_ZONE, TimestampMs, instant_type, is_instant};
+use crate::udf::coerce_strictly;
+use crate::variant::{Applies, Variant};
 
 /// The part of the current time that a function returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -196,10 +196,10 @@ impl ScalarUDFImpl for CurrentTime {
 mod tests {
     use arrow::array::AsArray;
     use arrow::datatypes::{Date32Type, Int64Type, TimestampMillisecondType};
+    use rainstorm_core::time::SimulatedClock;
 
     use super::*;
-    use crate::function::udf::testing::{call, text};
-    use crate::time::SimulatedClock;
+    use crate::udf::testing::{call, text};
 
     #[test]
     fn functions_of_the_current_time_read_the_clock_that_is_given() {

@@ -8,12 +8,12 @@ use arrow::datatypes::{DataType, TimeUnit, TimestampMicrosecondType};
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::calendar::{civil_from_days, months_later};
+use rainstorm_core::time::instant_type;
 
 use super::calendar::MICROS_PER_DAY;
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, TIME, timestamps};
-use crate::function::udf::{SimpleUdf, Strings};
-use crate::time::calendar::{civil_from_days, months_later};
-use crate::time::instant_type;
+use crate::udf::{SimpleUdf, Strings};
 
 /// Given two times and the difference of their months, returns whether the last month is
 /// incomplete.
@@ -94,7 +94,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::{call, text};
+    use crate::udf::testing::{call, text};
 
     fn time(millis: i64) -> ColumnarValue {
         ColumnarValue::Scalar(ScalarValue::TimestampMillisecond(Some(millis), None))

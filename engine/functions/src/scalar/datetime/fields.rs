@@ -12,13 +12,13 @@ use arrow::error::ArrowError;
 use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::calendar::{civil_from_days, days_from_civil};
+use rainstorm_core::time::nanos_of_unit;
 
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, TIME, instants};
-use crate::function::internal::floor_cast::floor_cast;
-use crate::function::intervals_in_days;
-use crate::function::udf::{Check, SimpleUdf, Strings};
-use crate::time::calendar::{civil_from_days, days_from_civil};
-use crate::time::nanos_of_unit;
+use crate::internal::floor_cast::floor_cast;
+use crate::intervals_in_days;
+use crate::udf::{Check, SimpleUdf, Strings};
 
 /// The name of `flink_extract(unit, time)`.
 pub const FLINK_EXTRACT: &str = "flink_extract";
@@ -85,7 +85,7 @@ fn field(unit: &str, values: &ArrayRef) -> Result<Int64Array> {
         field_of_time(&unit, values)
     };
     found.ok_or_else(|| {
-        let of = crate::wording::type_sql(values.data_type());
+        let of = rainstorm_core::wording::type_sql(values.data_type());
         exec_datafusion_err!("EXTRACT of {unit} from {of} is not supported")
     })
 }

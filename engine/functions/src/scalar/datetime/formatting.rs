@@ -13,6 +13,8 @@ use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 use datafusion::functions::datetime;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::is_instant;
+use rainstorm_core::time::text::TimestampFormatter;
 
 use super::calendar::{DEFAULT_PATTERN, MICROS_PER_SECOND, Moment, Pattern};
 use super::conversion::{
@@ -23,9 +25,7 @@ use super::parsing::Parsing;
 use super::pattern::Rules;
 use super::postgres_pattern::PostgresPattern;
 use super::zones::{ZONE, Zones};
-use crate::function::udf::{Body, Check, SimpleUdf, Strings};
-use crate::time::is_instant;
-use crate::time::text::TimestampFormatter;
+use crate::udf::{Body, Check, SimpleUdf, Strings};
 
 /// The name of the function that implements `CAST(timestamp AS STRING)`.
 pub const TIMESTAMP_TEXT: &str = "timestamp_text";
@@ -328,7 +328,7 @@ mod tests {
     use arrow::array::{Date32Array, Time32MillisecondArray, TimestampMillisecondArray};
 
     use super::*;
-    use crate::function::udf::testing::{call, number, results, text, texts};
+    use crate::udf::testing::{call, number, results, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> ArrayRef {
         call(&functions(), name, args, rows).unwrap_or_else(|error| panic!("{error}"))

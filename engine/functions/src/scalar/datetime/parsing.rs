@@ -7,14 +7,14 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use datafusion::error::Result;
 use datafusion::logical_expr::ScalarFunctionArgs;
+use rainstorm_core::time::Zone;
 
 use super::calendar::DEFAULT_PATTERN;
 use super::java_pattern::{JavaPattern, Mismatch, ParsedTime, Style};
 use super::pattern::{DatePattern, Rules};
 use super::zones::{Zones, later_offset};
-use crate::function::internal::floor_cast::per_second;
-use crate::function::udf::Strings;
-use crate::time::Zone;
+use crate::internal::floor_cast::per_second;
+use crate::udf::Strings;
 
 /// Parses the forms that SQL has for a type, whose fields may have one digit.
 #[derive(Debug)]

@@ -8,12 +8,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use datafusion::error::Result;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 
 use super::java_pattern::{JavaPattern, Mismatch, ParsedTime, Style};
 use super::postgres_pattern::PostgresPattern;
-use crate::function::pattern_cache::PatternCache;
-use crate::function::variant::function_for;
-use crate::semantics::{Semantics, SemanticsVersion};
+use crate::pattern_cache::PatternCache;
+use crate::variant::function_for;
 
 /// How a function reads its pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,8 +1,9 @@
 //! The names of the date functions in each dialect.
 
-use crate::function::variant::Applies::{InFlink, Since};
-use crate::function::variant::{Applies, Variant};
-use crate::semantics::SemanticsVersion;
+use rainstorm_core::semantics::SemanticsVersion;
+
+use crate::variant::Applies::{InFlink, Since};
+use crate::variant::{Applies, Variant};
 
 const CORRECTED: Applies = Since(SemanticsVersion::V2);
 const PRINTS: &str = "prints offsets, week fields and nanoseconds, in the session's time zone";

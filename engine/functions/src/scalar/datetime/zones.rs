@@ -5,10 +5,10 @@ use std::cell::RefCell;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::ScalarFunctionArgs;
+use rainstorm_core::time::Zone;
 
-use crate::function::pattern_cache::PatternCache;
-use crate::function::udf::{Check, Strings};
-use crate::time::Zone;
+use crate::pattern_cache::PatternCache;
+use crate::udf::{Check, Strings};
 
 /// Java's three-letter names of regions, `ZoneId.SHORT_IDS`, unless the IANA database has them.
 const SHORT_IDS: &[(&str, &str)] = &[

@@ -9,18 +9,18 @@ use arrow::datatypes::DataType;
 use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::json::scan::{Kind, members, validated};
+use rainstorm_core::json::string::{push_escaped, quote, unquoted};
+use rainstorm_core::json::write::{Normalizer, ObjectBuilder, separate};
+use rainstorm_core::wording::json::{
+    JSON_ARRAY_TEXT, JSON_ARRAYAGG_TEXT, JSON_OBJECT_TEXT, JSON_OBJECTAGG_TEXT, NULL_ON_NULL,
+};
+use rainstorm_core::wording::shortened;
 
 use super::encode::{Encoder, encoder};
 use super::{TEXT, as_text, clause};
-use crate::function::MAX_LENGTH;
-use crate::function::udf::{Coerce, SimpleUdf, Strings};
-use crate::json::scan::{Kind, members, validated};
-use crate::json::string::{push_escaped, quote, unquoted};
-use crate::json::write::{Normalizer, ObjectBuilder, separate};
-use crate::wording::json::{
-    JSON_ARRAY_TEXT, JSON_ARRAYAGG_TEXT, JSON_OBJECT_TEXT, JSON_OBJECTAGG_TEXT, NULL_ON_NULL,
-};
-use crate::wording::shortened;
+use crate::MAX_LENGTH;
+use crate::udf::{Coerce, SimpleUdf, Strings};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of_string = |name, body| SimpleUdf::strict(name, &[&[TEXT]], |_| TEXT, body).udf();

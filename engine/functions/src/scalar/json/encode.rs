@@ -10,12 +10,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use datafusion::common::plan_err;
 use datafusion::error::Result;
+use rainstorm_core::json::number::{write_normalized, write_plain};
+use rainstorm_core::json::string::quote;
+use rainstorm_core::json::write::{ObjectBuilder, separate};
+use rainstorm_core::wording::type_sql;
 
 use super::TEXT;
-use crate::json::number::{write_normalized, write_plain};
-use crate::json::string::quote;
-use crate::json::write::{ObjectBuilder, separate};
-use crate::wording::type_sql;
 
 /// Appends the JSON for one row of a column.
 pub(super) type Encoder<'a> = Box<dyn FnMut(usize, &mut String) + 'a>;

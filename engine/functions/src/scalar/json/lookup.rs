@@ -7,15 +7,15 @@ use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{exec_datafusion_err, exec_err, plan_err};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
+use rainstorm_core::json::finder::Child;
+use rainstorm_core::json::path::{Path, PathError};
+use rainstorm_core::json::scan::{Kind, validated};
+use rainstorm_core::json::select::{MATCHES_BYTES_MAX, Selector, element, member};
+use rainstorm_core::wording::shortened;
 
 use super::shared_scan::Positions;
-use crate::function::pattern_cache::PatternCache;
-use crate::function::udf::{Integers, Strings};
-use crate::json::finder::Child;
-use crate::json::path::{Path, PathError};
-use crate::json::scan::{Kind, validated};
-use crate::json::select::{MATCHES_BYTES_MAX, Selector, element, member};
-use crate::wording::shortened;
+use crate::pattern_cache::PatternCache;
+use crate::udf::{Integers, Strings};
 
 thread_local! {
     static PATHS: RefCell<PatternCache<Path>> = const { RefCell::new(PatternCache::new()) };

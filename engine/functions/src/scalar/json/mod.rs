@@ -1,6 +1,6 @@
 //! The JSON functions, with Flink's meaning. A document is a STRING.
 //!
-//! The planner rewrites their clauses to arguments; [`crate::wording::json`] lists the forms.
+//! The planner rewrites their clauses to arguments; [`rainstorm_core::wording::json`] lists the forms.
 
 mod construct;
 mod encode;
@@ -16,7 +16,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::Strings;
+use crate::udf::Strings;
 
 const TEXT: DataType = DataType::Utf8View;
 

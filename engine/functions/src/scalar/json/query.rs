@@ -6,17 +6,17 @@ use arrow::array::{ArrayRef, BooleanArray, BooleanBuilder, ListBuilder, StringVi
 use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::json::scan::{Kind, elements};
+use rainstorm_core::json::string::unquoted;
+use rainstorm_core::json::write::Normalizer;
+use rainstorm_core::wording::json::{IS_JSON, JSON_GET, JSON_GET_TEXT, JSON_QUERY_ARRAY};
 
 use super::lookup::{
     Absence, Found, Locator, check_key_or_path, check_path, for_each_found, for_each_value,
 };
 use super::shared_scan::Positions;
 use super::{TEXT, clause};
-use crate::function::udf::{SimpleUdf, Strings};
-use crate::json::scan::{Kind, elements};
-use crate::json::string::unquoted;
-use crate::json::write::Normalizer;
-use crate::wording::json::{IS_JSON, JSON_GET, JSON_GET_TEXT, JSON_QUERY_ARRAY};
+use crate::udf::{SimpleUdf, Strings};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let with_path = |name, count: usize, returns, body| {

@@ -10,8 +10,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use arrow::array::{Array, ArrayRef, AsArray};
-
-use crate::json::finder::{Child, Finder};
+use rainstorm_core::json::finder::{Child, Finder};
 
 /// The maximum number of places that a thread remembers. Any other place gets a pass of its own.
 const PLACES_MAX: usize = 64;

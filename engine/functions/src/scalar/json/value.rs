@@ -10,15 +10,14 @@ use arrow::datatypes::DataType;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::json::number::{is_normalized, write_normalized, write_plain};
+use rainstorm_core::json::scan::Kind;
+use rainstorm_core::json::string::unquoted;
+use rainstorm_core::wording::{shortened, type_sql};
 
 use super::lookup::{Absence, check_path, for_each_value};
 use super::{TEXT, as_text, clause};
-use crate::function::udf::SimpleUdf;
-use crate::json::number::{is_normalized, write_normalized, write_plain};
-use crate::json::scan::Kind;
-use crate::json::string::unquoted;
-use crate::wording::shortened;
-use crate::wording::type_sql;
+use crate::udf::SimpleUdf;
 
 const ON_EMPTY: usize = 2;
 const ON_ERROR: usize = 4;

@@ -9,7 +9,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::udf::{SimpleUdf, Strings};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     use DataType::{Binary, Int64, Utf8View};

@@ -9,7 +9,7 @@ use arrow::datatypes::{DataType, Float64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::SimpleUdf;
+use crate::udf::SimpleUdf;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let (one, two) = (&[DataType::Float64], &[DataType::Float64, DataType::Float64]);

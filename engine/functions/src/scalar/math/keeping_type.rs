@@ -16,10 +16,10 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_core::wording::type_sql;
 
-use crate::function::internal::arithmetic::rounded_quotient;
-use crate::function::overrides::rounding::{cut_float, digits, round_float};
-use crate::wording::type_sql;
+use crate::internal::arithmetic::rounded_quotient;
+use crate::overrides::rounding::{cut_float, digits, round_float};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of = |operation| {

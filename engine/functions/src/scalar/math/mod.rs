@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::ScalarUDF;
 
-use crate::function::variant::{Applies, Variant};
+use crate::variant::{Applies, Variant};
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     [digits::functions(), doubles::functions(), keeping_type::functions(), seeded::functions()]

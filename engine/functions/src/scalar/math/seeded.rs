@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
-use crate::function::udf::{Integers, coerce_strictly};
+use crate::udf::{Integers, coerce_strictly};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Seeded::udf(false), Seeded::udf(true)]

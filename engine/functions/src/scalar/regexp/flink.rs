@@ -15,10 +15,10 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::TEXT;
 use super::java::{JavaRegex, Patterns, compiled, valid};
-use crate::function::overrides::size_limit::{ELEMENT_BYTES, SizeCheck};
-use crate::function::scalar::string::output::strings;
-use crate::function::udf::{Body, Check, Integers, Returns, SimpleUdf, Strings};
-use crate::function::variant::Variant;
+use crate::overrides::size_limit::{ELEMENT_BYTES, SizeCheck};
+use crate::scalar::string::output::strings;
+use crate::udf::{Body, Check, Integers, Returns, SimpleUdf, Strings};
+use crate::variant::Variant;
 
 const JAVA: &str = r"takes Java's patterns, in which \d, \s and \w match only ASCII";
 

@@ -10,8 +10,8 @@ use regex::{CaptureLocations, Match, Regex};
 use regex_syntax::ast::ErrorKind;
 use regex_syntax::ast::parse::Parser;
 
-use crate::function::pattern_cache::PatternCache;
-use crate::function::udf::Strings;
+use crate::pattern_cache::PatternCache;
+use crate::udf::Strings;
 
 /// A compiled pattern, or the reason why it is invalid.
 pub(super) type Compiled = Rc<std::result::Result<JavaRegex, String>>;

@@ -16,8 +16,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use regex::{CaptureLocations, Regex};
 
-use crate::function::pattern_cache::PatternCache;
-use crate::function::udf::{Check, Integers, SimpleUdf, Strings};
+use crate::pattern_cache::PatternCache;
+use crate::udf::{Check, Integers, SimpleUdf, Strings};
 
 const TEXT: DataType = DataType::Utf8View;
 
@@ -174,7 +174,7 @@ mod tests {
     use arrow::array::{Array, AsArray};
 
     use super::*;
-    use crate::function::udf::testing::{call, number, results, text, texts};
+    use crate::udf::testing::{call, number, results, text, texts};
 
     fn run(args: Vec<ColumnarValue>, rows: usize) -> Result<ArrayRef> {
         call(&functions(), "regexp_extract", args, rows)

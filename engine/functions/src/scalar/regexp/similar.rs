@@ -12,7 +12,7 @@ use regex::Regex;
 
 use super::java::push_literal;
 use super::{TEXT, compiled};
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::udf::{SimpleUdf, Strings};
 
 /// `similar_to(string, pattern, escape)` is SIMILAR TO. An empty `escape` means none.
 pub const SIMILAR_TO: &str = "similar_to";

@@ -9,9 +9,9 @@ use hashbrown::HashMap;
 
 use super::TEXT;
 use super::java::{JavaRegex, Patterns, valid};
-use crate::function::overrides::size_limit::{ELEMENT_BYTES, SizeCheck};
-use crate::function::scalar::collection::layout::{Layout, map_type};
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::overrides::size_limit::{ELEMENT_BYTES, SizeCheck};
+use crate::scalar::collection::layout::{Layout, map_type};
+use crate::udf::{SimpleUdf, Strings};
 
 pub(super) fn function() -> Arc<ScalarUDF> {
     let returns = |_: &[_]| map_type(TEXT, TEXT);

@@ -13,8 +13,8 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::TEXT;
 use super::output::strings;
-use crate::function::overrides::size_limit::SizeCheck;
-use crate::function::udf::{Bytes, Check, SimpleUdf, Strings};
+use crate::overrides::size_limit::SizeCheck;
+use crate::udf::{Bytes, Check, SimpleUdf, Strings};
 
 /// The function for ENCODE with a character set.
 pub const ENCODE_CHARSET: &str = "encode_charset";

@@ -13,10 +13,10 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use super::output::{parts, strings};
 use super::{TEXT, position, split};
-use crate::function::derived::{Derived, invoked, null_on_null, with_nulls};
-use crate::function::overrides::size_limit::{from_zero, string_argument};
-use crate::function::udf::{Integers, SimpleUdf, Strings};
-use crate::function::variant::Variant;
+use crate::derived::{Derived, invoked, null_on_null, with_nulls};
+use crate::overrides::size_limit::{from_zero, string_argument};
+use crate::udf::{Integers, SimpleUdf, Strings};
+use crate::variant::Variant;
 
 const EMPTY: &str = "returns the empty string for a negative length";
 const NO_PADDING: &str = "returns NULL for a negative length or an empty fill string";

@@ -14,7 +14,7 @@ use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{Integers, SimpleUdf, Strings};
+use crate::udf::{Integers, SimpleUdf, Strings};
 
 const TEXT: DataType = DataType::Utf8View;
 
@@ -170,7 +170,7 @@ mod tests {
     use datafusion::logical_expr::ColumnarValue;
 
     use super::*;
-    use crate::function::udf::testing::{call, number, results, text, texts};
+    use crate::udf::testing::{call, number, results, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> ArrayRef {
         call(&functions(), name, args, rows).unwrap_or_else(|error| panic!("{error}"))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, StringViewBuilder};
 use datafusion::error::Result;
 
-use crate::function::overrides::size_limit::SizeCheck;
+use crate::overrides::size_limit::SizeCheck;
 
 /// The string of one row.
 pub(crate) struct Output {

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::TEXT;
 use super::flink::split_after;
-use crate::function::udf::{Bytes, Integers, SimpleUdf, Strings};
+use crate::udf::{Bytes, Integers, SimpleUdf, Strings};
 
 /// The function for INSTR with three or four arguments.
 pub const INSTR_FROM: &str = "instr_from";

@@ -12,7 +12,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 
 use super::TEXT;
 use super::output::{parts, strings};
-use crate::function::udf::{Integers, SimpleUdf, Strings};
+use crate::udf::{Integers, SimpleUdf, Strings};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let text = |name, takes: &[&[DataType]], body| SimpleUdf::strict(name, takes, |_| TEXT, body);

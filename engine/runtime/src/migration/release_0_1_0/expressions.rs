@@ -10,12 +10,12 @@ use datafusion::physical_expr::expressions::{
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
-
-use super::values::{type_sql, value_sql, with_sql_types};
-use crate::function::{
+use rainstorm_functions::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
     RENAME_FIELDS, SORT_KEY, TO_COARSER, operator_of, operators_of_chain,
 };
+
+use super::values::{type_sql, value_sql, with_sql_types};
 
 /// Whether an operand gets brackets where DataFusion prints none, as in `a - (b - c)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
-
-use self::expressions::{Brackets, expression_sql};
-use crate::OperatorId;
-use crate::graph::{
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{
     AggregateCall, ChangelogMode, Emit, Node, NodeKind, OperatorSpec, Ranking,
     RunningAggregateSpec, RunningFrame, SessionAssignSpec, SortKey, TopNSpec, Window, WindowSpec,
     ids_of,
 };
+
+use self::expressions::{Brackets, expression_sql};
 
 /// How many earlier calls of RANDOM and UUID in the process that planned a job are considered.
 const EARLIER_CALLS_MAX: u64 = 10_000;

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::CaseExpr;
-
-use super::types::{rounds_differently, with_bigint_literals};
-use crate::OperatorId;
-use crate::function::aggregate_name;
-use crate::graph::{
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{
     AggregateCall, ChangelogMode, Emit, Node, NodeKind, OperatorSpec, Window, WindowSpec, hash_of,
 };
+use rainstorm_functions::aggregate_name;
+
+use super::types::{rounds_differently, with_bigint_literals};
 use crate::migration::release_0_1_0::expressions::{Brackets, expression_sql};
 use crate::migration::release_0_1_0::join_type;
 use crate::migration::release_0_1_0::values::describe_ms;

@@ -11,10 +11,10 @@ use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, SchemaRef};
 use datafusion::physical_expr::aggregate::AggregateExprBuilder;
 use datafusion::physical_expr::expressions::lit;
+use rainstorm_core::Result;
+use rainstorm_core::graph::{AggregateCall, ChangelogMode, OperatorSpec};
+use rainstorm_functions::{aggregate_name, total_type};
 
-use crate::Result;
-use crate::function::{aggregate_name, total_type};
-use crate::graph::{AggregateCall, ChangelogMode, OperatorSpec};
 use crate::migration::Upgrader;
 use crate::operator::exact_sum_bytes;
 

@@ -8,9 +8,9 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CaseExpr, CastExpr, IsNotNullExpr, Literal, NegativeExpr,
 };
+use rainstorm_core::graph::{Emit, OperatorNode, OperatorSpec};
+use rainstorm_functions::Arithmetic;
 
-use crate::function::Arithmetic;
-use crate::graph::{Emit, OperatorNode, OperatorSpec};
 use crate::migration::release_0_1_0::expressions::of_expr;
 
 /// Rewrites an expression as it was planned when every integer literal was a BIGINT: `CAST(i AS

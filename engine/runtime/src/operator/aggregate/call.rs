@@ -8,14 +8,14 @@ use datafusion::logical_expr::{Accumulator, GroupsAccumulator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::graph::{AggregateCall, PreparedCall};
+use rainstorm_core::memory::generated;
+use rainstorm_core::wording::aggregate_sql;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::is_counted;
 
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::function::is_counted;
-use crate::graph::{AggregateCall, PreparedCall};
-use crate::memory::generated;
 use crate::operator::window::slicing::RowSelection;
-use crate::wording::aggregate_sql;
-use crate::{Error, Result};
 
 /// An aggregate call, prepared for evaluation.
 pub(crate) struct Aggregate {

@@ -6,13 +6,15 @@ use arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch, UInt32Array
 use arrow::compute::{SortOptions, take_arrays};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::connector::RowAction;
+use rainstorm_core::graph::{ChangelogCompleteSpec, OperatorNode};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::cast_to_field;
-use crate::batch::size::allocated_bytes;
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::connector::RowAction;
-use crate::graph::{ChangelogCompleteSpec, OperatorNode};
-use crate::hash::hash_columns;
 use crate::operator::{Operator, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
@@ -20,8 +22,6 @@ use crate::state::memory::row_codec::RowCodec;
 use crate::state::table::columns::unnamed_batch;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 

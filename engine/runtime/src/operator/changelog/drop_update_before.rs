@@ -2,13 +2,13 @@
 
 use arrow::array::{BooleanArray, Int8Array};
 use arrow::compute::concat_batches;
+use rainstorm_core::batch::{Batch, RowKind, row_kinds};
+use rainstorm_core::graph::DropUpdateBeforeSpec;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{Batch, RowKind, row_kinds};
-use crate::graph::DropUpdateBeforeSpec;
 use crate::operator::{Operator, Output};
 use crate::state::{StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Drops each retraction that is directly followed by an insertion with the same key.
 ///
@@ -78,8 +78,9 @@ impl Operator for DropUpdateBefore {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::Harness;
 
     fn harness() -> Harness {

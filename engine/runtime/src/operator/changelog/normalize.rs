@@ -7,20 +7,20 @@ use arrow::array::{ArrayRef, Int8Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, Rows, SortField};
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{ChangelogNormalizeSpec, OperatorNode};
+use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::cast_to_field;
-use crate::batch::size::allocated_bytes;
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{ChangelogNormalizeSpec, OperatorNode};
-use crate::hash::{hash_columns, hash_keys, key_group};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::unnamed_batch;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 
@@ -300,8 +300,9 @@ impl Operator for ChangelogNormalize {
 mod tests {
     use std::time::Duration;
 
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::{Harness, own_key};
 
     const COLUMNS: &str = "k:int v:text";

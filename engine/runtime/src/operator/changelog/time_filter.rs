@@ -10,19 +10,19 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{OperatorNode, TimeFilterSpec};
+use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::with_current_time;
 
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::function::with_current_time;
-use crate::graph::{OperatorNode, TimeFilterSpec};
-use crate::hash::{hash_columns, hash_keys, key_group};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 /// How often the bound is compared with the stored rows.

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::compute::cast;
 use arrow::datatypes::{Field, Schema, SchemaRef};
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::graph::{ExternalLookupSpec, OperatorNode};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::lookup_join::LookupJoin;
-use crate::batch::{Batch, record_batch};
-use crate::graph::{ExternalLookupSpec, OperatorNode};
 use crate::operator::{Operator, OperatorContext, Output, build};
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// For each batch, [asks its task](Output::look_up) for the table's rows with the batch's keys, and
 /// then joins the two. The answer may have further rows.

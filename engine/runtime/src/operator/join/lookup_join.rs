@@ -6,20 +6,20 @@ use arrow::array::{AsArray, BooleanArray, Int8Array, RecordBatch, UInt32Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::take;
 use datafusion::common::JoinType;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::probe::cursor::Cursor;
 use super::probe::keys::{split_by_mask, without_nulls};
 use super::probe::pairs::Pairs;
 use super::probe::shape::JoinShape;
 use super::store::table::RowTable;
-use crate::batch::{Batch, record_batch};
-use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
-use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::lists::AppendLists;
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const STREAM: usize = 0;
 const TABLE: usize = LOOKUP_TABLE;
@@ -243,8 +243,9 @@ impl Operator for LookupJoin {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::join::testing::{compare, greater};
     use crate::operator::testing::Harness;
 

@@ -40,10 +40,10 @@ pub(crate) mod compare {
     use arrow::datatypes::SchemaRef;
     use datafusion::common::JoinType;
     use datafusion::prelude::SessionContext;
+    use rainstorm_core::OperatorId;
+    use rainstorm_core::batch::Batch;
+    use rainstorm_core::graph::{OperatorNode, OperatorSpec};
 
-    use crate::OperatorId;
-    use crate::batch::Batch;
-    use crate::graph::{OperatorNode, OperatorSpec};
     use crate::operator::build;
     use crate::operator::testing::{Harness, context, schema, text};
 

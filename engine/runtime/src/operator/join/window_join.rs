@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::{OperatorNode, WindowJoinSpec};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use super::probe::cursor::Cursor;
 use super::probe::keys::{
@@ -14,14 +19,9 @@ use super::probe::pairs::Pairs;
 use super::probe::shape::{JoinShape, Marked};
 use super::store::checkpoint::{self, SideWriter};
 use super::store::table::RowTable;
-use crate::batch::Batch;
-use crate::graph::{OperatorNode, WindowJoinSpec};
-use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Joins rows with the same window and equal keys. A window's rows are buffered until the watermark
 /// reaches its end - 1 ms, then joined, emitted and dropped. Rows that arrive after that are late.
@@ -311,12 +311,12 @@ impl Operator for WindowJoin {
 #[cfg(test)]
 mod tests {
     use datafusion::common::JoinType;
+    use rainstorm_core::graph::OperatorSpec;
+    use rainstorm_core::work;
 
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::join::testing::{compare, greater, may_equal};
     use crate::operator::testing::{Harness, own_key};
-    use crate::work;
 
     fn spec(join_type: JoinType, on: Vec<(usize, usize)>) -> WindowJoinSpec {
         WindowJoinSpec { join_type, on, left_window: (2, 3), right_window: (2, 3), filter: None }

@@ -5,18 +5,18 @@ use arrow::compute::{
     SortColumn, SortOptions, concat_batches, lexsort_to_indices, sort_to_indices, take_record_batch,
 };
 use arrow::error::ArrowError;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::size::BufferTracker;
+use rainstorm_core::batch::views;
+use rainstorm_core::graph::SortKey;
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::milliseconds;
-use crate::batch::size::BufferTracker;
-use crate::batch::views;
-use crate::graph::SortKey;
-use crate::hash::{hash_keys, key_group};
 use crate::operator::late_rows::LateRowFilter;
 use crate::operator::{OperatorContext, Output};
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const NAME: &str = "waiting";
 const VERSION: u16 = 1;

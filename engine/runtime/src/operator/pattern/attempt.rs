@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
+
 use super::program::{Program, START};
 use super::trail::Trail;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The most ways in which the rows of one attempt may match at a time.
 const THREADS_MAX: usize = 100_000;

@@ -14,6 +14,11 @@ use std::sync::Arc;
 
 use arrow::array::Array;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{MatchRecognizeSpec, OperatorNode, PatternTime, Reference};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::attempt::{Attempt, Rules, Scratch};
 use self::program::Program;
@@ -22,15 +27,10 @@ use self::search::{Found, Progress, Search};
 use self::trail::MatchView;
 use super::late_rows::LateRowFilter;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::columns::milliseconds;
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{MatchRecognizeSpec, OperatorNode, PatternTime, Reference};
 use crate::state::memory::pages::Pages;
 use crate::state::table::due_keys::{DueKeys, END_OF_INPUT};
 use crate::state::table::timed_rows::TimedRows;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// How many keys are searched together.
 const KEYS_PER_GROUP: usize = 2048;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::graph::RowPattern;
+use rainstorm_core::graph::RowPattern;
 
 /// A nondeterministic automaton. A match begins in state [`START`].
 #[derive(Debug)]

@@ -10,16 +10,18 @@ use arrow::compute::take;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use datafusion::physical_expr::utils::collect_columns;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{
+    AggregateCall, ChangelogMode, MatchRecognizeSpec, Reference, RowOfMatch,
+};
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result};
 
 use super::trail::MatchView;
-use crate::batch::columns::cast_to_field;
-use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{AggregateCall, ChangelogMode, MatchRecognizeSpec, Reference, RowOfMatch};
-use crate::memory::generated;
 use crate::operator::aggregate::accumulators::{column, update_filtered};
 use crate::operator::aggregate::call::Aggregate;
 use crate::state::table::timed_rows::TimedRows;
-use crate::{Error, Result};
 
 /// Computes the references of a pattern from the stored rows.
 pub(super) struct Evaluator {

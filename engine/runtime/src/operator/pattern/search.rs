@@ -5,12 +5,13 @@
 
 use std::collections::VecDeque;
 
+use rainstorm_core::graph::{AfterMatch, MatchRecognizeSpec, RowOfMatch};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
+
 use super::attempt::Attempt;
 use super::trail::{MatchView, Trail};
-use crate::graph::{AfterMatch, MatchRecognizeSpec, RowOfMatch};
 use crate::state::table::timed_rows::Entry;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The most attempts of one key that run at a time.
 const WIDTH_MAX: usize = 256;

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use crate::graph::RowOfMatch;
-use crate::time::TimestampMs;
+use rainstorm_core::graph::RowOfMatch;
+use rainstorm_core::time::TimestampMs;
 
 /// The variables of consecutive rows. Rows are counted from the first row of the match.
 #[derive(Debug, Clone, Default)]

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::LimitSpec;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::Batch;
-use crate::graph::LimitSpec;
 use crate::operator::{Operator, Output};
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const NAME: &str = "taken";
 const VERSION: u16 = 1;
@@ -84,8 +84,9 @@ impl Operator for Limit {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::Harness;
 
     fn limit(offset: u64, count: u64) -> Harness {

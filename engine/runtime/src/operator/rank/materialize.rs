@@ -7,19 +7,19 @@ use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
+use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::memory::generated;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
-use crate::hash::{hash_columns, hash_keys, key_group};
-use crate::memory::generated;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 const ARRIVALS: &str = "arrivals";
@@ -269,8 +269,9 @@ impl Operator for Materialize {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::Harness;
 
     #[test]

@@ -5,14 +5,14 @@ use std::cmp::Ordering;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::{SortOptions, interleave_record_batch};
 use arrow::row::{RowConverter, Rows, SortField};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::size::BufferTracker;
+use rainstorm_core::graph::SortSpec;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::Batch;
-use crate::batch::size::BufferTracker;
-use crate::graph::SortSpec;
 use crate::operator::{Operator, Output};
 use crate::state::{StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
@@ -170,8 +170,9 @@ impl Operator for Sort {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::{OperatorSpec, SortKey};
+
     use super::*;
-    use crate::graph::{OperatorSpec, SortKey};
     use crate::operator::testing::Harness;
 
     fn sort(count: u64) -> Harness {

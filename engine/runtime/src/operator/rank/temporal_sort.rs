@@ -1,15 +1,16 @@
 //! `TemporalSort`: emits rows in the order of their event time.
 
-use crate::Result;
-use crate::batch::columns::milliseconds;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{OperatorNode, TemporalSortSpec};
+use rainstorm_core::Result;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{OperatorNode, TemporalSortSpec};
+use rainstorm_core::time::{TimestampMs, Watermark};
+
 use crate::operator::late_rows::LateRowFilter;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::due_keys::DueKeys;
 use crate::state::table::timed_rows::TimedRows;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 
 /// All rows have the same key.
 const KEY: u32 = 0;
@@ -100,8 +101,9 @@ impl Operator for TemporalSort {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::{OperatorSpec, SortKey};
+
     use super::*;
-    use crate::graph::{OperatorSpec, SortKey};
     use crate::operator::testing::Harness;
 
     #[test]

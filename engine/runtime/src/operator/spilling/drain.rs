@@ -7,16 +7,16 @@
 use std::collections::VecDeque;
 
 use arrow::array::UInt32Array;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{Batch, views};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::{TimestampMs, Watermark};
 
 use super::{Progress, Spilling};
-use crate::Result;
-use crate::batch::{Batch, views};
-use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Output};
 use crate::state::StateTable;
 use crate::state::spill::plan::{Demand, Fetch};
 use crate::state::spill::{Positions, position};
-use crate::time::{TimestampMs, Watermark};
 
 const ALL: Positions = 0..=u64::MAX;
 /// A chunk is planned over twice the range of the last one, but over at least this range.

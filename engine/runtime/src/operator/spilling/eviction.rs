@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
+
 use super::Spilling;
 use super::drain::Event;
 use crate::operator::{Output, build};
@@ -10,8 +13,6 @@ use crate::state::spill::store::FIRST_SLOT;
 use crate::state::spill::writer::{Run, RunWriter};
 use crate::state::table::slots::SlotSet;
 use crate::state::{StateKind, StateReader, StateTable, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// The [expansion](Spilling::expansion) until it has been measured, and its bounds.
 pub(super) const ASSUMED_EXPANSION: f64 = 4.0;

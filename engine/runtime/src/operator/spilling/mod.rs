@@ -6,15 +6,16 @@ mod eviction;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::OperatorNode;
+use rainstorm_core::memory::{MemoryBudget, Spiller};
+use rainstorm_core::time::{TimestampMs, Watermark};
+
 use self::drain::{Drain, Event};
 use super::{AT_ONCE, Operator, OperatorContext, Output};
-use crate::Result;
-use crate::batch::Batch;
-use crate::graph::OperatorNode;
-use crate::memory::{MemoryBudget, Spiller};
 use crate::state::spill::store::SpilledState;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 
 /// The memory that a queued row takes beyond its columns: its position, and its part of a plan.
 const QUEUED_ROW_BYTES: usize = 32;

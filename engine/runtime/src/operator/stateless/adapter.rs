@@ -1,10 +1,11 @@
 //! Runs stateless transforms as operators.
 
-use crate::Result;
-use crate::batch::Batch;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::time::TimestampMs;
+
 use crate::operator::{Operator, Output, Transform};
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
 
 /// A stateless operator that may [pause](Output::pause), because one batch can become many.
 pub(crate) trait Expansion: Send {

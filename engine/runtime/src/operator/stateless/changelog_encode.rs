@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::{Batch, RowKind, row_kinds};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{Batch, RowKind, row_kinds};
 use crate::operator::{Output, Transform};
-use crate::{Error, Result};
 
 /// Prepends the row kind to each change and emits it as an insertion. It has no state.
 pub(crate) struct ChangelogEncode {

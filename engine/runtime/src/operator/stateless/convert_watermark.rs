@@ -1,11 +1,12 @@
 //! `ConvertWatermark`: moves the watermark between instants and local time.
 
-use crate::Result;
-use crate::batch::Batch;
-use crate::graph::ConvertWatermarkSpec;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::ConvertWatermarkSpec;
+use rainstorm_core::time::{TimestampMs, Watermark};
+
 use crate::operator::{Operator, Output};
 use crate::state::{StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 
 /// Forwards rows unchanged and converts the watermark. Windows in a time zone run behind it on
 /// local times, so they know nothing of zones.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use arrow::array::{Array, AsArray};
 use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::Batch;
-use crate::memory::generated;
 use crate::operator::{Output, Transform};
-use crate::{Error, Result};
 
 /// Keeps the rows that satisfy a predicate, with their weights. If all do, the batch is forwarded
 /// without a copy. It has no state.
@@ -46,9 +46,9 @@ impl Transform for Filter {
 mod tests {
     use datafusion::logical_expr::Operator::Gt;
     use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+    use rainstorm_core::graph::OperatorSpec;
 
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::{Harness, batch, schema};
 
     fn above_one() -> Arc<dyn PhysicalExpr> {

@@ -7,11 +7,11 @@ use arrow::compute::kernels::zip::zip;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{Batch, record_batch};
-use crate::memory::generated;
 use crate::operator::{Output, Transform};
-use crate::{Error, Result};
 
 /// Computes output columns from input columns. A column reference is not copied. It has no state.
 pub(crate) struct Project {
@@ -80,9 +80,9 @@ impl Transform for Project {
 mod tests {
     use datafusion::logical_expr::Operator::Plus;
     use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+    use rainstorm_core::graph::OperatorSpec;
 
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::{Harness, schema};
 
     #[test]

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, TimestampMillisecondArray};
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::connector::LOOKUPS_READY;
+use rainstorm_core::graph::ReplaceWatermarkSpec;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::Batch;
-use crate::batch::columns::cast_to_field;
-use crate::connector::LOOKUPS_READY;
-use crate::graph::ReplaceWatermarkSpec;
 use crate::operator::{Operator, Output, batch_watermark};
 use crate::state::{StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Forwards rows unchanged, and replaces every watermark but the final one.
 ///

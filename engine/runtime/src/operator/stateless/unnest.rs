@@ -5,13 +5,13 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, Int8Array, ListArray, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::wide::copied_row_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::UnnestSpec;
+use rainstorm_core::{Error, Result};
 
 use super::adapter::Expansion;
-use crate::batch::wide::copied_row_bytes;
-use crate::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::graph::UnnestSpec;
 use crate::operator::Output;
-use crate::{Error, Result};
 
 /// Repeats each row for the elements of its arrays, pausing after each full batch. It has no state.
 pub(crate) struct Unnest {

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
 use arrow::compute::max;
+use rainstorm_core::Result;
+use rainstorm_core::graph::Window;
+use rainstorm_core::time::TimestampMs;
 
 use super::slicing::Slicing;
-use crate::Result;
-use crate::graph::Window;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
 
 const NAME: &str = "clock";
 const VERSION: u16 = 1;

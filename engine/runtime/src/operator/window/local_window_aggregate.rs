@@ -5,18 +5,18 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::sum;
 use arrow::datatypes::{Int64Type, SchemaRef};
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{OperatorNode, WindowAggregateSpec, WindowSpec};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use super::partial_groups::Grouping;
 use super::slice_store::Slices;
 use super::slicing::{RowSelection, Span, divide_batch};
 use super::window_aggregate::insertions;
-use crate::batch::columns::cast_to_field;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{OperatorNode, WindowAggregateSpec, WindowSpec};
 use crate::operator::{Operator, Output};
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Partial aggregates are emitted early once they take this many bytes. Rarely repeating keys gain
 /// nothing from more, and the final phase merges the pieces.
@@ -192,10 +192,12 @@ mod tests {
     use datafusion::functions_aggregate::count::count_udaf;
     use datafusion::functions_aggregate::min_max::max_udaf;
     use proptest::prelude::*;
+    use rainstorm_core::OperatorId;
+    use rainstorm_core::graph::{
+        FinalWindowAggregateSpec, LocalWindowAggregateSpec, OperatorSpec, Window,
+    };
 
     use super::*;
-    use crate::OperatorId;
-    use crate::graph::{FinalWindowAggregateSpec, LocalWindowAggregateSpec, OperatorSpec, Window};
     use crate::operator::testing::{Harness, call, schema};
 
     const INPUT: &str = "k:text v:float t:ts";

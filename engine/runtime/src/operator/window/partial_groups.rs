@@ -7,12 +7,12 @@ use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
+use rainstorm_core::graph::AggregateCall;
+use rainstorm_core::{Error, Result};
 
-use crate::graph::AggregateCall;
 use crate::operator::aggregate::accumulators::WindowDistinct;
 use crate::operator::aggregate::call::{Aggregate, Arguments};
 use crate::state::table::columns::unnamed_batch;
-use crate::{Error, Result};
 
 /// The keys and aggregates of a window aggregation.
 pub(crate) struct Grouping {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
 use arrow::datatypes::FieldRef;
+use rainstorm_core::Result;
+use rainstorm_core::hash::{hash_columns, key_group};
+use rainstorm_core::time::TimestampMs;
 
 use super::session_assign::NONE;
-use crate::Result;
-use crate::hash::{hash_columns, key_group};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
@@ -16,7 +17,6 @@ use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
 
 const NAME: &str = "fired";
 const FORGOTTEN: &str = "forgotten";

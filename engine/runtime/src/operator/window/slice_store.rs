@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use rainstorm_core::Result;
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::hash::{hash_columns, key_group};
+use rainstorm_core::time::TimestampMs;
 
 use super::partial_groups::{Grouping, PartialGroups};
 use super::slicing::{RowSelection, Span, divide_by_span};
-use crate::Result;
-use crate::batch::size::held_bytes;
-use crate::hash::{hash_columns, key_group};
 use crate::operator::aggregate::call::Arguments;
 use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::lists::{AppendLists, ListProgress};
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
 
 const VERSION: u16 = 2;
 /// Columns of the state before those of a part: the slice's start and end.

@@ -10,12 +10,11 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, RecordBatch, TimestampMillisecondArray, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use arrow::datatypes::{DataType, FieldRef};
-
-use crate::batch::Batch;
-use crate::batch::columns::milliseconds;
-use crate::graph::{Window, WindowSpec};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::graph::{Window, WindowSpec};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 /// A window or a slice: `[start, end)` in milliseconds. Ordered by end, then start, which is the
 /// order in which windows fire.

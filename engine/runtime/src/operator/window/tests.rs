@@ -12,19 +12,19 @@ use datafusion::functions_aggregate::min_max::max_udaf;
 use datafusion::logical_expr::Operator::Eq;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-
-use crate::batch::Batch;
-use crate::connector::ConnectorContext;
-use crate::graph::{
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::graph::{
     ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, SinkSpec,
     SinkTarget, SourceSpec, Stage, WatermarkSpec, Window, WindowAggregateSpec, WindowSpec,
     split_window_aggregates,
 };
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
+use rainstorm_core::{JobId, OperatorId, StageId};
+
 use crate::operator::testing::{call, schema, text};
-use crate::storage::Storage;
 use crate::task::run_local;
-use crate::time::SimulatedClock;
-use crate::{JobId, OperatorId, StageId};
 
 fn stage(id: u32, parallelism: usize, chain: Vec<OperatorNode>) -> Stage {
     let source = chain.is_empty().then(|| SourceSpec {

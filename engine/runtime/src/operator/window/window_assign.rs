@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch, TimestampMillisecondArray, UInt32Array};
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{Window, WindowSpec};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use super::clock::WindowClock;
 use super::slicing::{Slicing, Span, window_columns};
-use crate::batch::columns::milliseconds;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{Window, WindowSpec};
 use crate::operator::{Operator, Output};
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Appends `window_start`, `window_end` and `window_time` to each row, once per window of the row.
 /// Rows with a NULL time belong to no window: they are dropped and counted.
@@ -159,8 +159,9 @@ impl Operator for WindowAssign {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::graph::OperatorSpec;
+
     use super::*;
-    use crate::graph::OperatorSpec;
     use crate::operator::testing::Harness;
 
     const OUTPUT: &str = "id:int t:ts window_start:ts window_end:ts window_time:ts";

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use arrow::compute::concat_batches;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::{Error, OperatorId, Result};
 
-use crate::batch::size::row_bytes;
 use crate::state::table::slots::{SlotSet, numbers};
 use crate::state::{StateKind, StateTable};
-use crate::{Error, OperatorId, Result};
 
 /// Small pieces of a table are concatenated up to this size.
 const GATHERED_BYTES: usize = 1 << 20;

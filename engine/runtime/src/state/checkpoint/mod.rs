@@ -14,13 +14,13 @@ use std::time::Duration;
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter_record_batch;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::batch::views;
+use rainstorm_core::connector::SplitState;
+use rainstorm_core::memory::Reservation;
+use rainstorm_core::{OperatorId, Result};
 
 use super::{Counts, SpilledDelta};
-use crate::batch::size::row_bytes;
-use crate::batch::views;
-use crate::connector::SplitState;
-use crate::memory::Reservation;
-use crate::{OperatorId, Result};
 
 /// One table of an operator's state in a snapshot.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ impl StateTable {
         let key_groups =
             self.key_groups.map(|groups| stays.set_indices().map(|row| groups[row]).collect());
         let rows = filter_record_batch(&self.rows, &BooleanArray::new(stays, None))
-            .map_err(|error| crate::Error::compute("select rows of state", error))?;
+            .map_err(|error| rainstorm_core::Error::compute("select rows of state", error))?;
         Ok(Self { rows: views::compact(&rows), key_groups, ..self })
     }
 }

@@ -18,8 +18,7 @@ use arrow::datatypes::{
     ArrowNativeType, DataType, Field, Schema, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
 use arrow::error::ArrowError;
-
-use crate::batch::record_batch;
+use rainstorm_core::batch::record_batch;
 
 type Result<T> = std::result::Result<T, ArrowError>;
 
@@ -71,10 +70,10 @@ impl NarrowColumns {
 
     /// Returns the columns as a batch. A [`StateReader`](crate::state::StateReader) widens them
     /// again.
-    pub(crate) fn finish(self, rows: usize) -> crate::Result<RecordBatch> {
+    pub(crate) fn finish(self, rows: usize) -> rainstorm_core::Result<RecordBatch> {
         let (fields, columns): (Vec<_>, _) = self.0.into_iter().unzip();
         record_batch(Arc::new(Schema::new(fields)), columns, rows)
-            .map_err(|error| crate::Error::compute("build a state table", error))
+            .map_err(|error| rainstorm_core::Error::compute("build a state table", error))
     }
 }
 
@@ -160,9 +159,9 @@ fn said<T: FromStr>(field: &Field, key: &str) -> Result<T> {
 mod tests {
     use arrow::array::{Decimal128Array, Float64Array, Int64Array, TimestampMicrosecondArray};
     use proptest::prelude::*;
+    use rainstorm_core::batch::size::row_bytes;
 
     use super::*;
-    use crate::batch::size::row_bytes;
 
     proptest! {
         #[test]

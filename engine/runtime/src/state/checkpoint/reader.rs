@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::{OperatorId, Result};
 
 use super::merge::Merger;
 use super::{StateKind, StateTable, narrow};
 use crate::state::StateSpool;
 use crate::state::table::slots;
-use crate::{OperatorId, Result};
 
 /// Converts the state tables of one operator from the layouts of earlier releases.
 pub(crate) trait StateUpgrade: Debug + Send + Sync {
@@ -116,7 +116,7 @@ impl StateReader {
             let stored = table.version;
             let upgrader = self.upgrader.as_ref().filter(|it| it.upgrades(name, stored..version));
             if stored != version && upgrader.is_none() {
-                return Err(crate::Error::Restore {
+                return Err(rainstorm_core::Error::Restore {
                     what: format!("state table {name}"),
                     reason: format!("it has version {stored}, but this build reads {version}"),
                 });
@@ -128,7 +128,8 @@ impl StateReader {
             let rows = table.of_key_groups(|group| self.key_groups.contains(&group))?.rows;
             if rows.num_rows() > 0 {
                 let rows = narrow::widen(&rows);
-                let rows = rows.map_err(|error| crate::Error::compute("widen state", error))?;
+                let rows =
+                    rows.map_err(|error| rainstorm_core::Error::compute("widen state", error))?;
                 found.push(match upgrader {
                     Some(upgrader) => upgrader.upgrade(name, stored..version, rows)?,
                     None => rows,

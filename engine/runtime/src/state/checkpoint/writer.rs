@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, UInt64Array};
+use rainstorm_core::batch::size::own_bytes;
+use rainstorm_core::memory::Reservation;
+use rainstorm_core::{OperatorId, Result};
 
 use super::merge::gather;
 use super::{StateKind, StateTable};
-use crate::batch::size::own_bytes;
-use crate::memory::Reservation;
 use crate::state::SpilledDelta;
 use crate::state::spill::writer::{Run, RunWriter};
 use crate::state::table::columns::with_column;
 use crate::state::table::slots::SlotSet;
-use crate::{OperatorId, Result};
 
 /// The bytes of state that an operator copies before it accounts for them.
 pub(crate) const PIECE_BYTES: usize = 32 << 20;

@@ -4,12 +4,12 @@ use arrow::array::ArrayRef;
 use arrow::compute::SortOptions;
 use arrow::datatypes::FieldRef;
 use hashbrown::hash_table::Entry;
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::{Error, Result};
 
 use super::pages::{ArenaRef, ByteArena, Pages};
 use super::partitioned_table::PartitionedTable;
 use super::row_codec::RowCodec;
-use crate::batch::columns::normalise;
-use crate::{Error, Result};
 
 /// Freed keys are compacted away only once they take this many bytes.
 const GAPS_BYTES_MIN: usize = 1 << 20;
@@ -18,7 +18,7 @@ const GAPS_BYTES_MIN: usize = 1 << 20;
 /// consumed, and freed ids are reused.
 ///
 /// Keys are stored contiguously, in the encoding of a [`RowCodec`]. The caller supplies their
-/// [hashes](crate::hash::hash_columns), so that they are computed only once. Without key columns
+/// [hashes](rainstorm_core::hash::hash_columns), so that they are computed only once. Without key columns
 /// there is a single group, 0.
 pub(crate) struct GroupTable {
     codec: Option<RowCodec>,
@@ -196,9 +196,9 @@ mod tests {
 
     use arrow::array::{Float64Array, Int64Array, StringViewArray};
     use arrow::datatypes::{DataType, Field};
+    use rainstorm_core::hash::hash_columns;
 
     use super::*;
-    use crate::hash::hash_columns;
 
     fn intern(table: &mut GroupTable, keys: &[ArrayRef]) -> Vec<u32> {
         let (mut hashes, mut ids) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::time::TimestampMs;
+use rainstorm_core::time::TimestampMs;
 
 /// Entry ids by due time. Timers are not checkpointed: an operator derives them from its entries on
 /// restore, so the two cannot disagree.

@@ -1,7 +1,8 @@
 //! When the rows of a run are due.
 
+use rainstorm_core::time::TimestampMs;
+
 use super::layout::NOW;
-use crate::time::TimestampMs;
 
 /// The level of a row that is never due.
 const NEVER: u8 = u8::MAX;

@@ -7,13 +7,13 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{SortOptions, concat_batches, take_arrays};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::batch::{record_batch, views};
+use rainstorm_core::memory::{Extent, SpillDisk, SpillFile};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::size::row_bytes;
-use crate::batch::{record_batch, views};
-use crate::memory::{Extent, SpillDisk, SpillFile};
 use crate::state::checkpoint::file::block;
 use crate::state::memory::row_codec::RowCodec;
-use crate::{Error, Result};
 
 /// The decoded size of a block of rows and of a block of columns. Columns have a larger fixed cost.
 const ROW_BLOCK_BYTES: usize = 16 << 10;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::UInt64Array;
 use arrow::buffer::BooleanBuffer;
+use rainstorm_core::Result;
 
 use super::blocks::Blocks;
 use super::layout::TableLayout;
-use crate::Result;
 use crate::state::table::columns::with_column;
 use crate::state::{StateKind, StateTable};
 

@@ -3,10 +3,10 @@
 use std::ops::{Range, RangeInclusive};
 
 use arrow::datatypes::ToByteSlice;
+use rainstorm_core::Result;
+use rainstorm_core::memory::{Extent, SpillFile};
 
 use super::Positions;
-use crate::Result;
-use crate::memory::{Extent, SpillFile};
 
 const FINGERPRINT_BITS: u32 = 16;
 /// A bucket has this many rows on average, or up to twice as many.
@@ -187,9 +187,9 @@ mod tests {
     use std::sync::Arc;
 
     use proptest::prelude::*;
+    use rainstorm_core::memory::SpillDisk;
 
     use super::*;
-    use crate::memory::SpillDisk;
     use crate::state::spill::position;
 
     proptest! {

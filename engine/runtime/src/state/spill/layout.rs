@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::plan::{ALL_PORTS, PortSet};
 use super::position;
-use crate::batch::columns::milliseconds;
-use crate::hash::{hash_keys, key_group};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// Returns for each row of a table the watermark at which the operator must see it again, if any.
 /// The second argument is a watermark that the operator has already reached.

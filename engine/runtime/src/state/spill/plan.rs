@@ -1,11 +1,12 @@
 //! Decides which rows of the runs a fetch reads.
 
+use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::time::TimestampMs;
+
 use super::Positions;
 use super::layout::SpillLayout;
 use super::run::Run;
-use crate::Result;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::time::TimestampMs;
 
 /// A set of input ports, as bits.
 pub(super) type PortSet = u8;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
+use rainstorm_core::Result;
+use rainstorm_core::time::TimestampMs;
 
 use super::Positions;
 use super::agenda::Agenda;
 use super::blocks::Blocks;
 use super::index::{PositionIndex, StoredIndex};
-use crate::Result;
-use crate::time::TimestampMs;
 
 #[derive(Debug)]
 pub(crate) struct Run {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rainstorm_core::memory::{Extent, SpillDisk, SpillFile};
+use rainstorm_core::{OperatorId, Result};
 
-use crate::memory::{Extent, SpillDisk, SpillFile};
 use crate::state::file::{self, Selection};
 use crate::state::{StateTable, StateTables};
-use crate::{OperatorId, Result};
 
 /// The live tables of a checkpoint that is too large to be restored from memory. It is filled from
 /// the newest tables to the oldest, in the order in which a [`Merger`](crate::state::Merger) finds

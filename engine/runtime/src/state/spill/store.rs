@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, views};
+use rainstorm_core::time::TimestampMs;
 
 use super::Positions;
 use super::blocks::failed;
@@ -12,12 +15,9 @@ use super::delta::SpilledDelta;
 use super::layout::{SpillLayout, TableLayout};
 use super::plan::{Demand, Fetch, Wanted};
 use super::run::Run;
-use crate::Result;
-use crate::batch::{TARGET_BATCH_ROWS, views};
 use crate::state::table::slots::SlotSet;
 use crate::state::table::ttl::take_times;
 use crate::state::{StateKind, StateTable, StateWriter};
-use crate::time::TimestampMs;
 
 /// The slots of spilled rows start here. Those below belong to the operator in memory.
 pub(crate) const FIRST_SLOT: u64 = 1 << 62;

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::compute::{interleave_record_batch, max, min};
+use rainstorm_core::Result;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::memory::SpillDisk;
+use rainstorm_core::time::TimestampMs;
 
 use super::agenda::Agenda;
 use super::blocks::{Blocks, failed};
 use super::index::PositionIndex;
 use super::layout::{SpillLayout, TableLayout};
 pub(crate) use super::run::Run;
-use crate::Result;
-use crate::batch::size::row_bytes;
-use crate::memory::SpillDisk;
 use crate::state::checkpoint::narrow::widen;
 use crate::state::table::ttl::take_times;
-use crate::time::TimestampMs;
 
 /// Rows of this size are gathered at once, because that has a cost for each input batch.
 const GATHERED_BYTES: usize = 2 << 20;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
-
-use crate::batch::record_batch;
-use crate::{Error, Result};
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::{Error, Result};
 
 /// Creates a batch whose columns have generated names.
 pub(crate) fn unnamed_batch(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
@@ -37,6 +36,7 @@ pub(crate) fn with_column(rows: RecordBatch, name: &str, column: ArrayRef) -> Re
     let mut fields = schema.fields().to_vec();
     fields.push(Arc::new(Field::new(name, column.data_type().clone(), false)));
     columns.push(column);
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
-        .map_err(|error| crate::Error::compute(format!("add {name} to rows of state"), error))
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(|error| {
+        rainstorm_core::Error::compute(format!("add {name} to rows of state"), error)
+    })
 }

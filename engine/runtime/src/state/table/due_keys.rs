@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
+use rainstorm_core::Result;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::TimestampMs;
 
-use crate::Result;
-use crate::hash::hash_columns;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
-use crate::time::TimestampMs;
 
 /// The due time of rows that wait for the end of the input.
 pub(crate) const END_OF_INPUT: TimestampMs = TimestampMs::MAX - 1;

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use rainstorm_core::Result;
+use rainstorm_core::hash::key_group;
+use rainstorm_core::time::TimestampMs;
 
 use super::slots::ChangedSlots;
 use super::ttl::{Ttl, take_times, with_times, without_times};
-use crate::Result;
-use crate::hash::key_group;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::spill::layout::TableLayout;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::TimestampMs;
 
 /// The write time of a key that was saved without a TTL. The first sweep replaces it.
 const UNKNOWN: TimestampMs = TimestampMs::MIN;
@@ -225,9 +225,9 @@ mod tests {
     use arrow::array::AsArray;
     use arrow::datatypes::{DataType, Field, Int64Type};
     use proptest::prelude::*;
+    use rainstorm_core::hash::hash_columns;
 
     use super::*;
-    use crate::hash::hash_columns;
 
     const TTL_MS: i64 = 20;
     const KEY_GROUPS: u16 = 8;

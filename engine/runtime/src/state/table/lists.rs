@@ -4,9 +4,9 @@
 use std::ops::Range;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Result;
 
 use super::slots::SlotSet;
-use crate::Result;
 use crate::state::StateWriter;
 
 /// How much of one list is in checkpoints. Reset it after any change other than an append.

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt64Array};
 use arrow::datatypes::UInt64Type;
+use rainstorm_core::{Error, Result};
 
 use crate::state::StateWriter;
-use crate::{Error, Result};
 
 /// A set of slots, as ascending, non-adjacent ranges.
 #[derive(Debug, Default)]

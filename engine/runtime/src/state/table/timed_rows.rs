@@ -7,21 +7,21 @@ use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::SortKey;
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::columns::{int64_column, unnamed_batch};
 use super::due_keys::DueKeys;
 use super::slots::ChangedSlots;
-use crate::batch::columns::cast_to_field;
-use crate::batch::size::allocated_bytes;
-use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::graph::SortKey;
-use crate::hash::{hash_keys, key_group};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::row_codec::RowCodec;
 use crate::state::spill::layout::TableLayout;
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 

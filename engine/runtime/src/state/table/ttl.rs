@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{Field, Int64Type, Schema};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use crate::state::table::columns::with_column;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The number of sweeps for expired state per TTL period.
 const SWEEPS_PER_TTL: i64 = 4;

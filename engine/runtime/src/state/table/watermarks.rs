@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
+use rainstorm_core::hash::key_group;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::columns::{int64_column, unnamed_batch};
-use crate::hash::key_group;
 use crate::state::{StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const NAME: &str = "passed";
 const VERSION: u16 = 2;

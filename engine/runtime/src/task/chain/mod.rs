@@ -4,19 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use rainstorm_core::batch::{Batch, views, wide};
+use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+use rainstorm_core::memory::{MemoryBudget, MemoryUsage, generated};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{OperatorId, Result};
+use rainstorm_functions as function;
+
 use super::Meter;
 use arrow::array::RecordBatch;
 
-use crate::batch::{Batch, views, wide};
-use crate::function;
-use crate::graph::{OperatorNode, OperatorSpec};
-use crate::memory::{MemoryBudget, MemoryUsage, generated};
 use crate::migration::Upgrader;
 use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
 use crate::reject::{DeadLetter, late_letters};
 use crate::state::{Counts, StateReader, StateSpool, StateTable, StateWriter, TaskSnapshot};
-use crate::time::{TimestampMs, Watermark};
-use crate::{OperatorId, Result};
 
 /// A chain of operators; only the first may have several input ports.
 #[derive(Default)]

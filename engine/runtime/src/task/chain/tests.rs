@@ -2,8 +2,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use rainstorm_core::graph::{LimitSpec, OperatorSpec};
+
 use super::*;
-use crate::graph::{LimitSpec, OperatorSpec};
 use crate::operator::testing::{batch, schema};
 
 /// The calls that the operators of a chain received, in order.

@@ -5,8 +5,9 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use rainstorm_core::{Error, Result};
+
 use crate::task::Message;
-use crate::{Error, Result};
 
 /// The minimum size charged for a message, so that control messages are bounded too.
 const CONTROL_BYTES: usize = 64;

@@ -12,12 +12,13 @@ use std::collections::VecDeque;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use rainstorm_core::batch::Batch;
+use rainstorm_core::time::{ClockRef, Instant, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
+
 use super::gather::{Gathered, detach};
-use crate::batch::Batch;
 use crate::task::chain::Ports;
 use crate::task::{InputChannel, Message};
-use crate::time::{ClockRef, Instant, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// An event from the input gate.
 #[derive(Debug)]
@@ -290,13 +291,14 @@ impl Gate {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::time::SimulatedClock;
+
     use arrow::array::{Int64Array, RecordBatch};
     use futures::FutureExt;
     use std::sync::Arc;
 
     use super::*;
     use crate::task::{Sender, channel};
-    use crate::time::SimulatedClock;
 
     const ALL: Ports = Ports(u8::MAX);
 

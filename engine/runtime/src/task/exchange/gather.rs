@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{Int8Array, UInt32Array};
 use arrow::compute::concat_batches;
-
-use crate::batch::size::held_bytes;
-use crate::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS, record_batch, views};
-use crate::{Error, Result};
+use rainstorm_core::batch::size::held_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_BYTES, TARGET_BATCH_ROWS, record_batch, views};
+use rainstorm_core::{Error, Result};
 
 /// A batch of at least this many rows is passed on as it is.
 pub(super) const LARGE_BATCH_ROWS: usize = TARGET_BATCH_ROWS / 4;

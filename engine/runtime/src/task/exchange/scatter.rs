@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::hash::{hash_columns, key_group, subtask_of};
 
 use super::gather::{LARGE_BATCH_ROWS, detach};
-use crate::Result;
-use crate::batch::Batch;
-use crate::hash::{hash_columns, key_group, subtask_of};
 
 /// A part below this fraction of the average is copied. In a slow receiver's queue, many such
 /// parts would each retain a whole batch.

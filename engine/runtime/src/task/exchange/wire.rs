@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::StageId;
-use crate::graph::{Edge, JobGraph, Partitioning};
-use crate::memory::ProcessBudget;
+use rainstorm_core::StageId;
+use rainstorm_core::graph::{Edge, JobGraph, Partitioning};
+use rainstorm_core::memory::ProcessBudget;
+
 use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId, channel};
 
 /// The largest capacity of a channel in bytes, beyond which its sender waits.

@@ -8,14 +8,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::graph::{ChangelogMode, Edge, Partitioning};
+use rainstorm_core::time::{Instant, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 
 use super::gather::{Gathered, detach};
 use super::scatter::Scatter;
-use crate::batch::{Batch, record_batch};
-use crate::graph::{ChangelogMode, Edge, Partitioning};
 use crate::task::{Message, OutputChannels, Sender};
-use crate::time::{Instant, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// One output edge of a task.
 pub(crate) struct EdgeWriter {
@@ -302,10 +302,10 @@ impl Coalescer {
 mod tests {
     use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
     use arrow::datatypes::{DataType, Field, Schema};
+    use rainstorm_core::StageId;
+    use rainstorm_core::hash::hash_columns;
 
     use super::*;
-    use crate::StageId;
-    use crate::hash::hash_columns;
     use crate::task::{Receiver as ChannelReceiver, channel};
 
     const NOW: Instant = Instant::from_millis(0);

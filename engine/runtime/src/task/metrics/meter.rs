@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Instant;
 
-use crate::batch::Batch;
+use rainstorm_core::batch::Batch;
 
 /// The row size is sampled from one in this many batches, because that scans their strings.
 const BATCHES_PER_SAMPLE: u64 = 32;

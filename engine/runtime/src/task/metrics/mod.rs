@@ -8,10 +8,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::graph::Stage;
+
 use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::batch_query::{TableCounts, TableRows};
-use crate::format::notes::InputNotes;
-use crate::graph::Stage;
 use crate::state::Counts;
 
 /// The counters of one task. The task writes them, and any thread can read them.

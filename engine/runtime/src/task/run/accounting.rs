@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use rainstorm_core::Result;
+
 use super::Running;
-use crate::Result;
 use crate::task::Activity;
 use crate::task::input::TaskInput;
 

@@ -1,7 +1,8 @@
 //! Completes the work that operators have deferred.
 
+use rainstorm_core::Result;
+
 use super::{Now, Running};
-use crate::Result;
 use crate::operator::AT_ONCE;
 use crate::task::chain::Step;
 

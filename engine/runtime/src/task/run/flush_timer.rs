@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::time::Instant;
+use rainstorm_core::time::Instant;
 
 /// A task that receives this many rows within one buffer timeout is under load.
 pub(super) const BUSY_ROWS: usize = 1024;
@@ -64,8 +64,9 @@ impl FlushTimer {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::time::{Clock, SimulatedClock};
+
     use super::*;
-    use crate::time::{Clock, SimulatedClock};
 
     /// Returns after how many milliseconds a task with a timeout of 5 ms flushes a steady input.
     fn flushes_after(rows_per_ms: usize, pause_ms: u64) -> Option<u64> {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use arrow::array::RecordBatch;
-
-use crate::connector::lookup::LookupSource;
-use crate::connector::{self, ConnectorContext};
-use crate::graph::{OperatorSpec, Stage};
-use crate::{Error, Result};
+use rainstorm_core::connector::lookup::LookupSource;
+use rainstorm_core::connector::{self, ConnectorContext};
+use rainstorm_core::graph::{OperatorSpec, Stage};
+use rainstorm_core::{Error, Result};
 
 /// The source of each external lookup join, by the operator's index in its chain.
 pub(super) struct Lookups(BTreeMap<usize, Box<dyn LookupSource>>);

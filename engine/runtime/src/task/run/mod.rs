@@ -11,6 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::SideOutput;
+use rainstorm_core::hash::key_groups_of;
+use rainstorm_core::memory::{MemoryBudget, MemoryUsage};
+use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::mpsc;
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
@@ -24,14 +30,8 @@ use super::output::TaskOutput;
 use super::source::SourceEvent;
 use super::wake::release_woken_task;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
-use crate::batch::Batch;
-use crate::graph::SideOutput;
-use crate::hash::key_groups_of;
-use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::operator::{AT_ONCE, OperatorContext};
 use crate::state::{StateSpool, TaskSnapshot};
-use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// Runs a task to completion and reports on `events`. The last event is `Finished` or `Failed`.
 ///

@@ -8,18 +8,18 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, col, lit};
-
-use super::*;
-use crate::connector::{ConnectorContext, Split, SplitState};
-use crate::graph::{
+use rainstorm_core::connector::{ConnectorContext, Split, SplitState};
+use rainstorm_core::graph::{
     ChangelogJoinSpec, ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec,
     Partitioning, SourceSpec, Stage, WatermarkSpec,
 };
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, SimulatedClock};
+use rainstorm_core::{Attempt, Generation, JobId, OperatorId, StageId};
+
+use super::*;
 use crate::operator::testing;
-use crate::storage::Storage;
 use crate::task::{InputChannel, Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
-use crate::time::{Clock, SimulatedClock};
-use crate::{Attempt, Generation, JobId, OperatorId, StageId};
 
 const THREE_ROWS: &str = "{\"ts\": \"1970-01-01 00:00:00.010\"}\n
 {\"ts\": \"1970-01-01 00:00:00.020\"}\n

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_core::Result;
+use rainstorm_core::connector::WatermarkOptions;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::time::TimestampMs;
 use tokio::sync::watch;
 
-use crate::Result;
-use crate::connector::WatermarkOptions;
-use crate::graph::JobGraph;
 use crate::task::TaskId;
-use crate::time::TimestampMs;
 
 /// The watermark of a subtask that holds no other back, because it is idle or has finished.
 pub(super) const UNCONSTRAINED: TimestampMs = TimestampMs::MAX;

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::Epoch;
-use crate::connector::{SourceReader, Split};
+use rainstorm_core::Epoch;
+use rainstorm_core::connector::{SourceReader, Split};
 
 /// One checkpoint is in progress at a time, so older ones were aborted or have been superseded.
 const UNCOMMITTED_MAX: usize = 4;

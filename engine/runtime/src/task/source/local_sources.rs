@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rainstorm_core::connector::SourceReader;
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::time::Clock;
+use rainstorm_core::{Epoch, Result, StageId};
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use super::alignment::Alignment;
 use super::checkpointed_reader::CheckpointedReader;
-use crate::connector::SourceReader;
-use crate::graph::JobGraph;
 use crate::task::TaskId;
-use crate::time::Clock;
-use crate::{Epoch, Result, StageId};
 
 /// How long readers may take to deliver their last positions.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);

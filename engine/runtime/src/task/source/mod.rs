@@ -19,6 +19,11 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
+use rainstorm_core::graph::WatermarkSpec;
+use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::watch;
 
 use self::alignment::{Member, UNCONSTRAINED};
@@ -27,12 +32,7 @@ use self::pool::{SplitPool, Taken};
 use self::prepare::{Prepared, Preparer};
 use self::split::{OpenSplit, SplitIndex};
 use super::{TaskMetrics, TaskSplits};
-use crate::batch::Batch;
-use crate::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
-use crate::graph::WatermarkSpec;
 use crate::operator::batch_watermark;
-use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// An event from a source.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ pub(crate) struct SourceDriver {
     epoch: Epoch,
     preparer: Preparer,
     watermark: Option<WatermarkSpec>,
-    /// See [`ScanRequest`](crate::graph::ScanRequest).
+    /// See [`ScanRequest`](rainstorm_core::graph::ScanRequest).
     feeds_lookups: bool,
     /// Whether it reads stored files, whose present end is known, unlike that of a pipe or generator.
     reads_files: bool,
@@ -138,7 +138,7 @@ impl SourceDriver {
         clock: ClockRef,
         splits: TaskSplits,
         preparer: Preparer,
-        spec: &crate::graph::SourceSpec,
+        spec: &rainstorm_core::graph::SourceSpec,
         idle_timeout: Option<Duration>,
     ) -> Self {
         let (splits, pool, reader) = match splits {

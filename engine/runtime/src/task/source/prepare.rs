@@ -1,14 +1,14 @@
 //! Turns what a reader has read into the rows that a task processes.
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::{RejectedRow, RowDetails};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::time::TimestampMs;
 
-use crate::Result;
-use crate::batch::Batch;
-use crate::connector::{RejectedRow, RowDetails};
-use crate::graph::SourceSpec;
 use crate::reject::{DeadLetter, RowFilter};
 use crate::task::chain::{Chain, Step};
-use crate::time::TimestampMs;
 
 /// The rows of one read, after [`Preparer::prepare`].
 #[derive(Debug)]

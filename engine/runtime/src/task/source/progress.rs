@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use rainstorm_core::time::{Instant, TimestampMs, Watermark};
+
 use super::alignment::UNCONSTRAINED;
 use super::{SourceDriver, SourceEvent};
 use crate::task::SplitWatermark;
-use crate::time::{Instant, TimestampMs, Watermark};
 
 impl SourceDriver {
     /// Returns the event, if any, caused by splits that have ended or become idle.

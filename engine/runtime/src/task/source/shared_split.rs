@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Pieces, Split, SplitReader, SplitState, Watch};
+use rainstorm_core::time::TimestampMs;
+
 use super::indexed::Index;
 use super::pool::Step;
-use crate::Result;
-use crate::connector::{Pieces, Split, SplitReader, SplitState, Watch};
-use crate::time::TimestampMs;
 
 /// A part of a split, with its reader.
 pub(crate) type Piece = (Split, Box<dyn SplitReader>);

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rainstorm_core::connector::{SplitReader, SplitState};
+use rainstorm_core::time::{Instant, TimestampMs};
+
 use super::indexed::Index;
 use super::pool::{PieceKey, SharedPiece};
-use crate::connector::{SplitReader, SplitState};
-use crate::time::{Instant, TimestampMs};
 
 /// A split with its reader, once it has been opened.
 ///

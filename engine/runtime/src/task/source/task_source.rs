@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
+use rainstorm_core::connector::{SplitState, WatermarkOptions};
+use rainstorm_core::graph::{SideOutput, SourceSpec};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, Error, Result};
+
 use super::enumerated::{EnumeratedDriver, Subtask};
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
 use super::{SourceDriver, SourceEvent};
 use crate::batch_query::counting_source_of;
-use crate::connector::{SplitState, WatermarkOptions};
-use crate::graph::{SideOutput, SourceSpec};
 use crate::operator::OperatorContext;
 use crate::reject::DeadLetter;
 use crate::task::chain::Chain;
 use crate::task::{Task, TaskSplits};
-use crate::time::Watermark;
-use crate::{Epoch, Error, Result};
 
 /// The driver of a task's source.
 pub(crate) enum TaskSource {

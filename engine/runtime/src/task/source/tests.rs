@@ -7,16 +7,16 @@ use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use async_trait::async_trait;
 use datafusion::physical_expr::expressions::col;
 use futures::FutureExt;
+use rainstorm_core::connector::Source;
+use rainstorm_core::graph::{JobGraph, JobSettings, SourceSpec, Stage};
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::time::{Clock, Instant, SimulatedClock};
+use rainstorm_core::{OperatorId, StageId};
 
 use super::*;
-use crate::connector::Source;
-use crate::graph::{JobGraph, JobSettings, SourceSpec, Stage};
-use crate::memory::MemoryBudget;
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
 use crate::task::{KnownSplits, LocalSources, TaskId};
-use crate::time::{Clock, Instant, SimulatedClock};
-use crate::{OperatorId, StageId};
 
 /// A reader's script: the event times of rows, and the processing time at which they arrive.
 type Script = &'static [(TimestampMs, &'static [TimestampMs])];

@@ -1,7 +1,7 @@
 //! The splits that determine a source's watermark, to explain late rows and windows that do not
 //! fire.
 
-use crate::time::TimestampMs;
+use rainstorm_core::time::TimestampMs;
 
 /// A split and its watermark.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,18 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Generation, OperatorId, Result};
 
 use super::log::{CommitLog, LogEnd, Since, first_commit};
 use super::log_files::pack;
 use super::record::{Author, Change, Commit, CommitTimes, WriterSettings, folders};
-use crate::connector::filesystem::file_format::FileFormat;
-use crate::connector::filesystem::partition::commit::PartitionCommit;
-use crate::connector::filesystem::sink::name_limits::check_length;
-use crate::connector::filesystem::sink::writer::{Prepared, STAGING, Staged, join};
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{CommitId, Committable};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Generation, OperatorId, Result};
+use crate::file_format::FileFormat;
+use crate::partition::commit::PartitionCommit;
+use crate::sink::name_limits::check_length;
+use crate::sink::writer::{Prepared, STAGING, Staged, join};
+use crate::table_root::TableRoot;
 
 /// How many files are moved at once.
 const MOVES_AT_ONCE: usize = 16;

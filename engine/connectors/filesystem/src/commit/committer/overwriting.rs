@@ -12,20 +12,20 @@ use std::collections::BTreeMap;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use rainstorm_base::format::Format;
+use rainstorm_core::connector::{CommitId, Committable};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Epoch, Error, Generation, JobId, Result};
 use serde_json::{Value, json};
 
 use super::{Committer, mark_in};
-use crate::connector::filesystem::commit::locations::unplaced;
-use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
-use crate::connector::filesystem::commit::overwrite::{Base, Overwrite};
-use crate::connector::filesystem::commit::ownership::{deletable, replaceable_files};
-use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::commit::provenance;
-use crate::connector::filesystem::commit::record::{Author, Change, Commit};
-use crate::connector::filesystem::sink::writer::{Staged, join};
-use crate::connector::{CommitId, Committable};
-use crate::time::TimestampMs;
-use crate::{Epoch, Error, Generation, JobId, Result};
+use crate::commit::locations::unplaced;
+use crate::commit::log::{CommitLog, Entry, Since};
+use crate::commit::overwrite::{Base, Overwrite};
+use crate::commit::ownership::{deletable, replaceable_files};
+use crate::commit::packs::FOLDER;
+use crate::commit::provenance;
+use crate::commit::record::{Author, Change, Commit};
+use crate::sink::writer::{Staged, join};
 
 /// The format of both kinds of records.
 const FORMAT: Format = Format::new("overwrite", 1);

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use rainstorm_core::Result;
+
 use super::Committer;
-use crate::Result;
-use crate::connector::filesystem::commit::log::{CommitLog, Entry};
-use crate::connector::filesystem::commit::overwrite::Base;
-use crate::connector::filesystem::commit::provenance::{self, Provenance, in_folder, stretches};
-use crate::connector::filesystem::commit::record::{Change, folder_of};
-use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot, missing_file};
-use crate::connector::filesystem::commit::splice::{self, Input};
+use crate::commit::log::{CommitLog, Entry};
+use crate::commit::overwrite::Base;
+use crate::commit::provenance::{self, Provenance, in_folder, stretches};
+use crate::commit::record::{Change, folder_of};
+use crate::commit::snapshot::{Edit, Snapshot, missing_file};
+use crate::commit::splice::{self, Input};
 
 /// When a run entered the table, relative to the base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

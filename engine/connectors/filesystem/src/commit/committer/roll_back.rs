@@ -5,14 +5,15 @@
 
 use std::collections::HashSet;
 
+use rainstorm_core::connector::CommitId;
+use rainstorm_core::{Error, Result};
+
 use super::Committer;
-use crate::connector::CommitId;
-use crate::connector::filesystem::commit::log::{CommitLog, Entry};
-use crate::connector::filesystem::commit::provenance::{self, Provenance, stretches};
-use crate::connector::filesystem::commit::record::{Added, Author, Change, Commit};
-use crate::connector::filesystem::commit::snapshot::{Snapshot, missing_file};
-use crate::connector::filesystem::commit::splice::{self, Input};
-use crate::{Error, Result};
+use crate::commit::log::{CommitLog, Entry};
+use crate::commit::provenance::{self, Provenance, stretches};
+use crate::commit::record::{Added, Author, Change, Commit};
+use crate::commit::snapshot::{Snapshot, missing_file};
+use crate::commit::splice::{self, Input};
 
 /// How many times a rollback starts again because of concurrent compactions.
 const ATTEMPTS_MAX: usize = 100;

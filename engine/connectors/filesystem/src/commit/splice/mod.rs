@@ -12,6 +12,8 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectMeta;
 use object_store::buffered::BufWriter;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::Compression;
 use tokio::io::AsyncWriteExt as _;
 
 use self::parquet::ParquetCopy;
@@ -20,10 +22,8 @@ use super::locations;
 use super::log::Entry;
 use super::provenance::{self, Provenance, Run, Span, base_name, in_folder};
 use super::record::{Added, TableFile};
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::{TableRoot, version_hash};
-use crate::format::Compression;
-use crate::{Error, Result};
+use crate::sink::writer::join;
+use crate::table_root::{TableRoot, version_hash};
 
 /// Files up to this size are uploaded whole, and larger ones in parts of this size.
 const UPLOAD_BYTES: usize = 8 << 20;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, TryStreamExt};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, ParquetFile};
 
 use super::{OPENS_AT_ONCE, Opened, Upload};
-use crate::format::{Compression, CsvStyle, Encoder, Format, ParquetFile};
-use crate::{Error, Result};
 
 /// Returns the columns that a file stores.
 pub(crate) async fn columns(file: &Opened) -> Result<Fields> {

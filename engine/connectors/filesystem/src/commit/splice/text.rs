@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use bytes::{Buf as _, Bytes};
 use object_store::ObjectStoreExt as _;
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::{Compression, Compressor, Decompressor};
 
 use super::{Opened, Upload};
-use crate::format::{Compression, Compressor, Decompressor};
-use crate::{Error, Result};
 
 /// The size of one fetch.
 const BLOCK_BYTES: u64 = 1 << 20;

@@ -2,9 +2,10 @@
 
 use std::time::SystemTime;
 
-use crate::connector::Sink;
-use crate::connector::filesystem::FilesystemSink;
-use crate::connector::filesystem::testing::{Table, id, last};
+use rainstorm_core::connector::Sink;
+
+use crate::FilesystemSink;
+use crate::testing::{Table, id, last};
 
 /// Commits one row per checkpoint.
 async fn commit(table: &Table, sink: &FilesystemSink, job: &str, epochs: std::ops::Range<u64>) {
@@ -80,8 +81,8 @@ async fn what_was_replaced_or_rolled_back_does_not_return_with_a_pack() {
     for generation in 1..25 {
         let overwriting = table.overwriting();
         let ready = table.stage(&overwriting, &format!("o-{generation}-1-0"), &["7", "8"]).await;
-        let this = crate::connector::CommitId {
-            generation: crate::Generation(generation),
+        let this = rainstorm_core::connector::CommitId {
+            generation: rainstorm_core::Generation(generation),
             ..last("o", generation)
         };
         overwriting.commit(&this, &ready).await.unwrap();
@@ -108,7 +109,11 @@ async fn a_table_that_was_removed_restarts_empty_for_all_who_write_it() {
 }
 
 /// Overwrites the table with one row, and returns the job's committables.
-async fn overwrite(table: &Table, job: &str, row: &str) -> Vec<crate::connector::Committable> {
+async fn overwrite(
+    table: &Table,
+    job: &str,
+    row: &str,
+) -> Vec<rainstorm_core::connector::Committable> {
     let ready = table.stage(&table.overwriting(), &format!("{job}-1-1-0"), &[row]).await;
     table.overwriting().commit(&last(job, 1), &ready).await.unwrap();
     ready

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
+use rainstorm_core::connector::{Committable, ConnectorContext, Sink};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::{ErrorKind, Generation, JobId, Result};
 
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::testing::{Table, after, id, last};
-use crate::connector::filesystem::{FilesystemSink, OverwriteClause, TargetRead};
-use crate::connector::{Committable, ConnectorContext, Sink};
-use crate::storage::Storage;
-use crate::{ErrorKind, Generation, JobId, Result};
+use crate::table_root::TableRoot;
+use crate::testing::{Table, after, id, last};
+use crate::{FilesystemSink, OverwriteClause, TargetRead};
 
 /// An overwriting job that has started.
 struct Running<'a> {

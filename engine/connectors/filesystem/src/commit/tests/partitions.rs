@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::Epoch;
-use crate::connector::filesystem::FilesystemSink;
-use crate::connector::filesystem::testing::{Table, after, id, last};
-use crate::connector::{Committable, ConnectorContext, Sink};
-use crate::time::{SimulatedClock, Watermark};
+use rainstorm_core::Epoch;
+use rainstorm_core::connector::{Committable, ConnectorContext, Sink};
+use rainstorm_core::time::{SimulatedClock, Watermark};
+
+use crate::FilesystemSink;
+use crate::testing::{Table, after, id, last};
 
 const HOUR: i64 = 3_600_000;
 

@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_formats::{Compression, Encoder, Format};
 
 use super::table::KeyedTable;
-use crate::Result;
-use crate::batch::Batch;
-use crate::connector::filesystem::commit::locations::unplaced;
-use crate::connector::filesystem::commit::provenance::{base_name, in_folder};
-use crate::connector::filesystem::commit::record::TableFile;
-use crate::connector::filesystem::sink::encoder::PartEncoder;
-use crate::connector::filesystem::sink::name_limits::check_length;
-use crate::connector::filesystem::sink::part::{Content, Part};
-use crate::connector::filesystem::sink::spool::Spool;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::format::{Compression, Encoder, Format};
+use crate::commit::locations::unplaced;
+use crate::commit::provenance::{base_name, in_folder};
+use crate::commit::record::TableFile;
+use crate::sink::encoder::PartEncoder;
+use crate::sink::name_limits::check_length;
+use crate::sink::part::{Content, Part};
+use crate::sink::spool::Spool;
+use crate::sink::writer::join;
+use crate::table_root::TableRoot;
 
 /// The kinds of files that a compaction by key writes. Both are in the table's format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

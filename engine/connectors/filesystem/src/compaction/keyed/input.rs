@@ -8,20 +8,22 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, stream};
+use rainstorm_core::connector::{Read, Source, Split, SplitReader};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::{Error, OperatorId, Result};
+use rainstorm_formats::{
+    Format, JSON_LINE_BYTES_MAX, first_record, is_header, names, without_views,
+};
 
 use super::merge::{Batches, failed};
 use super::table::KeyedTable;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::commit::splice::text::Content;
-use crate::connector::filesystem::commit::splice::{Opened, parquet};
-use crate::connector::filesystem::sink::sequence;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Read, Source, Split, SplitReader};
-use crate::format::{Format, JSON_LINE_BYTES_MAX, first_record, is_header, names, without_views};
-use crate::graph::SourceSpec;
-use crate::{Error, OperatorId, Result};
+use crate::FilesystemSource;
+use crate::commit::splice::text::Content;
+use crate::commit::splice::{Opened, parquet};
+use crate::sink::sequence;
+use crate::sink::writer::join;
+use crate::source::position::Position;
+use crate::table_root::TableRoot;
 
 /// The files of a compaction.
 pub(super) struct Inputs<'a> {

@@ -10,9 +10,8 @@ use arrow::error::ArrowError;
 use arrow::row::{RowConverter, Rows, SortField};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::{Error, Result};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::{Error, Result};
 
 /// A stream of batches.
 pub(super) type Batches<'a> = BoxStream<'a, Result<RecordBatch>>;

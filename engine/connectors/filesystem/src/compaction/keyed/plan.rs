@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
+use rainstorm_core::time::TimestampMs;
+
 use super::base::Kind;
-use crate::connector::filesystem::commit::log::Entry;
-use crate::connector::filesystem::commit::provenance::stretches;
-use crate::connector::filesystem::retained_checkpoints::RollbackGroup;
-use crate::time::TimestampMs;
+use crate::commit::log::Entry;
+use crate::commit::provenance::stretches;
+use crate::retained_checkpoints::RollbackGroup;
 
 /// In the background, deltas are compacted once they are this share of their base, in rows or in
 /// bytes. A compaction thus writes at most three times the size of its deltas.

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_core::{Error, Result};
+
 use super::base::Target;
 use super::plan::{base_files, due_ranges, expired, has_enough_deltas, has_only_deletions};
 use super::rewrite::KeyedCompaction;
 use super::table::KeyedTable;
-use crate::connector::filesystem::commit::log::Entry;
-use crate::connector::filesystem::commit::packs::FOLDER;
-use crate::connector::filesystem::commit::record::Author;
-use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
-use crate::connector::filesystem::retained_checkpoints::{RollbackGroup, WriterCheckpoints};
-use crate::connector::filesystem::sink::writer::join;
-use crate::{Error, Result};
+use crate::commit::log::Entry;
+use crate::commit::packs::FOLDER;
+use crate::commit::record::Author;
+use crate::commit::snapshot::{Edit, Snapshot};
+use crate::retained_checkpoints::{RollbackGroup, WriterCheckpoints};
+use crate::sink::writer::join;
 
 /// How much memory a compaction uses to sort deltas.
 const SORT_BYTES: usize = 64 << 20;

@@ -8,14 +8,14 @@ use arrow::compute::{filter_record_batch, not};
 use arrow::datatypes::FieldRef;
 use arrow::error::ArrowError;
 use futures::{StreamExt, TryStreamExt, stream};
+use rainstorm_core::batch::RowKind;
+use rainstorm_core::{Error, Result};
 
 use super::base::{Kind, SortedWriter, Target};
 use super::input::Inputs;
 use super::merge::{Batches, Keys, checked, failed, merge};
 use super::sort::last_changes;
-use crate::batch::RowKind;
-use crate::connector::filesystem::commit::record::TableFile;
-use crate::{Error, Result};
+use crate::commit::record::TableFile;
 
 /// The compaction of consecutive files of one partition.
 pub(super) struct KeyedCompaction<'a> {

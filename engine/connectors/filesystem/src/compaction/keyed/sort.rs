@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::{Error, Result};
 
 use super::merge::{Batches, Keys, failed, merge};
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::connector::filesystem::sink::spool::{Extent, Spool};
-use crate::{Error, Result};
+use crate::sink::spool::{Extent, Spool};
 
 /// How many runs of one level are merged into a run of the next. This bounds the number of runs,
 /// each of which holds batches in memory during the final merge.

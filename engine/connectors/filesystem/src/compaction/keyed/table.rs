@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::row::{RowConverter, SortField};
+use rainstorm_core::connector::ConnectorContext;
+use rainstorm_core::connector::options::has_order_columns;
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::wording::type_sql;
+use rainstorm_formats::{Format, parse_value};
+use rainstorm_functions::holds_floats;
 
-use crate::connector::ConnectorContext;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::partition::partitioner::partition_folder;
-use crate::connector::filesystem::partition::values;
-use crate::connector::options::has_order_columns;
-use crate::format::{Format, parse_value};
-use crate::function::holds_floats;
-use crate::graph::{SinkSpec, SinkTarget};
-use crate::hash::hash_bytes;
-use crate::wording::type_sql;
+use crate::options::Options;
+use crate::partition::partitioner::partition_folder;
+use crate::partition::values;
 
 /// An upsert table whose changes can be compacted by key.
 #[derive(Debug)]

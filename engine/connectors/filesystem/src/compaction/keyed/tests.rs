@@ -6,22 +6,22 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use proptest::prelude::*;
+use rainstorm_core::connector::maintenance::RetainedCheckpoints;
+use rainstorm_core::connector::{Divisible, Sink, Source, Split, SplitState};
+use rainstorm_core::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_core::{Epoch, Error, JobId, OperatorId};
 
 use super::input::Inputs;
 use super::merge::{Keys, checked};
 use super::sort::last_changes;
 use super::{KeyedRequest, KeyedTable};
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::commit::snapshot::Snapshot;
-use crate::connector::filesystem::compaction::{Policy, Request, run};
-use crate::connector::filesystem::retained_checkpoints::WriterCheckpoints;
-use crate::connector::filesystem::source::testing::read_split;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::testing::{Table, id};
-use crate::connector::maintenance::RetainedCheckpoints;
-use crate::connector::{Divisible, Sink, Source, Split, SplitState};
-use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
-use crate::{Epoch, Error, JobId, OperatorId};
+use crate::FilesystemSource;
+use crate::commit::snapshot::Snapshot;
+use crate::compaction::{Policy, Request, run};
+use crate::retained_checkpoints::WriterCheckpoints;
+use crate::source::testing::read_split;
+use crate::table_root::TableRoot;
+use crate::testing::{Table, id};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 const COLUMNS: &str = "op STRING, k INT, v STRING";

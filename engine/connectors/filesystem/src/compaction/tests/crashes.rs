@@ -13,13 +13,15 @@ use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use rainstorm_core::connector::{ConnectorContext, Sink};
+use rainstorm_core::storage::{LocalStore, Storage};
 
-use super::{LATER, commit, compact, compact_in, data_files, numbers, rows_in_order};
-use super::{snapshot, snapshot_in, sweep};
-use crate::connector::filesystem::compaction::Policy;
-use crate::connector::filesystem::testing::{Table, id};
-use crate::connector::{ConnectorContext, Sink};
-use crate::storage::{LocalStore, Storage};
+use super::{
+    LATER, commit, compact, compact_in, data_files, numbers, rows_in_order, snapshot, snapshot_in,
+    sweep,
+};
+use crate::compaction::Policy;
+use crate::testing::{Table, id};
 
 /// A store whose process dies after a number of writes. It renames by copying, as S3 does.
 #[derive(Debug)]

@@ -7,19 +7,19 @@ mod selections;
 use std::ops::Range;
 use std::time::Duration;
 
+use rainstorm_core::connector::{ConnectorContext, Sink, Source, Split};
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Generation, JobId, Result};
+
 use super::{Compacted, Policy, Request, run};
-use crate::Result;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::commit::log::Entry;
-use crate::connector::filesystem::commit::record::Reason;
-use crate::connector::filesystem::commit::snapshot::{Edit, Snapshot};
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::source::testing::read_split;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::testing::{Table, id, last};
-use crate::connector::{ConnectorContext, Sink, Source, Split};
-use crate::time::TimestampMs;
-use crate::{Generation, JobId};
+use crate::FilesystemSource;
+use crate::commit::log::Entry;
+use crate::commit::record::Reason;
+use crate::commit::snapshot::{Edit, Snapshot};
+use crate::options::Options;
+use crate::source::testing::read_split;
+use crate::table_root::TableRoot;
+use crate::testing::{Table, id, last};
 use rainstorm_core::testing::schema;
 
 /// Long after every file was written.

@@ -1,14 +1,15 @@
 //! Tests of jobs that read a table while it is compacted.
 
+use rainstorm_core::connector::{Divisible, Read, Source, Split, SplitState};
+
 use super::{commit, compact, numbers, ranked_splits, read, snapshot, source, sweep, tables};
-use crate::connector::filesystem::commit::log::{CommitLog, Since};
-use crate::connector::filesystem::commit::packs::CommitRange;
-use crate::connector::filesystem::commit::record::Reason;
-use crate::connector::filesystem::commit::snapshot::Edit;
-use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::testing::Table;
-use crate::connector::filesystem::watch::monitor;
-use crate::connector::{Divisible, Read, Source, Split, SplitState};
+use crate::commit::log::{CommitLog, Since};
+use crate::commit::packs::CommitRange;
+use crate::commit::record::Reason;
+use crate::commit::snapshot::Edit;
+use crate::source::position::Position;
+use crate::testing::Table;
+use crate::watch::monitor;
 use rainstorm_core::testing::rows_as_text;
 
 pub(super) fn with_option(mut table: Table, key: &str, value: &str) -> Table {

@@ -2,11 +2,13 @@
 
 use std::os::unix::fs::symlink;
 
+use rainstorm_core::connector::Source;
+
 use super::readers::{poll, with_option};
-use super::{commit, compact, data_files, numbers, ranked_splits, read, rows_in_order};
-use super::{source, sweep, tables};
-use crate::connector::Source;
-use crate::connector::filesystem::testing::Table;
+use super::{
+    commit, compact, data_files, numbers, ranked_splits, read, rows_in_order, source, sweep, tables,
+};
+use crate::testing::Table;
 use rainstorm_core::testing::schema;
 
 /// Returns a table that reads `path` below the directory of another table.

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, StructArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::Sink;
+use rainstorm_core::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SinkTarget, Stage};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, JobId, OperatorId, StageId};
+use rainstorm_runtime::task::run_local;
 
-use crate::batch::Batch;
-use crate::connector::Sink;
-use crate::connector::filesystem::testing::{Table, after, id, last};
-use crate::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SinkTarget, Stage};
-use crate::task::run_local;
-use crate::time::Watermark;
-use crate::{Epoch, JobId, OperatorId, StageId};
+use crate::testing::{Table, after, id, last};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 const COLUMNS: &str = "n BIGINT, s STRING, at TIMESTAMP, p DECIMAL, b BOOLEAN, d DATE, f DOUBLE";

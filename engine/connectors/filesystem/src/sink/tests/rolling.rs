@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::Epoch;
-use crate::connector::filesystem::testing::{Table, id, last};
-use crate::connector::{ConnectorContext, Sink};
-use crate::time::{SimulatedClock, Watermark};
+use rainstorm_core::Epoch;
+use rainstorm_core::connector::{ConnectorContext, Sink};
+use rainstorm_core::time::{SimulatedClock, Watermark};
+
+use crate::testing::{Table, id, last};
 
 fn marked() -> Table {
     let options = [("format", "csv"), ("sink.partition-commit.policy.kind", "success-file")];

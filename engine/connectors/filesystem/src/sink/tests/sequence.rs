@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::connector::filesystem::testing::{Table, last};
-use crate::connector::{ConnectorContext, Sink};
-use crate::time::SimulatedClock;
+use rainstorm_core::connector::{ConnectorContext, Sink};
+use rainstorm_core::time::SimulatedClock;
+
+use crate::testing::{Table, last};
 use rainstorm_core::testing::schema;
 
 const UPSERTS: [(&str, &str); 2] = [("format", "parquet"), ("changelog.mode", "upsert")];

@@ -4,10 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{BinaryArray, BinaryBuilder};
-
-use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
-use crate::format::avro::Container;
-use crate::format::{
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_formats::avro::Container;
+use rainstorm_formats::{
     ExceededLimit, MESSAGE_BYTES_MAX, Malformed, decode_varint, without_line_break,
 };
 

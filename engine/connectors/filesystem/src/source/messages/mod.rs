@@ -1,4 +1,4 @@
-//! Reads a file of a [message format](crate::format::message).
+//! Reads a file of a [message format](rainstorm_core::format::message).
 
 mod framer;
 
@@ -7,16 +7,18 @@ use std::sync::Arc;
 use arrow::array::BinaryArray;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use rainstorm_core::Result;
+use rainstorm_core::format::message::{
+    CodecSpec, DecodedMessages, Framing, MessageDecoder, MessageFormat,
+};
+use rainstorm_core::option::OptionResult;
+use rainstorm_formats::avro::Container;
+use rainstorm_formats::{Decoded, RowOrigins};
 
 use self::framer::{Framer, Frames};
 use super::context::FileContext;
 use super::position::Position;
 use super::text_content::TextContent;
-use crate::Result;
-use crate::format::avro::Container;
-use crate::format::message::{CodecSpec, DecodedMessages, Framing, MessageDecoder, MessageFormat};
-use crate::format::{Decoded, RowOrigins};
-use crate::option::OptionResult;
 
 /// Checks that a format can decode files with these columns and options.
 pub(super) fn check(format: &dyn MessageFormat, spec: &CodecSpec) -> OptionResult<()> {
@@ -86,7 +88,9 @@ impl MessageRows {
                 (Frames::Blocks(Arc::clone(container)), Some(container.decoder(spec)?))
             }
             (Framing::AvroContainer, None) => (Frames::Lines, None),
-            (other, _) => return Err(crate::Error::Internal(format!("unknown framing {other:?}"))),
+            (other, _) => {
+                return Err(rainstorm_core::Error::Internal(format!("unknown framing {other:?}")));
+            }
         };
         let framer = Framer::new(frames, content.lines());
         Ok(Self { content, framer, ended: decoder.is_none(), decoder, decoding: None })

@@ -1,10 +1,10 @@
 //! Rejected rows, the origins of rows, and comments.
 
-use crate::connector::filesystem::source::FilesystemSource;
-use crate::connector::filesystem::source::testing::Files;
-use crate::connector::{Origin, Read, Source};
-use crate::format::CsvStyle;
-use crate::format::{CsvSyntax, RecordEnds};
+use rainstorm_core::connector::{Origin, Read, Source};
+use rainstorm_formats::{CsvStyle, CsvSyntax, RecordEnds};
+
+use crate::source::FilesystemSource;
+use crate::source::testing::Files;
 
 /// Returns the origins of the rows, and those of the rejected rows, as `POSITION BYTES`.
 async fn origins(source: &FilesystemSource) -> [Vec<String>; 2] {

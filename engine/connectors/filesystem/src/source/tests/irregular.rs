@@ -2,9 +2,10 @@
 
 use std::io::Write;
 
+use rainstorm_core::connector::{Divisible, PieceSize, Read, Source};
+
 use super::pieces::read_with_restores;
-use crate::connector::filesystem::source::testing::{CSV, Files, JSON, lines, read};
-use crate::connector::{Divisible, PieceSize, Read, Source};
+use crate::source::testing::{CSV, Files, JSON, lines, read};
 
 const COLUMNS: &str = "order_id INT, city STRING";
 /// Enough rows for several fetches and batches.

@@ -1,8 +1,9 @@
 //! Tests of header detection, of files that change while they are read, and of wide rows.
 
-use crate::connector::filesystem::source::testing::{CSV, Files, JSON, PARQUET, read_split, write};
-use crate::connector::{Read, Source};
-use crate::format::{Compression, CsvStyle, Encoder, Format};
+use rainstorm_core::connector::{Read, Source};
+use rainstorm_formats::{Compression, CsvStyle, Encoder, Format};
+
+use crate::source::testing::{CSV, Files, JSON, PARQUET, read_split, write};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 async fn csv_rows(content: &str, columns: &str) -> Vec<String> {

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::filesystem::source::sequence::FileSequence;
-use crate::connector::filesystem::source::testing::{Files, lines};
-use crate::connector::{Read, Source, Split};
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::connector::{Read, Source, Split};
+
+use crate::source::sequence::FileSequence;
+use crate::source::testing::{Files, lines};
 use rainstorm_core::testing::rows_as_text;
 
 const RAW: &[(&str, &str)] = &[("path", "file:///t"), ("format", "raw")];

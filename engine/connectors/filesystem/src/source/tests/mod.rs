@@ -14,14 +14,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use rainstorm_core::Error;
+use rainstorm_core::connector::{ConnectorContext, Read, Source};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
 
 use super::testing::{CSV, Files, JSON, PARQUET, lines, read, spec};
-use crate::Error;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::{ConnectorContext, Read, Source};
-use crate::graph::SourceSpec;
-use crate::storage::Storage;
-use crate::time::SimulatedClock;
+use crate::FilesystemSource;
 use rainstorm_core::testing::{rows_as_text, schema};
 
 /// A table's options, and the name and content of one of its files.

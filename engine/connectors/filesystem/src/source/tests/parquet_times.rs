@@ -10,7 +10,7 @@ use parquet::data_type::{Int96, Int96Type};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
-use crate::connector::filesystem::source::testing::{Files, PARQUET};
+use crate::source::testing::{Files, PARQUET};
 
 const JULIAN_DAY_OF_1970: u32 = 2_440_588;
 
@@ -73,7 +73,7 @@ async fn times_of_twelve_bytes_have_all_years() {
     check(&long, "t TIMESTAMP6", &[micros[0].trim_end_matches("000"), micros[1]]).await;
     let files = Files::new(&[("t/x.parquet", &long)]);
     let error = files.rows(PARQUET, "t TIMESTAMP9").await.unwrap_err();
-    let causes = crate::Error::causes(&error).join(": ");
+    let causes = rainstorm_core::Error::causes(&error).join(": ");
     assert!(causes.contains("timestamp out of range for TIMESTAMP(9)"), "{error}: {causes}");
     let near = long_times(&[(0, 1), (-1, 86_399_999_999_999)]);
     let nanos = ["1970-01-01T00:00:00.000000001", "1969-12-31T23:59:59.999999999"];

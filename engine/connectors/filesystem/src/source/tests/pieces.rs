@@ -7,15 +7,13 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
 use proptest::prelude::*;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Divisible, PieceSize, Read, Source, Split};
+use rainstorm_formats::Format;
 
 use super::layout::wide_file;
-use crate::Result;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::source::testing::{
-    CSV, Files, JSON, PARQUET, lines, read, read_split,
-};
-use crate::connector::{Divisible, PieceSize, Read, Source, Split};
-use crate::format::Format;
+use crate::FilesystemSource;
+use crate::source::testing::{CSV, Files, JSON, PARQUET, lines, read, read_split};
 use rainstorm_core::testing::rows_as_text;
 
 fn size(bytes: usize) -> PieceSize {

@@ -15,14 +15,14 @@ use datafusion::prelude::col;
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
 use proptest::prelude::*;
+use rainstorm_core::connector::{ConnectorContext, Read, Source, Split, TableOptions};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
 
 use super::parquet_times::long_times;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::source::testing::{CSV, Files, PARQUET, read, spec};
-use crate::connector::{ConnectorContext, Read, Source, Split, TableOptions};
-use crate::graph::SourceSpec;
-use crate::storage::Storage;
-use crate::time::SimulatedClock;
+use crate::FilesystemSource;
+use crate::source::testing::{CSV, Files, PARQUET, read, spec};
 use rainstorm_core::testing::{rows_as_text, schema};
 
 const COLUMNS: &str = "n INT, s STRING, t TIMESTAMP";
@@ -197,9 +197,8 @@ fn what_compares_columns_of_parquet_files_with_constants_is_enforced() {
         primary_key: Vec::new(),
     };
     let predicate = col("n").eq(lit(1)).or(col("s").is_null());
-    let enforces = |options: &[(&str, &str)], predicate: &Expr| {
-        crate::connector::filesystem::enforces(&table(options), predicate)
-    };
+    let enforces =
+        |options: &[(&str, &str)], predicate: &Expr| crate::enforces(&table(options), predicate);
     assert!(enforces(PARQUET, &predicate));
     assert!(!enforces(PARQUET, &(col("n") + lit(1)).eq(lit(1))), "a sum may fail");
     assert!(!enforces(PARQUET, &lit(true)));

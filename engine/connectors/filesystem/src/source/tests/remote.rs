@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
+use rainstorm_core::connector::{ConnectorContext, Read, Source};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::SimulatedClock;
 
 use super::pieces::numbers;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::source::testing::{lines, spec};
-use crate::connector::{ConnectorContext, Read, Source};
-use crate::storage::Storage;
-use crate::time::SimulatedClock;
+use crate::FilesystemSource;
+use crate::source::testing::{lines, spec};
 use rainstorm_core::testing::schema;
 
 /// Reads a file that is replaced after some rows. Returns the number of rows read, and the error.

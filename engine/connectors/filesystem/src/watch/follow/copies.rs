@@ -1,12 +1,12 @@
 //! Log rotation by copying and truncating, as with logrotate's `copytruncate`.
 
 use object_store::ObjectMeta;
+use rainstorm_core::Result;
+use rainstorm_core::time::TimestampMs;
 
 use super::missed::Rotations;
 use super::names::originals;
 use super::{CLOSED_AFTER, Log, LogFollower, Probe, sort_by_time, version_of};
-use crate::Result;
-use crate::time::TimestampMs;
 
 impl LogFollower {
     /// If a log has lost the content that was read and a copy has it, resumes in the copy. The log

@@ -2,13 +2,13 @@
 
 use async_trait::async_trait;
 use object_store::path::Path;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Pieces, Split, SplitReader};
 
-use crate::Result;
-use crate::connector::filesystem::source::pieces::FilePieces;
-use crate::connector::filesystem::source::position::{LogId, Position};
-use crate::connector::filesystem::source::reader::EndedReader;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Pieces, Split, SplitReader};
+use crate::source::pieces::FilePieces;
+use crate::source::position::{LogId, Position};
+use crate::source::reader::EndedReader;
+use crate::table_root::TableRoot;
 
 type Piece = (Split, Box<dyn SplitReader>);
 

@@ -5,9 +5,9 @@
 //! bytes.
 
 use object_store::ObjectMeta;
+use rainstorm_core::Result;
 
 use super::LogFollower;
-use crate::Result;
 
 /// The size of the first read: most logs have no hole.
 const FIRST_BYTES: u64 = 64;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::Result;
+use rainstorm_core::time::TimestampMs;
 
 use super::missed::Rotations;
 use super::names::{directory_of, may_be_renamed};
 use super::{Log, LogFollower, Probe, malformed_shard, version_of};
-use crate::Result;
-use crate::time::TimestampMs;
 
 /// Files by their identities, each with whether it is one of the table's own files. The others are
 /// rotated logs.

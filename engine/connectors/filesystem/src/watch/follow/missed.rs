@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::Result;
 
 use super::locate::Located;
 use super::names::{directory_of, is_rotation, sequence_of};
 use super::{Log, LogFollower, LogId, Position, Probe, version_of};
-use crate::Result;
 
 /// The sequences that may have been rotated, each with the time in microseconds up to which its
 /// files are accounted for.

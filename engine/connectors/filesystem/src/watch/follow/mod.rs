@@ -22,23 +22,23 @@ use bytes::Bytes;
 use memchr::memchr;
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::time::{Instant, TimestampMs};
+use rainstorm_core::{Error, Result};
+use rainstorm_formats::Compression;
 
 pub(crate) use self::guard::GuardedPieces;
 use self::names::{generation, sequence_of};
 use super::monitor::{
     Poller, Shard, compacted, malformed_shard, sort_by_time, take_shards, version_of,
 };
-use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::commit::names::is_rewritten;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::source::position::{LogId, Position};
-use crate::connector::filesystem::source::tail::Tail;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Split, SplitState, Watch};
-use crate::format::Compression;
-use crate::hash::hash_bytes;
-use crate::time::{Instant, TimestampMs};
-use crate::{Error, Result};
+use crate::commit::log::CommitLog;
+use crate::commit::names::is_rewritten;
+use crate::options::Options;
+use crate::source::position::{LogId, Position};
+use crate::source::tail::Tail;
+use crate::table_root::TableRoot;
 
 /// How much appended data is searched for a line break.
 const LOOK_BYTES: u64 = 64 << 10;

@@ -1,6 +1,6 @@
 //! Interprets the names of rotated logs.
 
-use crate::format::Compression;
+use rainstorm_formats::Compression;
 
 /// Returns the paths that a path extends by a number or a date, shortest first: `app.log` for
 /// `app.log.1` and `app.log-2024-01-31`.

@@ -2,12 +2,12 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use rainstorm_base::format::Format;
+use rainstorm_core::{Error, Result};
 
 use super::Log;
-use crate::connector::filesystem::source::position::{LogId, Position};
-use crate::connector::filesystem::source::tail::Tail;
-use crate::connector::filesystem::watch::monitor::malformed_shard;
-use crate::{Error, Result};
+use crate::source::position::{LogId, Position};
+use crate::source::tail::Tail;
+use crate::watch::monitor::malformed_shard;
 
 /// Version 1 does not state its version.
 const FORMAT: Format = Format::new("followed logs", 1);

@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proptest::prelude::*;
+use rainstorm_core::Result;
+use rainstorm_core::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, SimulatedClock};
+use rainstorm_formats::RECORD_BYTES_MAX;
 
 use super::LogFollower;
-use crate::Result;
-use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::options::Options;
-use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::source::testing::Files;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::filesystem::watch::monitor::{Poller, unknown};
-use crate::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};
-use crate::format::RECORD_BYTES_MAX;
-use crate::storage::Storage;
-use crate::time::{Clock, SimulatedClock};
+use crate::FilesystemSource;
+use crate::options::Options;
+use crate::source::position::Position;
+use crate::source::testing::Files;
+use crate::table_root::TableRoot;
+use crate::watch::monitor::{Poller, unknown};
 use rainstorm_core::testing::rows_as_text;
 
 /// The rows read from a log, each a single string.

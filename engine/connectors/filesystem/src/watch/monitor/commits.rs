@@ -8,23 +8,23 @@ use std::collections::{BTreeSet, HashMap};
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use rainstorm_core::connector::{Split, SplitState};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::{Error, Result};
 
 use super::known_files::{Committed, Cursor, KnownFiles};
 use super::{Shard, version_of};
-use crate::connector::filesystem::commit::locations;
-use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
-use crate::connector::filesystem::commit::provenance::{Provenance, Run, in_folder, stretches};
-use crate::connector::filesystem::commit::record::Origin;
-use crate::connector::filesystem::commit::snapshot::missing_file;
-use crate::connector::filesystem::commit::splice::extensions;
-use crate::connector::filesystem::selection::Selection;
-use crate::connector::filesystem::sink::writer::join;
-use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::source::rank;
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Split, SplitState};
-use crate::hash::hash_bytes;
-use crate::{Error, Result};
+use crate::commit::locations;
+use crate::commit::log::{CommitLog, Entry, Since};
+use crate::commit::provenance::{Provenance, Run, in_folder, stretches};
+use crate::commit::record::Origin;
+use crate::commit::snapshot::missing_file;
+use crate::commit::splice::extensions;
+use crate::selection::Selection;
+use crate::sink::writer::join;
+use crate::source::position::Position;
+use crate::source::rank;
+use crate::table_root::TableRoot;
 
 /// Searches a log for the rows that one worker has not read.
 pub(crate) struct Unread<'a> {

@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rainstorm_base::format::Format;
+use rainstorm_core::connector::Split;
+use rainstorm_core::{Error, Result};
 use serde_json::{Value, json};
 
 use super::{Shard, malformed_shard};
-use crate::connector::Split;
-use crate::{Error, Result};
 
 const FORMAT: Format = Format::new("monitored files", 3);
 /// A committed file of this size is assigned to a shard by itself.

@@ -11,6 +11,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use object_store::ObjectMeta;
+use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::time::{ClockRef, Instant, TimestampMs};
+use rainstorm_core::{Error, Result};
 
 use self::commits::check_removal;
 pub(crate) use self::commits::{
@@ -18,15 +22,11 @@ pub(crate) use self::commits::{
 };
 use self::known_files::Cursor;
 pub(crate) use self::known_files::KnownFiles;
-use crate::connector::filesystem::commit::log::{CommitLog, Since};
-use crate::connector::filesystem::commit::names::is_rewritten;
-use crate::connector::filesystem::selection::Selection;
-use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::table_root::{TableRoot, version_hash};
-use crate::connector::{Split, SplitState, Watch};
-use crate::hash::hash_bytes;
-use crate::time::{ClockRef, Instant, TimestampMs};
-use crate::{Error, Result};
+use crate::commit::log::{CommitLog, Since};
+use crate::commit::names::is_rewritten;
+use crate::selection::Selection;
+use crate::source::position::Position;
+use crate::table_root::{TableRoot, version_hash};
 
 /// Suffixes that upload tools and browsers give to a file until it is complete, in lower case.
 const TEMPORARY_SUFFIXES: [&str; 11] = [

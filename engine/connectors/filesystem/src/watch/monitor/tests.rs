@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::storage::Storage;
+use rainstorm_core::time::{Clock, Instant, SimulatedClock, TimestampMs};
 
 use super::{DirectoryMonitor, Poller, unknown, version_of};
-use crate::connector::filesystem::source::testing::{Files, read_split, write};
-use crate::connector::filesystem::table_root::TableRoot;
-use crate::connector::{Split, SplitState, Watch};
-use crate::hash::hash_bytes;
-use crate::storage::Storage;
-use crate::time::{Clock, Instant, SimulatedClock, TimestampMs};
+use crate::source::testing::{Files, read_split, write};
+use crate::table_root::TableRoot;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Long after every file was written.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rainstorm_engine::time::ClockRef;
+use rainstorm_core::time::ClockRef;
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
@@ -335,7 +335,7 @@ fn configure(settings: &Settings, mode: ProducerMode<'_>) -> ClientConfig {
 
 #[cfg(test)]
 mod tests {
-    use rainstorm_engine::time::SystemClock;
+    use rainstorm_core::time::SystemClock;
 
     use super::*;
     use crate::client::mock::MockBroker;

@@ -13,10 +13,10 @@ mod translation;
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::Result;
-use rainstorm_engine::option::{OptionError, OptionResult, Options};
-use rainstorm_engine::secret::{Resolved, resolve};
-use rainstorm_engine::storage::Storage;
+use rainstorm_core::Result;
+use rainstorm_core::option::{OptionError, OptionResult, Options};
+use rainstorm_core::secret::{Resolved, resolve};
+use rainstorm_core::storage::Storage;
 
 pub(super) use self::names::Role;
 pub(super) use self::translation::is_secret;

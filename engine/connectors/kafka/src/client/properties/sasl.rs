@@ -1,6 +1,6 @@
 //! Translates the security protocol, the SASL mechanism and the login.
 
-use rainstorm_engine::option::{OptionError, OptionResult};
+use rainstorm_core::option::{OptionError, OptionResult};
 
 use super::jaas::Login;
 use super::translation::{Translation, error};

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use rainstorm_engine::option::OptionResult;
+use rainstorm_core::option::OptionResult;
 use regex::Regex;
 
 use super::translation::{Translation, error};

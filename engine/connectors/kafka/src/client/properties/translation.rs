@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, suggest};
-use rainstorm_engine::secret::has_reference;
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, suggest};
+use rainstorm_core::secret::has_reference;
 use rdkafka::ClientConfig;
 use rdkafka::error::KafkaError;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::option::{OptionResult, Options};
-use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::option::{OptionResult, Options};
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 

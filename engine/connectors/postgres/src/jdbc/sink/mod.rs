@@ -14,15 +14,15 @@ mod transaction;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rainstorm_engine::batch::Batch;
-use rainstorm_engine::connector::outbox::{Outbox, Stager, Staging};
-use rainstorm_engine::connector::{
+use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::outbox::{Outbox, Stager, Staging};
+use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, SINK_DEAD_LETTER_TABLE, Sink, SinkRef, SinkWriter,
 };
-use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::option::{OptionError, OptionResult, OptionSubject, Options};
-use rainstorm_engine::time::Watermark;
-use rainstorm_engine::{Epoch, OperatorId, Result};
+use rainstorm_core::graph::{SinkSpec, SinkTarget};
+use rainstorm_core::option::{OptionError, OptionResult, OptionSubject, Options};
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Epoch, OperatorId, Result};
 
 use self::direct::{Buffering, Direct};
 use self::record::Layout;

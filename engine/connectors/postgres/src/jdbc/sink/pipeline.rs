@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Error, Result};
+use rainstorm_core::time::Instant;
+use rainstorm_core::{Error, Result};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::SinkTable;

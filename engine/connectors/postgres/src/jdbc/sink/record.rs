@@ -4,8 +4,8 @@
 //! the text format of COPY. With a key, each row ends with `t` to keep it or `f` to delete it.
 
 use rainstorm_base::format::Format;
-use rainstorm_engine::Result;
-use rainstorm_engine::batch::Batch;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
 use serde_json::json;
 
 use crate::copy::write_value;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::outbox::{Entries, Lane, Session, Target, Visibility};
-use rainstorm_engine::option::{OptionResult, Options};
+use rainstorm_core::Result;
+use rainstorm_core::connector::outbox::{Entries, Lane, Session, Target, Visibility};
+use rainstorm_core::option::{OptionResult, Options};
 use tokio::sync::Mutex;
 use tokio_postgres::error::SqlState;
 

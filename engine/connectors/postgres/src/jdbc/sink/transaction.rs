@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use futures::SinkExt;
-use rainstorm_engine::Result;
+use rainstorm_core::Result;
 
 use super::record::{self, Layout};
 use crate::catalog::RemoteTable;

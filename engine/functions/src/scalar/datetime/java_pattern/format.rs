@@ -6,7 +6,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 
 use super::{Field, Item, JavaPattern, Style};
-use crate::function::scalar::datetime::calendar::{
+use crate::scalar::datetime::calendar::{
     DAYS, DateTimeParts, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
     MONTHS, Moment, Pattern, number,
 };

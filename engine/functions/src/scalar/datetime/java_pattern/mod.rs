@@ -18,7 +18,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 
 pub(crate) use self::parse::{Mismatch, ParsedTime, numeric_offset, set};
-use crate::function::pattern_cache::PatternCache;
+use crate::pattern_cache::PatternCache;
 
 /// The longest run of one letter, which is the widest field that Rust's formatter pads.
 const RUN_MAX: usize = u16::MAX as usize;

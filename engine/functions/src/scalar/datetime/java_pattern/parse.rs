@@ -1,11 +1,11 @@
 //! Reads times by a Java pattern.
 
 use chrono::{Datelike, Months, NaiveDate, NaiveTime, TimeDelta};
+use rainstorm_core::time::Zone;
 
 use super::{Field, Item, JavaPattern, Style};
-use crate::function::scalar::datetime::calendar::{DAYS, MONTHS};
-use crate::function::scalar::datetime::zones::{abbreviated_offset, zone_named};
-use crate::time::Zone;
+use crate::scalar::datetime::calendar::{DAYS, MONTHS};
+use crate::scalar::datetime::zones::{abbreviated_offset, zone_named};
 
 /// The most digits that always fit a BIGINT.
 const DIGITS_MAX: usize = 18;

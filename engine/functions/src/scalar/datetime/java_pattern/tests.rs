@@ -1,7 +1,7 @@
 use chrono::DateTime;
 
 use super::*;
-use crate::function::scalar::datetime::calendar::{Moment, Pattern};
+use crate::scalar::datetime::calendar::{Moment, Pattern};
 
 /// 2024-02-09 17:05:03.007123, a Friday.
 const MOMENT: i64 = 1_707_498_303_007_123;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::function::scalar::datetime::calendar::{
+use crate::scalar::datetime::calendar::{
     DAYS, DateTimeParts, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
     MONTHS, number,
 };

@@ -11,7 +11,7 @@ use datafusion::error::Result;
 
 use self::field::{Case, Field, Part};
 use super::calendar::{DateTimeParts, MICROS_PER_DAY, Moment, Pattern};
-use crate::function::pattern_cache::PatternCache;
+use crate::pattern_cache::PatternCache;
 
 /// A compiled pattern.
 #[derive(Debug)]
@@ -293,7 +293,8 @@ mod tests {
     #[test]
     fn times_before_1970_and_before_the_year_1_have_their_parts() {
         check("YYYY-MM-DD HH24:MI:SS.US", -1, "1969-12-31 23:59:59.999999");
-        let day = |year| crate::time::calendar::days_from_civil(year, 1, 1) * MICROS_PER_DAY;
+        let day =
+            |year| rainstorm_core::time::calendar::days_from_civil(year, 1, 1) * MICROS_PER_DAY;
         check("YYYY BC CC", day(0), "0001 BC -01");
         check("YYYY BC CC", day(-43), "0044 BC -01");
         check("YYYY CC IYYY-IW-ID", day(2000), "2000 20 1999-52-6");

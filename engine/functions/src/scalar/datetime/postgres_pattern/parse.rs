@@ -3,12 +3,13 @@
 //! As in PostgreSQL, any separator matches any other, spaces do not matter, and text after the last
 //! field is ignored. The text may end before the fields of the time of day.
 
+use rainstorm_core::time::calendar::{days_from_civil, days_of_month};
+
 use super::field::{Field, JULIAN_1970, Part, ROMAN};
 use super::{Item, PostgresPattern};
-use crate::function::scalar::datetime::calendar::{DAYS, DateTimeParts, MICROS_PER_DAY, MONTHS};
-use crate::function::scalar::datetime::java_pattern::{ParsedTime, numeric_offset, set};
-use crate::function::scalar::datetime::zones::abbreviated_offset;
-use crate::time::calendar::{days_from_civil, days_of_month};
+use crate::scalar::datetime::calendar::{DAYS, DateTimeParts, MICROS_PER_DAY, MONTHS};
+use crate::scalar::datetime::java_pattern::{ParsedTime, numeric_offset, set};
+use crate::scalar::datetime::zones::abbreviated_offset;
 
 /// The most digits of a number. No arithmetic on such numbers overflows.
 const DIGITS_MAX: usize = 9;

@@ -20,7 +20,7 @@ use self::specifier::Specifier;
 use super::TEXT;
 use super::flink::split_after;
 use super::output::{Output, strings};
-use crate::function::udf::{SimpleUdf, Strings};
+use crate::udf::{SimpleUdf, Strings};
 
 pub(super) fn function() -> Arc<ScalarUDF> {
     SimpleUdf::coercing("printf", coerce, |_| TEXT, printf).checking(0, check).udf()

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::NullBuffer;
+use rainstorm_core::{Error, Result};
 
 use super::{GroupAccumulator, each_row, integers, pick};
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// Counts the rows in which no argument is NULL. State: the count.
 #[derive(Default)]

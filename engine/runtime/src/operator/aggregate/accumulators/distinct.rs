@@ -4,11 +4,11 @@ use std::borrow::Borrow;
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
+use rainstorm_core::{Error, Result};
 
 use super::value_counts::{Occurrences, ValueCounts};
 use super::values::Values;
 use super::{GroupAccumulator, lists, unlist};
-use crate::{Error, Result};
 
 /// The size of the cache of recent values, which is used once the table is `RECENT_SHARE` times as
 /// large.

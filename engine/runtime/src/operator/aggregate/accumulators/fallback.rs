@@ -6,12 +6,12 @@ use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
 use datafusion::logical_expr::Accumulator;
 use datafusion::scalar::ScalarValue;
+use rainstorm_core::batch::views::own;
+use rainstorm_core::{Error, Result};
 
 use super::GroupAccumulator;
-use crate::batch::views::own;
 use crate::operator::aggregate::call::Aggregate;
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// The assumed minimum size of an accumulator, in bytes.
 const ACCUMULATOR_BYTES: usize = 64;

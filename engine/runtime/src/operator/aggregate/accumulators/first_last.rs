@@ -4,11 +4,11 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
+use rainstorm_core::{Error, Result};
 
 use super::values::Values;
 use super::{GroupAccumulator, mismatch};
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// Keeps the first or last value. State: the value, and whether there is one.
 pub(super) struct FirstLast<V: Values> {

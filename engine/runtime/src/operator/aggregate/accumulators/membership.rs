@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
+use rainstorm_core::Result;
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::hash::hash_columns;
 
 use super::{integers, lists, unlist};
-use crate::Result;
-use crate::batch::size::allocated_bytes;
-use crate::hash::hash_columns;
 use crate::operator::aggregate::call::Arguments;
 use crate::state::memory::pages::Pages;
 

@@ -4,11 +4,11 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 
 use arrow::array::ArrayRef;
+use rainstorm_core::{Error, Result};
 
 use super::GroupAccumulator;
 use super::values::Values;
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// Keeps the minimum or maximum. State: that value.
 pub(super) struct MinMax<V: Values> {

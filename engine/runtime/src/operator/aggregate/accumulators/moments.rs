@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, Float64Array, Int64Array};
 use arrow::datatypes::Float64Type;
+use rainstorm_core::{Error, Result};
 
 use super::exact_sum::{ExactSum, rounded};
 use super::{GroupAccumulator, each_row, integers, mismatch};
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// The statistic that is computed from a group's moments.
 #[derive(Debug, Clone, Copy)]

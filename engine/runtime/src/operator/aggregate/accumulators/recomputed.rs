@@ -9,13 +9,13 @@ use arrow::compute::take_arrays;
 use arrow::datatypes::{DataType, Fields, SchemaRef};
 use datafusion::logical_expr::Accumulator;
 use datafusion::scalar::ScalarValue;
+use rainstorm_core::graph::AggregateCall;
+use rainstorm_core::{Error, Result};
 
 use super::retractable_min_max::RetractableMinMax;
 use super::values::{RowValues, fields};
 use super::{GroupAccumulator, fallback};
-use crate::graph::AggregateCall;
 use crate::operator::aggregate::call::Aggregate;
-use crate::{Error, Result};
 
 /// A group with at least this many rows keeps its accumulator, if that is incremental.
 const CACHED_ROWS_MIN: usize = 32;

@@ -5,10 +5,10 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use arrow::array::ArrayRef;
+use rainstorm_core::Result;
 
 use super::values::Values;
 use super::{GroupAccumulator, lists, unlist};
-use crate::Result;
 use crate::state::memory::pages::Pages;
 
 /// The capacity and typical occupancy of a B-tree node. Nodes split in half, and values often

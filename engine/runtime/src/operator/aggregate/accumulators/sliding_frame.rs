@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, StructArray};
 use arrow::datatypes::Fields;
+use rainstorm_core::graph::RunningFrame;
+use rainstorm_core::{Error, Result};
 
 use super::values::Values;
 use super::{GroupAccumulator, integers, lists, unlist};
-use crate::graph::RunningFrame;
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result};
 
 /// Inserts rows into an accumulator as they enter the frame and retracts them as they leave, so the
 /// cost per row is independent of the frame's length. The last argument is each row's position: a

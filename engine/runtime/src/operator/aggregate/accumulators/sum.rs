@@ -15,13 +15,13 @@ use arrow::datatypes::{
     Int64Type, UInt64Type,
 };
 use arrow::error::ArrowError;
+use rainstorm_core::graph::AggregateCall;
+use rainstorm_core::wording::aggregate_sql;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::{SumResult, Total, rounded_quotient, total_type};
 
 use super::{GroupAccumulator, each_row, integers, mismatch, pick};
-use crate::function::{SumResult, Total, rounded_quotient, total_type};
-use crate::graph::AggregateCall;
 use crate::state::memory::pages::Pages;
-use crate::wording::aggregate_sql;
-use crate::{Error, Result};
 
 /// The extra digits that DataFusion requires in the sum for a decimal average.
 const AVERAGE_HEADROOM_DIGITS: u8 = 13;

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::function::registry;
-use crate::graph::{
+use rainstorm_core::graph::{
     AggregateCall, ChangelogMode, Emit, GroupAggregateSpec, OperatorSpec, RunningAggregateSpec,
     RunningCall, RunningFrame,
 };
+use rainstorm_core::time::{ClockRef, SystemClock};
+use rainstorm_core::work;
+use rainstorm_functions::registry;
+
 use crate::operator::testing::{Harness, call};
-use crate::time::{ClockRef, SystemClock};
-use crate::work;
 
 fn median(distinct: bool) -> AggregateCall {
     let clock: ClockRef = Arc::new(SystemClock);

@@ -4,9 +4,9 @@ use std::borrow::Borrow;
 use std::hash::BuildHasher;
 
 use hashbrown::DefaultHashBuilder;
+use rainstorm_core::batch::size::allocated_bytes;
 
 use super::values::Values;
-use crate::batch::size::allocated_bytes;
 use crate::state::memory::pages::Pages;
 use crate::state::memory::partitioned_table::PartitionedTable;
 

@@ -13,9 +13,8 @@ use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Fields, ToByteSlice};
 use arrow::row::{RowConverter, SortField};
-
-use crate::batch::size::allocated_bytes;
-use crate::{Error, Result};
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::{Error, Result};
 
 /// Converts between Arrow columns and the individual values that an accumulator stores.
 pub(super) trait Values: Send + 'static {

@@ -7,10 +7,10 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use rainstorm_core::graph::{AggregateCall, ChangelogMode};
+use rainstorm_functions::aggregate_name;
 
 use super::{GroupAccumulator, column};
-use crate::function::aggregate_name;
-use crate::graph::{AggregateCall, ChangelogMode};
 use crate::operator::aggregate::call::Aggregate;
 
 /// A `GroupsAccumulator` for `COUNT`, `SUM` and `AVG` with `DISTINCT`. DataFusion's has a set per
@@ -32,7 +32,7 @@ impl WindowDistinct {
         call: &AggregateCall,
         aggregate: &Arc<Aggregate>,
         input: &SchemaRef,
-    ) -> crate::Result<Option<Self>> {
+    ) -> rainstorm_core::Result<Option<Self>> {
         if !call.distinct || aggregate.has_groups_accumulator() {
             return Ok(None);
         }
@@ -73,7 +73,7 @@ impl WindowDistinct {
     }
 }
 
-fn external(error: crate::Error) -> DataFusionError {
+fn external(error: rainstorm_core::Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 

@@ -5,8 +5,7 @@ use std::ops::Range;
 use arrow::array::{Array, ArrayRef, BooleanArray, make_comparator};
 use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{SortOptions, interleave, or};
-
-use crate::{Error, Result};
+use rainstorm_core::{Error, Result};
 
 /// The previously emitted results of the groups that have changed since the last flush.
 pub(crate) struct EmittedResults {

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int8Array};
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::changes::{Changes, EmittedResults};
 use self::status::GroupStatus;
 use super::accumulators::{GroupAccumulator, Membership, column, integers, update_filtered};
 use super::call::{Aggregate, Arguments};
-use crate::batch::columns::cast_to_field;
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
-use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, PIECE_BYTES, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const VERSION: u16 = 2;
 /// The operator flushes by itself when more groups than this have changed.

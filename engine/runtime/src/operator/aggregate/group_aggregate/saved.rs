@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::Int64Type;
+use rainstorm_core::graph::Emit;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::GroupAggregate;
-use crate::graph::Emit;
 use crate::operator::aggregate::accumulators::{Membership, pick};
 use crate::state::checkpoint::narrow::NarrowColumns;
 use crate::state::{SpillLayout, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// State columns before the keys: the row count, and whether a result was emitted.
 const GROUP_COLUMNS: usize = 2;

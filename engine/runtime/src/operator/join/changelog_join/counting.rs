@@ -4,10 +4,10 @@
 //! stored match count of a left row only says whether it has any match.
 
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
 
 use super::{ChangelogJoin, Transitions};
-use crate::Result;
-use crate::batch::TARGET_BATCH_ROWS;
 use crate::operator::Output;
 use crate::operator::join::probe::match_counts::MatchCounts;
 use crate::operator::join::probe::shape::JoinShape;

@@ -5,6 +5,11 @@ mod transitions;
 
 use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{ChangelogJoinSpec, OperatorNode};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::counting::Counting;
 use self::transitions::{Transitions, update_match_counts};
@@ -18,13 +23,8 @@ use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::store::eviction::WatermarkEviction;
 use super::store::side::{InputRows, SideStore, StoredRows};
 use super::store::side_checkpoint::SideLayout;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{ChangelogJoinSpec, OperatorNode};
-use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Joins each row with the stored rows of the other side, and emits the changes to the result.
 ///

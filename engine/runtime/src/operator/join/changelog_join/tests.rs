@@ -6,13 +6,13 @@ use arrow::array::{Int8Array, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use datafusion::common::JoinType;
 use proptest::prelude::*;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::graph::{ChangelogMode, OneSidedBound, OperatorSpec};
+use rainstorm_core::work;
 
 use super::*;
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::graph::{ChangelogMode, OneSidedBound, OperatorSpec};
 use crate::operator::join::testing::{compare, greater, may_equal};
 use crate::operator::testing::Harness;
-use crate::work;
 
 const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
 const RETRACT: ChangelogMode = ChangelogMode::Retract;
@@ -290,8 +290,8 @@ fn deal_out(tests: &mut [Harness], port: usize, batch: &Batch, keyless: bool) {
     let hashes = hash_keys(batch.rows(), &[0]).unwrap();
     for (number, test) in tests.iter_mut().enumerate().take(parallelism) {
         let is_own = |hash: &u64| {
-            let group = crate::hash::key_group(*hash, 16);
-            parallelism == 1 || crate::hash::subtask_of(group, parallelism, 16) == number
+            let group = rainstorm_core::hash::key_group(*hash, 16);
+            parallelism == 1 || rainstorm_core::hash::subtask_of(group, parallelism, 16) == number
         };
         let mask = hashes.iter().map(|hash| Some(is_own(hash))).collect();
         test.batch_at(port, batch.filter(&mask).unwrap());

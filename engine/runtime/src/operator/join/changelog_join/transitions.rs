@@ -1,7 +1,8 @@
 //! Stored rows that gain their first match or lose their last.
 
+use rainstorm_core::Result;
+
 use super::ChangelogJoin;
-use crate::Result;
 use crate::operator::Output;
 use crate::operator::join::probe::pairs::Pairs;
 use crate::operator::join::probe::weights::weighted;

@@ -6,6 +6,11 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use arrow::array::{BooleanArray, RecordBatch};
+use rainstorm_core::batch::Batch;
+use rainstorm_core::graph::{IntervalJoinSpec, OperatorNode};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::slices::{InputRows, SliceRows, rows_by_slice};
 use super::probe::cursor::Cursor;
@@ -18,14 +23,9 @@ use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::store::checkpoint::{self, SideWriter};
 use super::store::side_checkpoint::SideLayout;
 use super::store::table::RowTable;
-use crate::batch::Batch;
-use crate::graph::{IntervalJoinSpec, OperatorNode};
-use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// The number of slices that the interval is divided into.
 const SLICES: i64 = 4;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::compute::take_record_batch;
+use rainstorm_core::{Error, Result};
 
 use crate::operator::join::store::table::RowTable;
 use crate::state::table::lists::ListProgress;
-use crate::{Error, Result};
 
 /// Rows of one side whose times fall into one slice.
 #[derive(Debug, Default)]

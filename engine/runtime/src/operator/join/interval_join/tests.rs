@@ -2,9 +2,9 @@
 
 use datafusion::common::JoinType;
 use proptest::prelude::*;
+use rainstorm_core::graph::OperatorSpec;
 
 use super::*;
-use crate::graph::OperatorSpec;
 use crate::operator::join::testing::{compare, greater};
 use crate::operator::testing::{Harness, own_key};
 
@@ -152,7 +152,7 @@ fn times_of_different_units_are_compared_exactly() {
     let fields =
         left.schema().fields().iter().chain(right.schema().fields()).cloned().collect::<Vec<_>>();
     let node = OperatorNode {
-        id: crate::OperatorId(1),
+        id: rainstorm_core::OperatorId(1),
         spec: OperatorSpec::IntervalJoin(IntervalJoinSpec {
             left_time: 1,
             right_time: 1,
@@ -226,8 +226,13 @@ fn deal_out(rows: &RecordBatch, parallelism: usize, keyless: bool) -> Vec<(usize
         return vec![(0, rows.clone())];
     }
     let hashes = hash_keys(rows, &[0]).unwrap();
-    let subtask =
-        |hash: &u64| crate::hash::subtask_of(crate::hash::key_group(*hash, 16), parallelism, 16);
+    let subtask = |hash: &u64| {
+        rainstorm_core::hash::subtask_of(
+            rainstorm_core::hash::key_group(*hash, 16),
+            parallelism,
+            16,
+        )
+    };
     (0..parallelism)
         .map(|number| {
             let mask: BooleanArray =

@@ -1,7 +1,8 @@
 //! The position within a batch that is being joined.
 
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
+
 use super::pairs::Pairs;
-use crate::batch::TARGET_BATCH_ROWS;
 
 /// Iterates over the candidate pairs of a batch in pieces of about one batch, however many a single
 /// row has.

@@ -1,17 +1,16 @@
 //! Compares join keys and reads event times.
 
-use arrow::array::make_comparator;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, make_comparator};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::compute::kernels::cmp;
 use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::normalise;
 use crate::operator::Output;
 use crate::operator::late_rows::without_late_rows;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// Returns which rows have no NULL in `columns`; `None` if no row has one.
 pub(crate) fn without_nulls(

@@ -6,14 +6,14 @@ use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_arrays;
 use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result, work};
 
 use super::comparison::{Comparison, NullMask, is_plain};
-use crate::batch::columns::cast_to_field;
-use crate::hash::hash_columns;
-use crate::memory::generated;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
-use crate::{Error, Result, work};
 
 const LEFT: usize = 0;
 const RIGHT: usize = 1;

@@ -4,11 +4,11 @@ use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{interleave, take};
+use rainstorm_core::batch::wide::{copied_bytes, is_copied};
+use rainstorm_core::memory::generated::Tally;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::wide::{copied_bytes, is_copied};
-use crate::memory::generated::Tally;
 use crate::operator::join::store::table::RowTable;
-use crate::{Error, Result};
 
 /// The number of a row in the table that is probed.
 pub(crate) type Stored = u32;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use arrow::array::UInt32Array;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 
-use crate::Result;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::operator::Output;
 
 /// A queue of rows to emit, each with its multiplicity. A join stores equal rows once, so one batch

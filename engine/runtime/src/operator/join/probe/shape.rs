@@ -9,16 +9,16 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{OperatorNode, OperatorSpec};
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result, work};
 
 use super::keys::{equal, not_distinct};
 use super::match_counts::MatchCounts;
 use super::pairs::{Pairs, SelectedRows, Stored};
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{OperatorNode, OperatorSpec};
-use crate::memory::generated;
 use crate::operator::Output;
 use crate::operator::join::store::table::RowTable;
-use crate::{Error, Result, work};
 
 /// How the rows of one side appear in the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,10 +2,10 @@
 
 use arrow::array::{BooleanArray, Int8Array, RecordBatch};
 use hashbrown::HashSet;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::hash::hash_columns;
 
-use crate::Result;
-use crate::batch::Batch;
-use crate::hash::hash_columns;
 use crate::operator::join::store::side::InputRows;
 
 /// Creates a batch in which every row has the same weight.

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::table::RowTable;
 use crate::state::table::slots::ChangedSlots;
 use crate::state::table::ttl::{Ttl, take_times, with_times, without_times};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The rows of an append-only side. Dropping the oldest rows renumbers the others.
 pub(crate) struct AppendOnlyRows {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, Int8Array};
 use arrow::datatypes::Int8Type;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::{Error, Result};
 
 use super::side_checkpoint::SideLayout;
-use crate::batch::{Batch, record_batch};
-use crate::hash::{hash_keys, key_group};
 use crate::state::spill::layout::{NOW, TableLayout};
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
-use crate::{Error, Result};
 
 const NAMES: [&str; 2] = ["left backlog", "right backlog"];
 const VERSION: u16 = 1;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::{Error, Result};
 
 use super::table::RowTable;
-use crate::hash::{hash_keys, key_group};
 use crate::operator::join::probe::keys::{SharedUnit, TimeColumn};
 use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::with_column;
 use crate::state::table::lists::AppendLists;
 use crate::state::{StateReader, StateWriter};
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 const FOUND: &str = "__found";

@@ -2,19 +2,19 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::side::InputRows;
 use super::table::RowTable;
-use crate::batch::columns::cast_to_field;
-use crate::batch::record_batch;
-use crate::hash::hash_columns;
 use crate::operator::join::probe::pairs::Pairs;
 use crate::state::memory::hash_chains::HashChains;
 use crate::state::memory::pages::Pages;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The rows of a side with retractions.
 ///

@@ -1,15 +1,15 @@
 //! Evicts the rows of one side that are beyond a one-sided time bound.
 
 use arrow::compute::max;
+use rainstorm_core::Result;
+use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::graph::OneSidedBound;
+use rainstorm_core::time::{TimestampMs, Watermark};
 
 use super::side::{SideStore, StoredRows};
-use crate::Result;
-use crate::batch::Batch;
-use crate::batch::columns::milliseconds;
-use crate::graph::OneSidedBound;
 use crate::operator::late_rows::LateRowFilter;
 use crate::operator::{OperatorContext, Output};
-use crate::time::{TimestampMs, Watermark};
 
 /// Smaller sides are not checked.
 const ROWS_MIN: usize = 1 << 16;

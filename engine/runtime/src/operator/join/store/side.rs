@@ -5,6 +5,9 @@ use std::time::Duration;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::graph::ChangelogMode;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
 use super::append_only::AppendOnlyRows;
 use super::backlog::probes_until;
@@ -12,14 +15,11 @@ use super::checkpoint::SIDES;
 use super::counted::CountedRows;
 use super::side_checkpoint::VERSION;
 use super::table::RowTable;
-use crate::graph::ChangelogMode;
 use crate::operator::join::probe::pairs::Stored;
 use crate::state::Counts;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::keyed_table::KeyedTable;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// An input batch with its key hashes and weights.
 pub(crate) struct InputRows {

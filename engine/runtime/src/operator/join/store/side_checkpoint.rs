@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{DataType, Int32Type, SchemaRef, UInt32Type};
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::hash::{hash_keys, key_group};
+use rainstorm_core::{Error, Result};
 
 use super::append_only::runs_of;
 use super::checkpoint::SIDES;
 use super::side::{SideStore, StoredRows, take_rows};
-use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::hash::{hash_keys, key_group};
 use crate::state::spill::layout::TableLayout;
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
-use crate::{Error, Result};
 
 pub(crate) const VERSION: u16 = 1;
 /// The columns that follow those of the input.

@@ -4,14 +4,14 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use hashbrown::HashTable;
+use rainstorm_core::batch::size::{BufferTracker, ReserveCompact};
+use rainstorm_core::batch::views::{compact, compact_beyond};
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::{Error, Result};
 
 use super::backlog::probes_until;
-use crate::batch::size::{BufferTracker, ReserveCompact};
-use crate::batch::views::{compact, compact_beyond};
-use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::operator::join::probe::pairs::SelectedRows;
 use crate::state::table::lists::ListProgress;
-use crate::{Error, Result};
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;

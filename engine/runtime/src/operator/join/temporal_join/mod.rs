@@ -8,21 +8,21 @@ use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use datafusion::common::JoinType;
+use rainstorm_core::Result;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{Nearest, OperatorNode, TemporalJoinSpec};
+use rainstorm_core::hash::hash_keys;
+use rainstorm_core::time::{TimestampMs, Watermark};
 
 use self::pairing::Pairing;
 use self::times::{Deadlines, ordinals};
 use super::probe::keys::{split_by_mask, without_nulls};
-use crate::Result;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{Nearest, OperatorNode, TemporalJoinSpec};
-use crate::hash::hash_keys;
 use crate::operator::late_rows::without_late_rows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::due_keys::DueKeys;
 use crate::state::table::timed_rows::{Entry, TimedRows};
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
 
 const LEFT: usize = 0;
 const RIGHT: usize = 1;

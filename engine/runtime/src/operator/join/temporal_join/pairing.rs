@@ -7,11 +7,11 @@ use arrow::compute::{filter, take_arrays};
 use arrow::datatypes::{SchemaRef, UInt32Type};
 use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExprRef;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::memory::generated;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::{Batch, record_batch};
-use crate::memory::generated;
 use crate::state::table::timed_rows::TimedRows;
-use crate::{Error, Result};
 
 /// The type, the residual predicate and the output columns of a join.
 pub(super) struct Pairing {

@@ -3,14 +3,14 @@
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, TimeUnit};
+use rainstorm_core::batch::columns::normalise;
+use rainstorm_core::graph::Nearest;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::normalise;
-use crate::graph::Nearest;
 use crate::state::table::due_keys::END_OF_INPUT;
-use crate::time::TimestampMs;
-use crate::{Error, Result};
 
-/// Converts a column that a temporal join [can compare](crate::graph::TemporalJoinSpec::can_compare).
+/// Converts a column that a temporal join [can compare](rainstorm_core::graph::TemporalJoinSpec::can_compare).
 pub(super) fn ordinals(times: &ArrayRef) -> Result<Int64Array> {
     let as_type = |times: &ArrayRef, data_type| {
         cast(times, &data_type).map_err(|error| Error::compute("read the times of a join", error))

@@ -6,13 +6,13 @@ use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::expressions::Literal;
+use rainstorm_core::graph::OverCall;
+use rainstorm_core::work;
+use rainstorm_functions::aggregate_name;
 
-use crate::function::aggregate_name;
-use crate::graph::OverCall;
 use crate::state::memory::pages::ArenaRef;
 use crate::state::memory::ranked::RankedRow;
 use crate::state::table::ordered_groups::OrderedGroups;
-use crate::work;
 
 /// Returns how many rows before or after its own a call's result depends on at most. `None` means
 /// that it may depend on all rows of the group.

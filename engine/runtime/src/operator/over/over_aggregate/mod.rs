@@ -13,21 +13,21 @@ use datafusion::physical_expr::PhysicalSortExpr;
 use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::windows::create_window_expr;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::array_bytes;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
+use rainstorm_core::memory::generated::{Tally, charge_literals};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::wording::aggregate_sql;
+use rainstorm_core::{Error, Result};
+use rainstorm_functions::FramedCall;
 
 use self::affected_rows::{Change, affected_rows, reach};
-use crate::batch::columns::cast_to_field;
-use crate::batch::size::array_bytes;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::function::FramedCall;
-use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
-use crate::memory::generated::{Tally, charge_literals};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::wording::aggregate_sql;
-use crate::{Error, Result};
 
 /// Stores the rows of each key in order, and appends the results of DataFusion's window functions.
 ///

@@ -7,11 +7,11 @@ use datafusion::logical_expr::{
     WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
 };
 use proptest::prelude::*;
+use rainstorm_core::graph::{OperatorSpec, SortKey};
+use rainstorm_core::work;
 
 use super::*;
-use crate::graph::{OperatorSpec, SortKey};
 use crate::operator::testing::{Harness, oracle, run_in_pieces, schema, table};
-use crate::work;
 
 const INPUT: &str = "k:text v:int f:int";
 const RETRACT: ChangelogMode = ChangelogMode::Retract;

@@ -8,14 +8,14 @@ use arrow::compute::kernels::zip::zip;
 use arrow::compute::{concat, take, take_arrays};
 use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::{PhysicalSortExpr, expressions};
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::size::array_bytes;
+use rainstorm_core::graph::{ChangelogMode, RunningCall, is_order_sensitive};
+use rainstorm_core::memory::generated::Tally;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::cast_to_field;
-use crate::batch::size::array_bytes;
-use crate::graph::{ChangelogMode, RunningCall, is_order_sensitive};
-use crate::memory::generated::Tally;
 use crate::operator::aggregate::accumulators::{GroupAccumulator, column, with_frame};
 use crate::operator::aggregate::call::Aggregate;
-use crate::{Error, Result};
 
 /// The rows of a batch in rounds: the first row of each key, then the second of each, and so on.
 /// Each row's result is read before the next row of its key is added, yet all keys are processed as

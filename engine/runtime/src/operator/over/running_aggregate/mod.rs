@@ -9,20 +9,20 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::{cast, partition};
 use arrow::datatypes::{DataType, SchemaRef};
 use hashbrown::HashMap;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{OperatorNode, RunningAggregateSpec};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::call::{Call, Rounds};
 use super::time_buffer::TimeBuffer;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{OperatorNode, RunningAggregateSpec};
-use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::table::columns::{int64_column, unnamed_batch, with_column};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 const NUMBER: &str = "number of the row";

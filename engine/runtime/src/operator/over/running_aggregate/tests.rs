@@ -4,12 +4,12 @@ use chrono::{DateTime, Months};
 use datafusion::functions_aggregate::min_max::max_udaf;
 use datafusion::functions_aggregate::sum::sum_udaf;
 use proptest::prelude::*;
-
-use crate::graph::{
+use rainstorm_core::graph::{
     Distance, OperatorSpec, RunningAggregateSpec, RunningCall, RunningFrame, SortKey,
 };
+use rainstorm_core::time::DAY_MS;
+
 use crate::operator::testing::{Harness, call};
-use crate::time::DAY_MS;
 
 fn sum_and_max(frame: RunningFrame) -> Harness {
     let calls = [call("s:int", sum_udaf(), &[("v", 2)]), call("m:int", max_udaf(), &[("v", 2)])];

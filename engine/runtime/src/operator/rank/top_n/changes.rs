@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
+use rainstorm_core::graph::Ranking;
+
 use super::TopN;
-use crate::graph::Ranking;
 use crate::state::memory::pages::ArenaRef;
 
 /// A row within the rank range, and its rank.

@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int8Array, Int64Array};
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::changes::{Change, Ranked, changes};
 use self::windows::OpenWindows;
-use crate::batch::columns::cast_to_field;
-use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
-use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// The operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;

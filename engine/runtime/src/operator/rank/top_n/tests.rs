@@ -1,9 +1,9 @@
 //! Tests of `TopN`.
 
 use proptest::prelude::*;
+use rainstorm_core::graph::{OperatorSpec, SortKey};
 
 use super::*;
-use crate::graph::{OperatorSpec, SortKey};
 use crate::operator::testing::{Harness, oracle, run_in_pieces, table};
 
 const INPUT: &str = "k:text v:int f:float";

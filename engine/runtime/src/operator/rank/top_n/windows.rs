@@ -1,13 +1,14 @@
 //! Window Top-N, whose groups are complete when their window closes.
 
-use crate::batch::columns::milliseconds;
-use crate::graph::TopNSpec;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::graph::TopNSpec;
+use rainstorm_core::time::Watermark;
+use rainstorm_core::{Error, Result};
+
 use crate::operator::OperatorContext;
 use crate::operator::late_rows::LateRowFilter;
 use crate::state::memory::timers::Timers;
 use crate::state::table::ordered_groups::OrderedGroups;
-use crate::time::Watermark;
-use crate::{Error, Result};
 
 /// The groups of open windows.
 pub(super) struct OpenWindows {

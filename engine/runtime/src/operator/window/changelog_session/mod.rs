@@ -10,15 +10,16 @@ use arrow::array::{
 };
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::{Batch, RowKind, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{ChangelogSessionSpec, OperatorNode, SortKey};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use self::timeline::Timeline;
 use super::session_keys::SessionKeys;
 use super::slicing::{Span, window_columns};
-use crate::batch::RowKind;
-use crate::batch::columns::milliseconds;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{ChangelogSessionSpec, OperatorNode, SortKey};
-use crate::hash::hash_columns;
 use crate::operator::late_rows::report_late_rows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
@@ -26,8 +27,6 @@ use crate::state::memory::timers::Timers;
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Stores the current rows of each key in time order, and emits the rows of a session once the
 /// watermark reaches its end. A change is late only if it belongs to a session that has fired.

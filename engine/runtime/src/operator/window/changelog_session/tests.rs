@@ -1,11 +1,11 @@
 //! Tests of `ChangelogSession`.
 
 use proptest::prelude::*;
+use rainstorm_core::graph::{OperatorSpec, SessionAssignSpec};
+use rainstorm_core::work;
 
 use super::*;
-use crate::graph::{OperatorSpec, SessionAssignSpec};
 use crate::operator::testing::Harness;
-use crate::work;
 
 const GAP: i64 = 10;
 

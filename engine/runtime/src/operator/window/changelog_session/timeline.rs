@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 use std::ops::RangeInclusive;
 
-use crate::batch::size::allocated_bytes;
-use crate::time::TimestampMs;
-use crate::work;
+use rainstorm_core::batch::size::allocated_bytes;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::work;
 
 /// A group and a time.
 type Point = (u32, TimestampMs);

@@ -7,22 +7,22 @@ use std::collections::{BTreeMap, VecDeque};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::interleave_record_batch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::milliseconds;
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{OperatorNode, SessionAssignSpec};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result, work};
 
 use self::row_buffer::{RowBuffer, RowRef};
 use super::session_keys::SessionKeys;
 use super::slicing::{Span, window_columns};
-use crate::batch::columns::milliseconds;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{OperatorNode, SessionAssignSpec};
-use crate::hash::hash_columns;
 use crate::operator::late_rows::report_late_rows;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result, work};
 
 /// No session.
 pub(super) const NONE: u32 = u32::MAX;

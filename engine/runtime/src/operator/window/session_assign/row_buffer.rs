@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::size::BufferTracker;
+use rainstorm_core::batch::views::compact;
+use rainstorm_core::hash::{hash_columns, key_group};
+use rainstorm_core::{Error, Result};
 
-use crate::batch::size::BufferTracker;
-use crate::batch::views::compact;
-use crate::hash::{hash_columns, key_group};
 use crate::state::spill::layout::TableLayout;
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
-use crate::{Error, Result};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;

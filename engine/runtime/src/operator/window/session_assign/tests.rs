@@ -1,9 +1,9 @@
 //! Tests of `SessionAssign`.
 
 use proptest::prelude::*;
+use rainstorm_core::graph::OperatorSpec;
 
 use super::*;
-use crate::graph::OperatorSpec;
 use crate::operator::testing::{Harness, own_key};
 use crate::state::StateKind;
 

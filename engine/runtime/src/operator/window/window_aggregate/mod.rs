@@ -4,23 +4,23 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
+use rainstorm_core::batch::columns::{cast_to_field, milliseconds};
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::graph::{
+    FinalWindowAggregateSpec, OperatorNode, Window, WindowAggregateSpec, WindowSpec,
+};
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::{TimestampMs, Watermark};
+use rainstorm_core::{Error, Result};
 
 use super::clock::WindowClock;
 use super::local_window_aggregate::LocalRows;
 use super::partial_groups::Grouping;
 use super::slice_store::Slices;
 use super::slicing::{RowSelection, Slicing, Span, divide_batch, divide_by_window, window_columns};
-use crate::batch::columns::{cast_to_field, milliseconds};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{
-    FinalWindowAggregateSpec, OperatorNode, Window, WindowAggregateSpec, WindowSpec,
-};
-use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, SpillLayout, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
-use crate::{Error, Result};
 
 /// Aggregates each row once, into its slice, and emits a window when the watermark passes its end.
 /// Windows are emitted in the order of their ends, each with its non-empty groups. One slice can

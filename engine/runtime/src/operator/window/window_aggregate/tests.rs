@@ -9,9 +9,9 @@ use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::logical_expr::Operator::Gt;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, lit};
 use proptest::prelude::*;
+use rainstorm_core::graph::{AggregateCall, OperatorSpec};
 
 use super::*;
-use crate::graph::{AggregateCall, OperatorSpec};
 use crate::operator::testing::{Harness, batch, call, oracle, own_key, schema, table};
 
 const INPUT: &str = "k:text v:int t:ts";
@@ -429,7 +429,7 @@ fn lists(window: Window) -> Harness {
     let mut fields = vec![Arc::new(field)];
     fields.extend(windows.fields().iter().cloned());
     let node = OperatorNode {
-        id: crate::OperatorId(1),
+        id: rainstorm_core::OperatorId(1),
         spec: OperatorSpec::WindowAggregate(spec),
         inputs: vec![schema(INPUT)],
         output: Arc::new(arrow::datatypes::Schema::new(fields)),

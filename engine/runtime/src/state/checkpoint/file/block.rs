@@ -12,10 +12,9 @@ use arrow::error::ArrowError;
 use arrow::ipc::CompressionType;
 use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::batch::{record_batch, views};
 
-use crate::batch::record_batch;
-use crate::batch::size::row_bytes;
-use crate::batch::views;
 use crate::state::checkpoint::narrow::{is_narrowed, map_columns, narrow, widen};
 
 type Result<T> = std::result::Result<T, ArrowError>;

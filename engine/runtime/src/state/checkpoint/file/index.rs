@@ -1,11 +1,11 @@
 //! Header and index of a state file.
 
 use rainstorm_base::format::Format;
+use rainstorm_core::hash::HASH_VERSION;
+use rainstorm_core::{OperatorId, Result};
 
 use super::{FORMAT_VERSION, HEADER_BYTES, MAGIC};
-use crate::hash::HASH_VERSION;
 use crate::state::StateKind;
-use crate::{OperatorId, Result};
 
 /// The index entry of one block.
 #[derive(Debug, Clone, PartialEq, Eq)]

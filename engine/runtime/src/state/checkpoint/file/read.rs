@@ -8,11 +8,11 @@ use arrow::datatypes::{DataType, UInt16Type};
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
+use rainstorm_core::{Error, OperatorId, Result};
 
 use super::index::{self, Entry};
 use super::{HEADER_BYTES, KEY_GROUP, block};
 use crate::state::StateTable;
-use crate::{Error, OperatorId, Result};
 
 /// The size of the first read, which usually covers the whole index.
 const FIRST_BYTES: u64 = 64 * 1024;

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use rainstorm_core::OperatorId;
+use rainstorm_core::batch::size::{held_bytes, row_bytes};
 
 use super::{Selection, decode, read};
-use crate::OperatorId;
-use crate::batch::size::{held_bytes, row_bytes};
 use crate::state::{StateKind, StateTable};
 
 fn rows(values: impl Iterator<Item = i64> + Clone) -> RecordBatch {
@@ -33,7 +33,7 @@ fn rows(values: impl Iterator<Item = i64> + Clone) -> RecordBatch {
 
 fn encode<'a>(
     tables: impl IntoIterator<Item = (OperatorId, &'a StateTable)>,
-) -> Result<Bytes, crate::Error> {
+) -> Result<Bytes, rainstorm_core::Error> {
     super::encode(tables).map(|pieces| pieces.concat().into())
 }
 

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use arrow::array::UInt16Array;
 use bytes::Bytes;
+use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::{Error, OperatorId, Result};
 
 use super::index::{self, Entry};
 use super::{KEY_GROUP, block};
-use crate::batch::size::row_bytes;
 use crate::state::StateTable;
 use crate::state::table::columns::with_column;
-use crate::{Error, OperatorId, Result};
 
 /// The maximum number of rows in a block.
 const BLOCK_ROWS: usize = 64 * 1024;

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
 use arrow::datatypes::{Int32Type, SchemaRef};
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
+use rainstorm_core::graph::SortKey;
+use rainstorm_core::hash::hash_columns;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Error, Result, work};
 
 use self::row_format::RowFormat;
-use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::graph::SortKey;
-use crate::hash::hash_columns;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::ranked::{RankedRow, RankedRows, RowBytes};
@@ -19,8 +21,6 @@ use crate::state::spill::layout::{SpillLayout, TableLayout};
 use crate::state::table::columns::with_column;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::TimestampMs;
-use crate::{Error, Result, work};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;

@@ -3,11 +3,11 @@
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
+use rainstorm_core::batch::columns::cast_to_field;
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::{Error, Result};
 
-use crate::batch::columns::cast_to_field;
-use crate::batch::record_batch;
 use crate::state::memory::row_codec::RowCodec;
-use crate::{Error, Result};
 
 /// Encodes the rows of a group: first the sort key, then the other columns. The group key is
 /// omitted because all rows share it.

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-
-use crate::connector::{Split, SplitEnumerator};
-use crate::hash::hash_bytes;
-use crate::time::Instant;
-use crate::{ErrorKind, Result};
+use rainstorm_core::connector::{Split, SplitEnumerator};
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::time::Instant;
+use rainstorm_core::{ErrorKind, Result};
 
 /// The delay before the first listing is tried again. The watermark waits for that listing.
 const FIRST_RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,6 +6,10 @@ mod schedule;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_core::connector::{Fetch, Split, SplitEnumerator, SplitState};
+use rainstorm_core::graph::{SourceSpec, WatermarkSpec};
+use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
+use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use self::discovery::Discovery;
@@ -15,12 +19,8 @@ use super::alignment::{self, Member, UNCONSTRAINED};
 use super::checkpointed_reader::CheckpointedReader;
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
-use crate::connector::{Fetch, Split, SplitEnumerator, SplitState};
-use crate::graph::{SourceSpec, WatermarkSpec};
 use crate::operator::batch_watermark;
 use crate::task::{SplitWatermark, TaskId, TaskMetrics};
-use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
-use crate::{Epoch, Error, Result};
 
 /// How often a waiting subtask checks its lag, its idleness and whether discovery is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,7 +49,7 @@ pub(crate) struct EnumeratedDriver {
     commits: watch::Receiver<Epoch>,
     pub(super) preparer: Preparer,
     watermark: Option<WatermarkSpec>,
-    /// See [`ScanRequest`](crate::graph::ScanRequest).
+    /// See [`ScanRequest`](rainstorm_core::graph::ScanRequest).
     feeds_lookups: bool,
     emitted_watermark: Watermark,
     said_idle: bool,
@@ -242,7 +242,7 @@ impl EnumeratedDriver {
         progress.filter(|progress| *progress > self.emitted_watermark)
     }
 
-    /// See [`SourceReader::can_checkpoint`](crate::connector::SourceReader::can_checkpoint).
+    /// See [`SourceReader::can_checkpoint`](rainstorm_core::connector::SourceReader::can_checkpoint).
     pub(crate) fn can_checkpoint(&self) -> bool {
         self.reader.reader.can_checkpoint()
     }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::connector::{SourceReader, SplitState};
+use rainstorm_core::connector::{SourceReader, SplitState};
+use rainstorm_core::time::{Instant, TimestampMs};
+
 use crate::task::source::alignment::UNCONSTRAINED;
-use crate::time::{Instant, TimestampMs};
 
 /// How far a split may be ahead of another of its subtask that has unread records.
 const LEAD_MAX_MS: i64 = 1000;

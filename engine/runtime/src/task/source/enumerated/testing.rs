@@ -7,14 +7,14 @@ use arrow::array::{AsArray, RecordBatch, TimestampMillisecondArray};
 use arrow::datatypes::TimestampMillisecondType;
 use async_trait::async_trait;
 use futures::FutureExt as _;
+use rainstorm_core::StageId;
+use rainstorm_core::connector::{RowDetails, SourceReader};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::time::{Clock, SimulatedClock};
 
 use super::*;
-use crate::StageId;
-use crate::connector::{RowDetails, SourceReader};
-use crate::graph::JobGraph;
 use crate::task::KnownSplits;
 use crate::task::source::tests::{graph_of, preparer, schema, spec};
-use crate::time::{Clock, SimulatedClock};
 
 #[derive(Debug, Default)]
 pub(super) struct Log {

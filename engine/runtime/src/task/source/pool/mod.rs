@@ -9,20 +9,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use rainstorm_core::connector::{
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
+};
+use rainstorm_core::graph::JobGraph;
+use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::time::TimestampMs;
+use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::watch;
 
 use super::indexed::Indexed;
 use super::shared_split::{Piece, SharedIndex, SharedSplit};
 use crate::batch_query::source_of;
-use crate::connector::{
-    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
-};
-use crate::graph::JobGraph;
-use crate::hash::hash_bytes;
-use crate::memory::MemoryBudget;
 use crate::task::{TaskId, TaskSplits};
-use crate::time::TimestampMs;
-use crate::{Epoch, Error, Result};
 
 /// The maximum total size of the pieces that are read concurrently.
 const PIECES_BYTES_MAX: usize = 128 << 20;

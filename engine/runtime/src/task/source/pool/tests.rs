@@ -12,11 +12,12 @@ use async_trait::async_trait;
 use datafusion::physical_expr::expressions::col;
 use futures::FutureExt;
 use proptest::prelude::*;
+use rainstorm_core::OperatorId;
+use rainstorm_core::connector::Read;
+use rainstorm_core::graph::{SourceSpec, WatermarkSpec};
+use rainstorm_core::time::SimulatedClock;
 
 use super::*;
-use crate::OperatorId;
-use crate::connector::Read;
-use crate::graph::{SourceSpec, WatermarkSpec};
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
 use crate::task::source::indexed::VISITS;
@@ -24,7 +25,6 @@ use crate::task::source::prepare::Preparer;
 use crate::task::source::tests::align;
 use crate::task::source::{SourceDriver, SourceEvent};
 use crate::task::{SplitWatermark, TaskMetrics};
-use crate::time::SimulatedClock;
 
 const BY_TIME: Reading = Reading { by_time: true, in_order: false };
 
@@ -261,7 +261,7 @@ impl Readers {
             }
             SourceEvent::Ended => {
                 self.ended[reader] = true;
-                Some(crate::time::Watermark::MAX)
+                Some(rainstorm_core::time::Watermark::MAX)
             }
         };
         if let Some(risen) = risen {

@@ -1,7 +1,8 @@
 //! Tests of `GroupAggregate` with `Emit::Final`.
 
+use rainstorm_core::graph::OperatorSpec;
+
 use super::{INPUT, count_and_sum};
-use crate::graph::OperatorSpec;
 use crate::operator::aggregate::group_aggregate::*;
 use crate::operator::testing::Harness;
 

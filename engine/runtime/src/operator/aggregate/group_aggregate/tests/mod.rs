@@ -18,10 +18,10 @@ use datafusion::logical_expr::Operator::Gt;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column as Reference, lit};
 use proptest::prelude::*;
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::{AggregateCall, OperatorSpec};
 
 use super::*;
-use crate::OperatorId;
-use crate::graph::{AggregateCall, OperatorSpec};
 use crate::operator::testing::{Harness, call, oracle, schema, table};
 
 pub(super) const INPUT: &str = "k:text v:int d:dec";

@@ -1,8 +1,9 @@
 //! Tests of `GroupAggregate` with `Emit::First`.
 
+use rainstorm_core::OperatorId;
+use rainstorm_core::graph::OperatorSpec;
+
 use super::{INPUT, count_and_sum};
-use crate::OperatorId;
-use crate::graph::OperatorSpec;
 use crate::operator::aggregate::group_aggregate::*;
 use crate::operator::build;
 use crate::operator::testing::{Harness, context, schema};

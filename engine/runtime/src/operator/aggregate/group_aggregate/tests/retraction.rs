@@ -7,8 +7,8 @@ use datafusion::functions_aggregate::stddev::{stddev_pop_udaf, stddev_udaf};
 use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::functions_aggregate::variance::{var_pop_udaf, var_samp_udaf};
 use datafusion::logical_expr::AggregateUDF;
+use rainstorm_core::graph::OperatorSpec;
 
-use crate::graph::OperatorSpec;
 use crate::operator::aggregate::group_aggregate::*;
 use crate::operator::testing::{Harness, call};
 
