@@ -62,7 +62,7 @@ impl Scripts {
         let steps = self.planner.plan(session, &script).map_err(|error| error.to_string())?;
         let graph = |step| if let Step::Job(job) = step { Some(job.graph) } else { None };
         let graphs: Vec<_> = steps.into_iter().filter_map(graph).collect();
-        // These queries have every kind of operator, so they also check what EXPLAIN says of spilling.
+        // EXPLAIN takes this from the spec, which must agree with the operator.
         for node in graphs.iter().flat_map(|graph| &graph.stages).flat_map(|stage| &stage.chain) {
             assert_eq!(node.spec.can_spill(), operator::can_spill(node), "{text}: {:?}", node.spec);
         }
