@@ -34,6 +34,7 @@ pub(crate) mod testing;
 mod transform;
 
 use arrow::datatypes::Field;
+use rainstorm_core::Result;
 use rainstorm_core::format::BuiltInFormats;
 pub use rainstorm_core::format::{message, message_format, message_formats, notes};
 
