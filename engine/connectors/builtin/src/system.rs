@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
 use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::batch::size::held_bytes;
 use rainstorm_core::connector::options::{OptionResult, keys_of};
 use rainstorm_core::connector::{
@@ -237,8 +238,7 @@ fn chosen(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
         .iter()
         .map(|field| cast(column(field.name())?, field.data_type()).map_err(failed))
         .collect::<Result<_>>()?;
-    let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options).map_err(failed)
+    record_batch(Arc::clone(schema), columns, rows.num_rows()).map_err(failed)
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{BinaryArray, BinaryBuilder, RecordBatch, RecordBatchOptions};
+use arrow::array::{BinaryArray, BinaryBuilder};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
-use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::format::message::{
     CodecSpec, DecodedMessages, MessageDecoder, MessageEncoder, MessageFormat, named_rows,
 };
@@ -86,10 +86,9 @@ impl MessageDecoder for Decoder {
         let lines = (0..rows.num_rows()).filter_map(|row| origins.of_row(row));
         let owners = lines.map(|(line, _)| message(line)).collect();
         let malformed = malformed.into_iter().map(|it| (message(it.line) as usize, it.reason));
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
         let output = Arc::clone(&self.output);
         let rows = adapt_fields(rows.columns(), rows.schema_ref().fields(), output.fields())
-            .and_then(|columns| RecordBatch::try_new_with_options(output, columns, &options))
+            .and_then(|columns| record_batch(output, columns, rows.num_rows()))
             .map_err(|error| Error::compute("select csv fields", error))?;
         DecodedMessages::of_rows(rows, owners, malformed.collect())
     }

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use rainstorm_core::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::wording::{shortened, type_sql};
 use rainstorm_core::{Error, Result};
 
@@ -251,10 +251,10 @@ impl CsvDecoder {
         if self.rules.nulls_misfits {
             self.keep_required(&columns, &mut misfits);
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(self.records.count()));
+        let count = self.records.count();
         let schema = Arc::clone(&self.schema);
         if misfits.is_empty() {
-            return RecordBatch::try_new_with_options(schema, columns, &options).map_err(failed);
+            return record_batch(schema, columns, count).map_err(failed);
         }
         misfits.sort_by_key(|(row, _)| *row);
         misfits.dedup_by_key(|(row, _)| *row);
@@ -267,11 +267,10 @@ impl CsvDecoder {
         let nullable =
             schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
         let nullable = Arc::new(Schema::new(nullable.collect::<Vec<_>>()));
-        let rows = RecordBatch::try_new_with_options(nullable, columns, &options)
+        let rows = record_batch(nullable, columns, count)
             .and_then(|rows| filter_record_batch(&rows, &BooleanArray::from(sound)))
             .map_err(failed)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        RecordBatch::try_new_with_options(schema, rows.columns().to_vec(), &options).map_err(failed)
+        record_batch(schema, rows.columns().to_vec(), rows.num_rows()).map_err(failed)
     }
 }
 

@@ -4,14 +4,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use futures::StreamExt;
 use object_store::{ObjectMeta, ObjectStore};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::tidy;
 use rainstorm_core::{Error, PARQUET_STORE, Result};
@@ -272,11 +272,8 @@ impl ParquetRows {
         }
         self.places.advance(rows.num_rows());
         let columns = adapt_fields(rows.columns(), rows.schema_ref().fields(), schema.fields());
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
         columns
-            .and_then(|columns| {
-                RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
-            })
+            .and_then(|columns| record_batch(Arc::clone(schema), columns, rows.num_rows()))
             .map(Some)
             .map_err(|error| Error::compute(format!("read rows of '{name}'"), error))
     }

@@ -7,15 +7,15 @@ mod charset;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayData, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanArray, RecordBatch,
-    RecordBatchOptions, StringViewBuilder, make_array,
+    Array, ArrayData, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanArray,
+    StringViewBuilder, make_array,
 };
 use arrow::buffer::MutableBuffer;
 use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::error::ArrowError;
 use async_trait::async_trait;
-use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::option::{OptionError, OptionResult, OptionSpec, OptionSubject, OptionType};
 use rainstorm_core::wording::type_sql;
 use rainstorm_core::{Error, Result};
@@ -181,8 +181,7 @@ impl MessageDecoder for RawCodec {
             let sound = filter(messages, &sound.into()).map_err(failed)?;
             columns.push(self.values(sound.as_binary()).map_err(failed)?);
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(owners.len()));
-        let rows = RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options);
+        let rows = record_batch(Arc::clone(&self.output), columns, owners.len());
         DecodedMessages::of_rows(rows.map_err(failed)?, owners, malformed)
     }
 }

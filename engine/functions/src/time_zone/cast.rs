@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::time::{Zone, is_instant, map_leaf_types};
 
 use super::{UTC_OFFSET, numbers, out_of_range};
@@ -35,8 +36,7 @@ pub fn shown_in_zone(rows: &RecordBatch, zone: Zone) -> Result<RecordBatch, Arro
             *field = Arc::new(field.as_ref().clone().with_data_type(to));
         }
     }
-    let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
+    record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())
 }
 
 /// Casts values, with local time in `zone`. If `safe`, a value that cannot be cast becomes NULL.

@@ -8,7 +8,7 @@ mod options;
 mod tests;
 mod values;
 
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::connector::options::{OptionError, OptionResult, is_for_others, keys_of};
 use rainstorm_core::connector::{
     Capabilities, Connector, ConnectorContext, Read, Source, SourceRef, Split, SplitReader,
@@ -19,7 +19,7 @@ use rainstorm_core::option::{OptionSpec, Options};
 use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, Result};
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use std::collections::BTreeMap;
@@ -164,9 +164,8 @@ impl DatagenReader {
     fn generate(&self, numbers: &[u64]) -> Result<RecordBatch> {
         let now = self.clock.now_ms();
         let arrays = self.columns.iter().map(|column| column.generate(numbers, now));
-        let options = RecordBatchOptions::new().with_row_count(Some(numbers.len()));
         let schema = Arc::clone(&self.schema);
-        RecordBatch::try_new_with_options(schema, arrays.collect::<Result<_>>()?, &options)
+        record_batch(schema, arrays.collect::<Result<_>>()?, numbers.len())
             .map_err(|error| Error::compute("generate rows", error))
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, new_null_array};
 use arrow::datatypes::{FieldRef, SchemaRef};
 use arrow::error::ArrowError;
 use async_trait::async_trait;
@@ -13,7 +13,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use object_store::UpdateVersion;
 use rainstorm_base::format::Format;
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::connector::{
     ConnectorContext, Fetch, Origin, Origins, RowDetails, SourceReader, Split, SplitEnumerator,
 };
@@ -119,8 +119,7 @@ impl LogSource {
             index.map_or_else(added, |index| adapt(stored.column(index), field.data_type()))
         };
         let columns = self.schema.fields().iter().map(column).collect::<Result<_, _>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        record_batch(Arc::clone(&self.schema), columns, count)
     }
 }
 

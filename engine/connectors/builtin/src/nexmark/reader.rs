@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Int32Array, RecordBatch, RecordBatchOptions, StructArray};
+use arrow::array::{ArrayRef, Int32Array, RecordBatch, StructArray};
 use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use async_trait::async_trait;
-use rainstorm_core::batch::TARGET_BATCH_ROWS;
+use rainstorm_core::batch::{TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::connector::options::{OptionError, OptionResult, OptionSubject};
 use rainstorm_core::connector::{Read, SplitReader};
 use rainstorm_core::wording::type_sql;
@@ -79,9 +79,7 @@ impl ColumnPlan {
         });
         let failed = |error| Error::compute("generate nexmark events", error);
         let arrays = arrays.collect::<Result<_, _>>().map_err(failed)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(numbers.len()));
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), arrays, &options)
-            .map_err(failed)
+        record_batch(Arc::clone(&self.schema), arrays, numbers.len()).map_err(failed)
     }
 }
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use arrow::array::{Int64Array, RecordBatch, RecordBatchOptions};
+use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Malformed, RowOrigins};
@@ -45,8 +46,7 @@ impl Projection {
             }
         };
         let columns = self.columns.iter().map(column).collect::<Result<_, _>>().map_err(failed)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| failed(error.into()))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -10,6 +9,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conjunction};
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::TableOptions;
 use rainstorm_core::wording::function_names::EQUAL_NANS;
 use rainstorm_core::{Error, Result};
@@ -125,8 +125,7 @@ fn with_known(
 
 /// Evaluates a predicate that has no columns.
 fn is_met(filter: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<bool> {
-    let one_row = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;
+    let row = record_batch(Arc::new(Schema::empty()), Vec::new(), 1)?;
     let met = filter.evaluate(&row)?.into_array(1)?;
     Ok(ScalarValue::try_from_array(&met, 0)? == ScalarValue::Boolean(Some(true)))
 }

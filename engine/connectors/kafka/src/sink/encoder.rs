@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, AsArray, BinaryArray, BooleanArray, Int8Array, MapArray, RecordBatch,
-    RecordBatchOptions, StringViewArray, TimestampMillisecondArray,
+    Array, AsArray, BinaryArray, BooleanArray, Int8Array, MapArray, RecordBatch, StringViewArray,
+    TimestampMillisecondArray,
 };
-use rainstorm_core::batch::Batch;
+use rainstorm_core::batch::{Batch, record_batch};
 use rainstorm_core::format::message::MessageEncoder;
 use rainstorm_core::option::OptionResult;
 use rainstorm_core::{Error, Result};
@@ -63,8 +63,7 @@ impl RecordEncoder {
 
 fn columns_of(part: &MessagePart, batch: &Batch) -> Result<RecordBatch> {
     let columns = part.indices.iter().map(|index| Arc::clone(batch.column(*index))).collect();
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(Arc::clone(&part.columns), columns, &options)
+    record_batch(Arc::clone(&part.columns), columns, batch.num_rows())
         .map_err(|error| Error::compute("select the columns of a message", error))
 }
 

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, BinaryArray, Int8Array, RecordBatch, RecordBatchOptions, UInt32Array,
-};
+use arrow::array::{Array, ArrayRef, BinaryArray, Int8Array, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::{ConnectorContext, Origin, Origins, RejectedRow, RowDetails};
 use rainstorm_core::format::message::{CodecSpec, DecodedMessages, MessageDecoder};
 use rainstorm_core::option::{OptionResult, metadata_field_name, metadata_key};
@@ -213,7 +212,6 @@ impl RowDecoder {
         });
         let columns = columns.collect::<Result<_, _>>()?;
         let count = pairing.messages.len();
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
         let weights = match (&pairing.values, values.batch.weights()) {
             (Some(rows), _) if self.is_upsert => {
                 Some(rows.iter().map(|row| if row.is_some() { 1_i8 } else { -1 }).collect())
@@ -224,7 +222,7 @@ impl RowDecoder {
             }
             (_, weights) => weights.cloned(),
         };
-        Ok((RecordBatch::try_new_with_options(self.schema(), columns, &options)?, weights))
+        Ok((record_batch(self.schema(), columns, count)?, weights))
     }
 }
 

@@ -3,12 +3,13 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use datafusion::physical_expr::{PhysicalExprRef, conjunction_opt};
 use futures::TryStreamExt;
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::option::OptionResult;
@@ -130,13 +131,9 @@ impl Rows<'_> {
             }
         }
         let Selection { schema, fetched, filter, .. } = self.selection;
-        let options = RecordBatchOptions::new().with_row_count(Some(self.decoder.rows()));
-        let rows = RecordBatch::try_new_with_options(
-            Arc::clone(fetched),
-            self.decoder.finish()?,
-            &options,
-        )
-        .map_err(permanent)?;
+        let count = self.decoder.rows();
+        let rows =
+            record_batch(Arc::clone(fetched), self.decoder.finish()?, count).map_err(permanent)?;
         let own =
             rows.project(&(0..schema.fields().len()).collect::<Vec<_>>()).map_err(permanent)?;
         let Some(filter) = filter else { return Ok(own) };

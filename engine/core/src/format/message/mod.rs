@@ -11,12 +11,12 @@ mod errors;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use arrow::array::{BinaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{BinaryArray, RecordBatch, UInt32Array};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use async_trait::async_trait;
 
 pub use self::errors::{IGNORE_PARSE_ERRORS, nulls_misfits, tolerates_errors};
-use crate::batch::Batch;
+use crate::batch::{Batch, record_batch};
 use crate::option::{
     MetadataColumn, OptionError, OptionResult, OptionSpec, OptionSubject, Options, metadata_key,
 };
@@ -191,7 +191,6 @@ pub fn named_rows(batch: &Batch, columns: &Schema) -> Result<RecordBatch> {
     let fields =
         fields.map(|(field, array)| Field::new(field.name(), array.data_type().clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(schema, arrays.to_vec(), &options)
+    record_batch(schema, arrays.to_vec(), batch.num_rows())
         .map_err(|error| Error::compute("name the columns of messages", error))
 }

@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow::array::{
-    ArrayRef, AsArray as _, BooleanArray, Int8Array, Int64Array, RecordBatch, RecordBatchOptions,
-};
+use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Int8Array, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExprRef;
-use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::graph::{OperatorNode, TimeFilterSpec};
 use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
 use rainstorm_core::time::{TimestampMs, Watermark};
@@ -72,8 +70,7 @@ impl TimeFilter {
 
     /// Returns the latest time that the bound has passed.
     fn passed(&self, now: TimestampMs) -> Result<i64> {
-        let options = RecordBatchOptions::new().with_row_count(Some(1));
-        let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options);
+        let row = record_batch(Arc::new(Schema::empty()), vec![], 1);
         let row = row.map_err(failed)?;
         let bound = with_current_time(now, || integers(&self.spec.bound, &row))?;
         let null = || Error::Invalid("a predicate on the current time compares with NULL".into());

@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, TryStreamExt};
+use rainstorm_core::batch::record_batch;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, ParquetFile};
 
@@ -83,8 +84,7 @@ impl ParquetCopy {
             rows.column_by_name(field.name()).map_or_else(nulls, Arc::clone)
         };
         let columns = self.schema.fields().iter().map(column).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| Error::compute("compact the rows of a file", error))
     }
 
