@@ -8,7 +8,7 @@ mod local_watermark;
 pub mod text;
 mod zone;
 
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::datatypes::DataType;
 pub use rainstorm_base::time::{
     Clock, ClockRef, Instant, QuietClock, SimulatedClock, SystemClock, TimestampMs,
 };
@@ -31,12 +31,7 @@ pub fn nanos_of_unit(data_type: &DataType) -> i64 {
         DataType::Timestamp(unit, _)
         | DataType::Time32(unit)
         | DataType::Time64(unit)
-        | DataType::Duration(unit) => match unit {
-            TimeUnit::Second => 1_000_000_000,
-            TimeUnit::Millisecond => 1_000_000,
-            TimeUnit::Microsecond => 1000,
-            TimeUnit::Nanosecond => 1,
-        },
+        | DataType::Duration(unit) => 1_000_000_000 / text::per_second(*unit),
         _ => 1,
     }
 }

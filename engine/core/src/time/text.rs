@@ -44,6 +44,11 @@ pub fn per_second(unit: TimeUnit) -> i64 {
     }
 }
 
+/// Returns the number of digits that a unit has after the decimal point of the seconds.
+pub fn fraction_digits(unit: TimeUnit) -> u8 {
+    per_second(unit).ilog10() as u8
+}
+
 /// Formats the timestamps of one type.
 #[derive(Debug)]
 pub struct TimestampFormatter {

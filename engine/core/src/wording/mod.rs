@@ -18,7 +18,7 @@ mod shorten;
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::DataFusionError;
@@ -36,6 +36,7 @@ pub use self::shorten::shortened;
 #[doc(hidden)]
 pub use self::variant_names::use_sql_names;
 use self::variant_names::{sql_name, with_sql_names};
+use crate::time::text::fraction_digits;
 
 /// Formats a type as SQL, such as `ROW<a BIGINT, b STRING NOT NULL>`. A type without a SQL name
 /// gets its Arrow name.
@@ -58,8 +59,8 @@ pub fn type_sql(data_type: &DataType) -> String {
         DataType::Binary | DataType::LargeBinary | DataType::BinaryView => "BYTES".to_owned(),
         DataType::Date32 => "DATE".to_owned(),
         DataType::Time32(_) | DataType::Time64(_) => "TIME".to_owned(),
-        DataType::Timestamp(unit, None) => format!("TIMESTAMP({})", digits(*unit)),
-        DataType::Timestamp(unit, Some(_)) => format!("TIMESTAMP_LTZ({})", digits(*unit)),
+        DataType::Timestamp(unit, None) => format!("TIMESTAMP({})", fraction_digits(*unit)),
+        DataType::Timestamp(unit, Some(_)) => format!("TIMESTAMP_LTZ({})", fraction_digits(*unit)),
         DataType::Interval(_) | DataType::Duration(_) => "INTERVAL".to_owned(),
         DataType::Struct(fields) => {
             let fields: Vec<String> = fields.iter().map(|field| field_sql(field)).collect();
@@ -83,16 +84,6 @@ fn field_sql(field: &Field) -> String {
 fn nested_sql(field: &Field) -> String {
     let not_null = if field.is_nullable() { "" } else { " NOT NULL" };
     format!("{}{not_null}", type_sql(field.data_type()))
-}
-
-/// Returns the fractional precision of a time unit.
-fn digits(unit: TimeUnit) -> u8 {
-    match unit {
-        TimeUnit::Second => 0,
-        TimeUnit::Millisecond => 3,
-        TimeUnit::Microsecond => 6,
-        TimeUnit::Nanosecond => 9,
-    }
 }
 
 /// Quotes an identifier with backticks.

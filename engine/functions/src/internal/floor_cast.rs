@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::{CastOptions, cast, cast_with_options};
-use arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
 use arrow::error::ArrowError;
 use datafusion::common::internal_err;
 use datafusion::error::Result;
@@ -15,6 +15,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_core::time::text::per_second;
 pub use rainstorm_core::wording::function_names::TO_COARSER;
 use rainstorm_core::wording::type_sql;
 
@@ -84,15 +85,6 @@ pub fn loses_time_precision(from: &DataType, to: &DataType) -> bool {
             loses_time_precision(from.data_type(), to.data_type())
         }
         _ => false,
-    }
-}
-
-pub(crate) fn per_second(unit: TimeUnit) -> i64 {
-    match unit {
-        TimeUnit::Second => 1,
-        TimeUnit::Millisecond => 1_000,
-        TimeUnit::Microsecond => 1_000_000,
-        TimeUnit::Nanosecond => 1_000_000_000,
     }
 }
 

@@ -13,8 +13,8 @@ use datafusion::common::{ScalarValue, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, TypeSignature};
 use rainstorm_core::time::instant_type;
+use rainstorm_core::time::text::per_second;
 
-use crate::internal::floor_cast::per_second;
 use crate::udf::with_signature;
 
 const NANOSECONDS: i64 = 1_000_000_000;

@@ -12,8 +12,8 @@ use chrono::{DateTime, Datelike, Days, NaiveDate};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::time::text::per_second;
 
-use crate::internal::floor_cast::per_second;
 use crate::udf::with_invoke;
 
 /// Wraps the function if it is DATE_TRUNC.

@@ -7,10 +7,11 @@ use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
 use rainstorm_core::batch::record_batch;
+use rainstorm_core::time::text::per_second;
 use rainstorm_core::time::{Zone, is_instant, map_leaf_types};
 
 use super::{UTC_OFFSET, numbers, out_of_range};
-use crate::internal::floor_cast::{floor_cast, loses_time_precision, per_second};
+use crate::internal::floor_cast::{floor_cast, loses_time_precision};
 use crate::nested::map_leaves;
 
 /// Replaces the instants in rows, also nested ones, with their local time in a session's zone.

@@ -71,10 +71,6 @@ pub(super) fn pieces(rows: RecordBatch, rows_max: usize) -> Vec<Result<RecordBat
     (0..count).step_by(rows_max).map(piece).collect()
 }
 
-fn external(error: rainstorm_core::Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
-}
-
 struct Files {
     disk: Arc<SpillDisk>,
     /// Holds the latest batches of exchanges. A descriptor for each batch would be too many.
@@ -83,7 +79,7 @@ struct Files {
 
 impl Files {
     fn create(&self) -> Result<Arc<Mutex<SpillFile>>> {
-        Ok(Arc::new(Mutex::new(SpillFile::create(&self.disk).map_err(external)?)))
+        Ok(Arc::new(Mutex::new(SpillFile::create(&self.disk)?)))
     }
 
     fn for_exchange(&self) -> Result<Arc<Mutex<SpillFile>>> {
@@ -123,7 +119,7 @@ impl Blocks {
     fn read(&self, block: usize) -> Option<Result<Bytes>> {
         let extent = lock(&self.extents).get(block)?.clone();
         let bytes = extent.and_then(|extent| lock(&self.file).read(extent));
-        Some(bytes.map(Bytes::from).map_err(external))
+        Some(bytes.map(Bytes::from).map_err(DataFusionError::from))
     }
 }
 
@@ -174,7 +170,7 @@ impl Write for Writer {
 
 impl SpillWriter for Writer {
     fn finish(&mut self) -> Result<()> {
-        self.write_block().map_err(external)
+        self.write_block().map_err(DataFusionError::from)
     }
 }
 

@@ -96,7 +96,7 @@ impl BatchTable {
         };
         let checks = checks.into_iter().map(over_read).collect::<DataFusionResult<_>>()?;
         let mut spec = SourceSpec { schema, prepare: Vec::new(), ..self.spec.clone() };
-        spec.add_checks(checks).map_err(external)?;
+        spec.add_checks(checks)?;
         let place = |column| read.partition_point(|other| other < column);
         Ok((spec, (read != *columns).then(|| columns.iter().map(place).collect())))
     }
@@ -121,9 +121,9 @@ impl TableProvider for BatchTable {
         limit: Option<usize>,
     ) -> DataFusionResult<Arc<dyn ExecutionPlan>> {
         let (spec, kept) = self.narrowed(projection)?;
-        let source = connector::source(&spec, &self.context).map_err(external)?;
+        let source = connector::source(&spec, &self.context)?;
         let parallelism = state.config().target_partitions().max(1);
-        let splits = source.splits(parallelism).await.map_err(external)?;
+        let splits = source.splits(parallelism).await?;
         let schema = match projection {
             None => self.schema(),
             Some(columns) => Arc::new(self.schema().project(columns)?),
@@ -152,10 +152,6 @@ impl TableProvider for BatchTable {
         let scan = StreamingTableExec::try_new(schema, partitions, None, [], false, limit)?;
         Ok(Arc::new(scan))
     }
-}
-
-fn external(error: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
 }
 
 /// One of the readers of a table.
@@ -205,7 +201,7 @@ impl PartitionStream for Partition {
         });
         let rows_max = context.session_config().batch_size();
         let pieces = move |rows| futures::stream::iter(disk::pieces(rows, rows_max));
-        let rows = rows.map_err(external).map_ok(pieces).try_flatten();
+        let rows = rows.map_err(DataFusionError::from).map_ok(pieces).try_flatten();
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), rows))
     }
 }

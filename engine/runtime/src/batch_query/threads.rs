@@ -8,7 +8,7 @@
 use std::num::NonZero;
 
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -53,7 +53,7 @@ impl QueryThreads {
             .thread_stack_size(stack_bytes(&query.plan)?)
             .on_thread_start(move || own_thread(&owner));
         let runtime = OwnRuntime::start(&mut builder)
-            .map_err(|error| external(Error::io("start the threads of a query", error)))?;
+            .map_err(|error| Error::io("start the threads of a query", error))?;
         Ok(Self { runtime, cancelled })
     }
 
@@ -120,11 +120,7 @@ fn stack_bytes(plan: &LogicalPlan) -> Result<usize> {
 
 async fn join<T>(task: JoinHandle<T>) -> Result<T> {
     task.await.map_err(|error| match error.try_into_panic() {
-        Ok(panic) => external(Error::of_panic("a query", &*panic)),
-        Err(_) => external(Error::Cancelled),
+        Ok(panic) => Error::of_panic("a query", &*panic).into(),
+        Err(_) => Error::Cancelled.into(),
     })
-}
-
-fn external(error: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
 }

@@ -10,7 +10,7 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 use rainstorm_core::time::DAY_MS;
-use rainstorm_core::time::text::TimestampFormatter;
+use rainstorm_core::time::text::{TimestampFormatter, fraction_digits};
 
 /// Formats each value. A timestamp gets at least `digits` fractional digits, by default as many as
 /// its unit has.
@@ -130,12 +130,7 @@ fn timestamps(
     unit: TimeUnit,
     digits: Option<u8>,
 ) -> Result<StringViewArray, ArrowError> {
-    let digits = digits.unwrap_or(match unit {
-        TimeUnit::Second => 0,
-        TimeUnit::Millisecond => 3,
-        TimeUnit::Microsecond => 6,
-        TimeUnit::Nanosecond => 9,
-    });
+    let digits = digits.unwrap_or_else(|| fraction_digits(unit));
     let mut texts = StringViewBuilder::with_capacity(values.len());
     TimestampFormatter::new(unit, false).with_digits_min(9).each_text(values, |text| {
         texts.append_option(text.map(|text| without_zeros(text, digits)));

@@ -9,13 +9,14 @@ use datafusion::common::{exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use rainstorm_core::time::instant_type;
+use rainstorm_core::time::text::per_second;
 
 use super::calendar::{MICROS_PER_SECOND, counts_of_numbers};
 use super::java_pattern::{JavaPattern, Style};
 use super::parsing::{Parsing, StandardForm, YEARS};
 use super::pattern::{DatePattern, Rules};
 use super::zones::{ZONE, Zones};
-use crate::internal::floor_cast::{floor_cast, per_second};
+use crate::internal::floor_cast::floor_cast;
 use crate::udf::{Body, Check, Integers, Returns, SimpleUdf};
 
 /// `to_timestamp_in_zone(string [, pattern], zone)` is TO_TIMESTAMP in a session outside UTC. It

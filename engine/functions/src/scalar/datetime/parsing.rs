@@ -8,12 +8,12 @@ use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use datafusion::error::Result;
 use datafusion::logical_expr::ScalarFunctionArgs;
 use rainstorm_core::time::Zone;
+use rainstorm_core::time::text::per_second;
 
 use super::calendar::DEFAULT_PATTERN;
 use super::java_pattern::{JavaPattern, Mismatch, ParsedTime, Style};
 use super::pattern::{DatePattern, Rules};
 use super::zones::{Zones, later_offset};
-use crate::internal::floor_cast::per_second;
 use crate::udf::Strings;
 
 /// Parses the forms that SQL has for a type, whose fields may have one digit.

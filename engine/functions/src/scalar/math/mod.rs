@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::ScalarUDF;
 
-use crate::variant::{Applies, Variant};
+use crate::variant::Variant;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     [digits::functions(), doubles::functions(), keeping_type::functions(), seeded::functions()]
@@ -17,40 +17,36 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 pub(crate) const VARIANTS: &[Variant] = &[
-    in_flink(
+    Variant::in_flink(
         &["log"],
         "flink_log",
         "has the base e by default, and is computed as LN(x) / LN(base)",
     ),
-    in_flink(
+    Variant::in_flink(
         &["log2"],
         "flink_log2",
         "is computed as LN(x) / LN(2), which may change the last digit",
     ),
-    in_flink(&["power", "pow"], "flink_power", "always returns a DOUBLE, and never fails"),
-    in_flink(
+    Variant::in_flink(&["power", "pow"], "flink_power", "always returns a DOUBLE, and never fails"),
+    Variant::in_flink(
         &["ceil"],
         "flink_ceil_number",
         "keeps an integer type, and gives a DECIMAL the scale 0",
     ),
-    in_flink(
+    Variant::in_flink(
         &["floor"],
         "flink_floor_number",
         "keeps an integer type, and gives a DECIMAL the scale 0",
     ),
-    in_flink(
+    Variant::in_flink(
         &["round"],
         "flink_round",
         "rounds a FLOAT by its exact value, and never returns -0.0",
     ),
-    in_flink(&["truncate", "trunc"], "flink_truncate", "drops the truncated places from a DECIMAL"),
-    in_flink(&["sign", "signum"], "flink_sign", "returns the type of its argument"),
+    Variant::in_flink(
+        &["truncate", "trunc"],
+        "flink_truncate",
+        "drops the truncated places from a DECIMAL",
+    ),
+    Variant::in_flink(&["sign", "signum"], "flink_sign", "returns the type of its argument"),
 ];
-
-const fn in_flink(
-    sql_names: &'static [&'static str],
-    function: &'static str,
-    difference: &'static str,
-) -> Variant {
-    Variant { sql_names, function, applies: Applies::InFlink, difference }
-}

@@ -55,7 +55,7 @@ impl WindowDistinct {
 
     fn add(&mut self, values: &ArrayRef, weights: Option<&[i8]>) -> Result<()> {
         let args = std::slice::from_ref(values);
-        self.column.update(&self.groups, args, weights).map_err(external)
+        self.column.update(&self.groups, args, weights).map_err(DataFusionError::from)
     }
 
     fn make_room(&mut self, groups: usize) {
@@ -71,10 +71,6 @@ impl WindowDistinct {
             }
         }
     }
-}
-
-fn external(error: rainstorm_core::Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
 }
 
 impl GroupsAccumulator for WindowDistinct {
@@ -115,13 +111,13 @@ impl GroupsAccumulator for WindowDistinct {
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
         let ids = self.ids(emit_to)?;
-        self.column.read(&ids).map_err(external)
+        self.column.read(&ids).map_err(DataFusionError::from)
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
         let ids = self.ids(emit_to)?;
         // The other columns, the counts and the inner state, can be derived from the values.
-        let state = self.column.state(&ids).map_err(external)?;
+        let state = self.column.state(&ids)?;
         Ok(vec![cast(&state[0], &self.list)?])
     }
 

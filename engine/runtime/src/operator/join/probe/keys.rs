@@ -4,9 +4,9 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, make_com
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::compute::kernels::cmp;
 use arrow::compute::{cast, filter_record_batch};
-use arrow::datatypes::{DataType, Int64Type, TimeUnit};
+use arrow::datatypes::{DataType, Int64Type};
 use rainstorm_core::batch::columns::normalise;
-use rainstorm_core::time::TimestampMs;
+use rainstorm_core::time::{TimestampMs, text};
 use rainstorm_core::{Error, Result};
 
 use crate::operator::Output;
@@ -139,10 +139,7 @@ pub(crate) fn time_columns(
 
 fn per_second(data_type: &DataType) -> Result<i64> {
     match data_type {
-        DataType::Timestamp(TimeUnit::Second, _) => Ok(1),
-        DataType::Timestamp(TimeUnit::Millisecond, _) => Ok(1000),
-        DataType::Timestamp(TimeUnit::Microsecond, _) => Ok(1_000_000),
-        DataType::Timestamp(TimeUnit::Nanosecond, _) => Ok(1_000_000_000),
+        DataType::Timestamp(unit, _) => Ok(text::per_second(*unit)),
         other => Err(Error::Invalid(format!("a join's time column is {other}, not a timestamp"))),
     }
 }
