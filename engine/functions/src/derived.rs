@@ -1,7 +1,6 @@
 //! Scalar functions that are derived from one of DataFusion's: with other results under another
 //! name, or with more argument types under the same name.
 
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, UInt32Array, new_null_array};
@@ -17,6 +16,7 @@ use datafusion::logical_expr::{
 
 use super::overrides::size_limit;
 use super::scalar::collection::element_type::with_common_elements;
+use super::udf::identified_by;
 
 /// Computes one result per row. It receives the original function, and need not call it.
 pub(super) type Call = fn(&ScalarUDF, ScalarFunctionArgs) -> Result<ArrayRef>;
@@ -49,19 +49,7 @@ impl Derived {
     }
 }
 
-impl PartialEq for Derived {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Derived {}
-
-impl Hash for Derived {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+identified_by!(Derived, name);
 
 impl ScalarUDFImpl for Derived {
     fn name(&self) -> &str {
@@ -185,19 +173,7 @@ fn types_of(fields: &[FieldRef]) -> Vec<DataType> {
     fields.iter().map(|field| field.data_type().clone()).collect()
 }
 
-impl PartialEq for Overloaded {
-    fn eq(&self, other: &Self) -> bool {
-        self.original == other.original
-    }
-}
-
-impl Eq for Overloaded {}
-
-impl Hash for Overloaded {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.original.hash(state);
-    }
-}
+identified_by!(Overloaded, original);
 
 impl ScalarUDFImpl for Overloaded {
     fn name(&self) -> &str {

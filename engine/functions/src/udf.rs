@@ -1,7 +1,6 @@
 //! Building blocks for scalar functions: a simple way to define one, a way to wrap one of
 //! DataFusion's, and readers for arguments.
 
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, Int64Array, StringViewArray};
@@ -15,6 +14,26 @@ use datafusion::logical_expr::{
 };
 
 use super::with_size_limit;
+
+/// Implements `Eq` and `Hash`, which DataFusion requires of a function, by one of its fields.
+macro_rules! identified_by {
+    ($function:ty, $field:ident) => {
+        impl PartialEq for $function {
+            fn eq(&self, other: &Self) -> bool {
+                self.$field == other.$field
+            }
+        }
+
+        impl Eq for $function {}
+
+        impl std::hash::Hash for $function {
+            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+                std::hash::Hash::hash(&self.$field, state);
+            }
+        }
+    };
+}
+pub(super) use identified_by;
 
 /// Computes one result per row.
 pub(super) type Body = fn(&ScalarFunctionArgs) -> Result<ArrayRef>;
@@ -126,19 +145,7 @@ pub(super) fn exact(takes: &[&[DataType]]) -> Vec<TypeSignature> {
     takes.iter().map(|types| TypeSignature::Exact(types.to_vec())).collect()
 }
 
-impl PartialEq for SimpleUdf {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for SimpleUdf {}
-
-impl Hash for SimpleUdf {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+identified_by!(SimpleUdf, name);
 
 impl ScalarUDFImpl for SimpleUdf {
     fn name(&self) -> &str {
@@ -209,19 +216,7 @@ struct Wrapped {
     call: Call,
 }
 
-impl PartialEq for Wrapped {
-    fn eq(&self, other: &Self) -> bool {
-        self.inner == other.inner
-    }
-}
-
-impl Eq for Wrapped {}
-
-impl Hash for Wrapped {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.inner.hash(state);
-    }
-}
+identified_by!(Wrapped, inner);
 
 impl ScalarUDFImpl for Wrapped {
     fn name(&self) -> &str {

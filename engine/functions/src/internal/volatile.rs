@@ -4,7 +4,6 @@
 //! when it collects aggregates. Each call therefore gets a unique number when it is bound, so that
 //! no two calls compare equal.
 
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,6 +14,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
+use crate::udf::identified_by;
 use crate::{is_current_time, with_own_sequence};
 
 /// The next call number. Numbers are unique in the process, so calls in different queries of one
@@ -65,19 +65,7 @@ struct NumberedCall {
     written: u64,
 }
 
-impl PartialEq for NumberedCall {
-    fn eq(&self, other: &Self) -> bool {
-        self.number == other.number
-    }
-}
-
-impl Eq for NumberedCall {}
-
-impl Hash for NumberedCall {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.number.hash(state);
-    }
-}
+identified_by!(NumberedCall, number);
 
 impl ScalarUDFImpl for NumberedCall {
     fn name(&self) -> &str {

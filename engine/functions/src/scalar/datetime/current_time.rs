@@ -1,7 +1,6 @@
 //! Functions of the current time, such as NOW and PROCTIME.
 
 use std::cell::Cell;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
@@ -17,7 +16,7 @@ use rainstorm_core::time::{ClockRef, DAY_MS, INSTANT_ZONE, TimestampMs, instant_
 use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
 use super::java_pattern::Style;
 use super::pattern::Rules;
-use crate::udf::coerce_strictly;
+use crate::udf::{coerce_strictly, identified_by};
 use crate::variant::{Applies, Variant};
 
 /// The part of the current time that a function returns.
@@ -134,19 +133,7 @@ struct CurrentTime {
     clock: ClockRef,
 }
 
-impl PartialEq for CurrentTime {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for CurrentTime {}
-
-impl Hash for CurrentTime {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+identified_by!(CurrentTime, name);
 
 impl ScalarUDFImpl for CurrentTime {
     fn name(&self) -> &str {

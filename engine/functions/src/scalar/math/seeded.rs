@@ -3,7 +3,6 @@
 //! As in Flink, a constant seed starts one sequence for all rows, and any other seed starts a new
 //! sequence in each row. The position in a sequence is not part of a checkpoint.
 
-use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arrow::array::{ArrayRef, Float64Array, Int32Array};
@@ -16,7 +15,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
-use crate::udf::{Integers, coerce_strictly};
+use crate::udf::{Integers, coerce_strictly, identified_by};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Seeded::udf(false), Seeded::udf(true)]
@@ -116,19 +115,7 @@ impl Seeded {
     }
 }
 
-impl PartialEq for Seeded {
-    fn eq(&self, other: &Self) -> bool {
-        self.has_bound == other.has_bound
-    }
-}
-
-impl Eq for Seeded {}
-
-impl Hash for Seeded {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.has_bound.hash(state);
-    }
-}
+identified_by!(Seeded, has_bound);
 
 impl ScalarUDFImpl for Seeded {
     fn name(&self) -> &'static str {
