@@ -12,12 +12,10 @@ use rainstorm_core::graph::{OverwriteClause, SinkRequest, TargetRead};
 use rainstorm_core::option::{OptionResult, Options, dialect_of};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::parse_value;
 
 use super::log::Entry;
 use super::record::Change;
-use crate::partition;
-use crate::partition::partitioner::partition_folder;
+use crate::partition::partitioner::folders_of;
 use crate::specs::OVERWRITE_MODE;
 use crate::table_root::parts;
 
@@ -181,16 +179,8 @@ impl Overwrite {
             && (!self.is_dynamic || written.contains(&partition)))
     }
 
-    /// Returns the partition of a file, or `None` if its folders lack a partition column. Values
-    /// are parsed as readers parse them, so `hour=07` and `hour=7` are one partition.
     fn partition(&self, file: &str) -> Option<Partition> {
-        let folder = |column: &FieldRef| {
-            let (name, text) = partition::values(file).find(|(name, _)| name == column.name())?;
-            let parsed = parse_value(column.data_type(), text.as_deref());
-            let respelled = parsed.and_then(|value| partition_folder(&name, &value).ok());
-            Some(respelled.unwrap_or_else(|| partition::folder(&name, text.as_deref())))
-        };
-        self.columns.iter().map(folder).collect()
+        folders_of(file, &self.columns)
     }
 
     fn conflict(&self, verb: &str, file: &str) -> Error {

@@ -4,10 +4,9 @@ use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::ScalarValue;
 use rainstorm_core::connector::maintenance::PartitionSpec;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::parse_value;
 
-use crate::partition::partitioner::partition_folder;
-use crate::partition::{folder, values};
+use crate::partition::partitioner::{folders_of, partition_folder};
+use crate::partition::values;
 
 /// Stands for NULL in the name of a partition, as in Flink.
 const DEFAULT_NAME: &str = "__DEFAULT_PARTITION__";
@@ -45,16 +44,9 @@ impl PartitionColumns {
         Self { table: table.to_owned(), columns }
     }
 
-    /// Returns the partition of a file, or `None` if its folders lack a column. Values are parsed
-    /// as readers parse them, so `hour=07` and `hour=7` are one partition.
+    /// Returns the partition of a file, or `None` if its folders lack a column.
     pub(super) fn of_file(&self, file: &str) -> Option<Partition> {
-        let of_column = |column: &FieldRef| {
-            let (name, text) = values(file).find(|(name, _)| name == column.name())?;
-            let parsed = parse_value(column.data_type(), text.as_deref());
-            let respelled = parsed.and_then(|value| partition_folder(&name, &value).ok());
-            Some(respelled.unwrap_or_else(|| folder(&name, text.as_deref())))
-        };
-        self.columns.iter().map(of_column).collect::<Option<_>>().map(Partition)
+        folders_of(file, &self.columns).map(Partition)
     }
 
     /// Returns the folders that a statement names.

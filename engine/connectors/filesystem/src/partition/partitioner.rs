@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{FieldRef, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, SortField};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -12,6 +12,9 @@ use hashbrown::HashMap;
 use rainstorm_core::time::text::column_as_text;
 use rainstorm_core::time::without_instants;
 use rainstorm_core::{Error, Result};
+use rainstorm_formats::parse_value;
+
+use super::{folder, values};
 
 /// Splits batches by their partition columns, and removes those columns.
 pub(crate) struct Partitioner {
@@ -124,6 +127,18 @@ fn folder_of_text(column: &str, texts: &ArrayRef, row: usize) -> Result<String, 
     }
     let formatter = ArrayFormatter::try_new(texts, &FormatOptions::new())?;
     Ok(super::folder(column, Some(&formatter.value(row).to_string())))
+}
+
+/// Returns the folders of a file's partition as a writer spells them, or `None` if its path lacks
+/// a column. Values are parsed as readers parse them, so `hour=07` and `hour=7` are one partition.
+pub(crate) fn folders_of(file: &str, columns: &[FieldRef]) -> Option<Vec<String>> {
+    let of_column = |column: &FieldRef| {
+        let (name, text) = values(file).find(|(name, _)| name == column.name())?;
+        let parsed = parse_value(column.data_type(), text.as_deref());
+        let respelled = parsed.and_then(|value| partition_folder(&name, &value).ok());
+        Some(respelled.unwrap_or_else(|| folder(&name, text.as_deref())))
+    };
+    columns.iter().map(of_column).collect()
 }
 
 fn failed(error: ArrowError) -> Error {

@@ -11,7 +11,7 @@ use rainstorm_core::batch::columns::cast_to_field;
 use rainstorm_core::batch::size::allocated_bytes;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::graph::{ChangelogNormalizeSpec, OperatorNode};
-use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::hash::{hash_keys, key_group};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
@@ -138,9 +138,7 @@ impl ChangelogNormalize {
     /// Returns the id of each row's key, and marks these keys as changed.
     fn find(&mut self, rows: &RecordBatch) -> Result<Vec<u32>> {
         let keys: Vec<_> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
-        hash_columns(&keys, &mut hashes)?;
-        self.table.intern(rows.num_rows(), &keys, &hashes, &mut ids)?;
+        let ids = self.table.ids_of(rows.num_rows(), &keys)?;
         self.table.mark(&ids);
         self.stacks.grow(self.table.id_bound(), RowStack::default);
         Ok(ids)

@@ -10,7 +10,7 @@ use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExprRef;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use rainstorm_core::graph::{OperatorNode, TimeFilterSpec};
-use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::hash::{hash_keys, key_group};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::with_current_time;
@@ -79,9 +79,7 @@ impl TimeFilter {
     }
 
     fn find(&mut self, count: usize, rows: &[ArrayRef]) -> Result<Vec<u32>> {
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
-        hash_columns(rows, &mut hashes)?;
-        self.table.intern(count, rows, &hashes, &mut ids)?;
+        let ids = self.table.ids_of(count, rows)?;
         self.table.mark(&ids);
         self.copies.grow(self.table.id_bound(), || 0);
         Ok(ids)

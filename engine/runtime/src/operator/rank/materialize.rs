@@ -9,7 +9,7 @@ use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
-use rainstorm_core::hash::{hash_columns, hash_keys, key_group};
+use rainstorm_core::hash::{hash_keys, key_group};
 use rainstorm_core::memory::generated;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
@@ -92,9 +92,7 @@ impl Materialize {
     }
 
     fn find(&mut self, count: usize, rows: &[ArrayRef]) -> Result<Vec<u32>> {
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
-        hash_columns(rows, &mut hashes)?;
-        self.table.intern(count, rows, &hashes, &mut ids)?;
+        let ids = self.table.ids_of(count, rows)?;
         self.table.mark(&ids);
         self.copies.grow(self.table.id_bound(), Copies::default);
         Ok(ids)

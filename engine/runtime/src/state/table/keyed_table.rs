@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use rainstorm_core::Result;
-use rainstorm_core::hash::key_group;
+use rainstorm_core::hash::{hash_columns, key_group};
 use rainstorm_core::time::TimestampMs;
 
 use super::slots::ChangedSlots;
@@ -76,6 +76,14 @@ impl KeyedTable {
             self.written.grow(self.keys.id_bound(), || UNKNOWN);
         }
         Ok(())
+    }
+
+    /// Hashes the keys and returns their ids, as [`intern`](Self::intern) finds them.
+    pub(crate) fn ids_of(&mut self, rows: usize, keys: &[ArrayRef]) -> Result<Vec<u32>> {
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(keys, &mut hashes)?;
+        self.intern(rows, keys, &hashes, &mut ids)?;
+        Ok(ids)
     }
 
     /// See [`GroupTable::keys`].
@@ -225,7 +233,6 @@ mod tests {
     use arrow::array::AsArray;
     use arrow::datatypes::{DataType, Field, Int64Type};
     use proptest::prelude::*;
-    use rainstorm_core::hash::hash_columns;
 
     use super::*;
 

@@ -11,7 +11,6 @@ use arrow::datatypes::{DataType, SchemaRef};
 use hashbrown::HashMap;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{OperatorNode, RunningAggregateSpec};
-use rainstorm_core::hash::hash_columns;
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{Error, Result};
 
@@ -89,9 +88,7 @@ impl RunningAggregate {
     }
 
     fn find(&mut self, rows: usize, keys: &[ArrayRef]) -> Result<Vec<u32>> {
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
-        hash_columns(keys, &mut hashes)?;
-        self.table.intern(rows, keys, &hashes, &mut ids)?;
+        let ids = self.table.ids_of(rows, keys)?;
         self.counts.grow(self.table.id_bound(), || 0);
         self.calls.iter_mut().for_each(|call| call.column.grow(self.table.id_bound()));
         Ok(ids)
