@@ -30,6 +30,8 @@ pub mod secret;
 pub mod semantics;
 pub mod storage;
 #[doc(hidden)]
+pub mod sync;
+#[doc(hidden)]
 pub mod testing;
 pub mod time;
 pub mod wording;

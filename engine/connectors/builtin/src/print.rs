@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
@@ -19,6 +19,7 @@ use rainstorm_core::connector::{
 };
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::option::{OptionSpec, OptionType, Options};
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::{Watermark, Zone};
 use rainstorm_core::{Epoch, Error, Result, RowKind, escape, row_kinds};
 use rainstorm_functions::shown_in_zone;
@@ -188,7 +189,7 @@ impl SinkWriter for PrintWriter {
         let text = self
             .format(batch.rows(), &kinds)
             .map_err(|error| Error::compute("print rows", error))?;
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = lock(&self.lines);
         lines
             .write_all(text.as_bytes())
             .and_then(|()| lines.flush())

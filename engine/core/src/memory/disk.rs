@@ -5,8 +5,9 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 
+use crate::sync::lock;
 use crate::{Error, Result};
 
 /// A directory for spill files, and a limit on their total size.
@@ -83,12 +84,6 @@ fn failed(action: &str, directory: &Path, error: &io::Error) -> Error {
         directory.display()
     );
     Error::External { message, is_transient: true }
-}
-
-/// Locks a mutex around spill files, whose data stays consistent if it is poisoned.
-#[doc(hidden)]
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An append-only file of checksummed blocks, deleted when it is dropped.

@@ -8,17 +8,18 @@ mod process;
 mod spiller;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use self::disk::SpillDisk;
 #[doc(hidden)]
-pub use self::disk::{Extent, SpillFile, lock};
+pub use self::disk::{Extent, SpillFile};
 use self::generated::WideResults;
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
 #[doc(hidden)]
 pub use self::spiller::Spiller;
 use self::spiller::Spillers;
+use crate::sync::lock;
 use crate::{Error, Result};
 
 /// The limit of a job without `state.memory-budget`: only the limit of the process applies.
@@ -183,13 +184,13 @@ impl MemoryBudget {
     /// Returns the bytes currently in use.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        self.accounts().held_bytes
+        lock(&self.accounts).held_bytes
     }
 
     /// Returns the peak usage so far, in bytes.
     #[must_use]
     pub fn peak_bytes(&self) -> usize {
-        self.accounts().peak_bytes
+        lock(&self.accounts).peak_bytes
     }
 
     /// Reserves `bytes` for the consumer `holder`, in addition to its state.
@@ -242,18 +243,13 @@ impl MemoryBudget {
 
     /// Counts a change for the job and for its process.
     fn record(&self, before: &[MemoryUsage], now: &[MemoryUsage]) -> MutexGuard<'_, Accounts> {
-        let mut accounts = self.accounts();
+        let mut accounts = lock(&self.accounts);
         let held_before = accounts.held_bytes;
         accounts.change(before, now);
         if let Some(process) = &self.process {
             process.resize(held_before, accounts.held_bytes);
         }
         accounts
-    }
-
-    fn accounts(&self) -> MutexGuard<'_, Accounts> {
-        // Nothing panics while the lock is held, so a poisoned lock still has consistent data.
-        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

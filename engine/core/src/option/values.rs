@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Display};
 use std::num::NonZeroU64;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::units::{parse_duration, parse_size};
 
 use super::{OptionError, OptionResult, OptionSpec, OptionSubject, OptionType, suggest};
+use crate::sync::lock;
 
 /// The options of a table, or those under one prefix. Errors name the whole key.
 #[derive(Clone, Default)]
@@ -53,7 +54,7 @@ impl Options {
     #[doc(hidden)]
     #[must_use]
     pub fn unread(&self) -> Vec<&str> {
-        let read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = lock(&self.read);
         self.values.keys().map(String::as_str).filter(|key| !read.contains(*key)).collect()
     }
 
@@ -87,7 +88,7 @@ impl Options {
     pub fn string(&self, option: &OptionSpec) -> Option<&str> {
         let key = self.whole_key(option.key);
         let Some(value) = self.values.get(&key) else { return option.default };
-        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+        lock(&self.read).insert(key);
         Some(value.as_str())
     }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, ErrorKind, Read};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use crate::sync::lock;
 use crate::{Error, Result};
 
 /// The maximum size of one read, in bytes.
@@ -77,9 +78,7 @@ impl InputBlocks {
                 "the {input} {how} already: only one table of one query can read it"
             ))
         };
-        if input.is_inherited()
-            && !TAKEN.lock().unwrap_or_else(PoisonError::into_inner).insert(input.clone())
-        {
+        if input.is_inherited() && !lock(&TAKEN).insert(input.clone()) {
             return Err(taken("has been read"));
         }
         let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
@@ -25,6 +25,7 @@ use object_store::{
 
 use super::listing::plain_files;
 use super::special;
+use crate::sync::lock;
 
 /// The store's name in errors.
 const NAME: &str = "local";
@@ -168,7 +169,7 @@ fn put(
         payload.iter().try_for_each(|part| file.write_all(part))?;
         let etag = stamp(&file, order)?;
         file.sync_all()?;
-        let order = order.lock().unwrap_or_else(PoisonError::into_inner);
+        let order = lock(order);
         let outcome = match mode {
             PutMode::Overwrite => fs::rename(&temporary, path).map(|()| Outcome::Done(etag))?,
             PutMode::Create => match fs::hard_link(&temporary, path) {
@@ -217,7 +218,7 @@ fn create_beside(path: &FilePath) -> std::io::Result<(PathBuf, File)> {
 fn stamp(file: &File, order: &Mutex<Order>) -> std::io::Result<String> {
     const STEP: Duration = Duration::from_micros(1);
     let written = file.metadata()?.modified()?;
-    let mut order = order.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut order = lock(order);
     order.last_modified = written.max(order.last_modified + STEP);
     file.set_modified(order.last_modified)?;
     drop(order);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -12,6 +12,7 @@ use parquet::arrow::arrow_reader::ArrowReaderOptions;
 use parquet::arrow::async_reader::AsyncFileReader;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use rainstorm_core::sync::lock;
 use tokio_util::task::AbortOnDropHandle;
 
 /// The size of the first read from the end of a file, which covers most footers.
@@ -60,7 +61,7 @@ impl ParquetBytes {
     /// Starts prefetching the next request, and returns this request's prefetch, if any.
     fn advance(&self, request: &Request) -> Option<Fetch> {
         let place = self.expected.iter().position(|expected| expected == request)?;
-        let mut ahead = self.ahead.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ahead = lock(&self.ahead);
         if ahead.last <= place {
             ahead.last = place + 1;
             if let Some(next) = self.expected.get(place + 1).cloned() {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
@@ -12,6 +12,7 @@ use arrow::error::ArrowError;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use rainstorm_core::memory::generated;
+use rainstorm_core::sync::lock;
 use rainstorm_core::{Error, Result};
 
 use super::columns::adapt_fields;
@@ -83,7 +84,7 @@ impl RecordingFilter {
 
     /// Records the results for the next rows of the file.
     pub(crate) fn record(&self, results: impl IntoIterator<Item = BooleanBuffer>) {
-        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).extend(results);
+        lock(&self.chosen).extend(results);
     }
 
     /// Removes the rows that do not match.
@@ -139,7 +140,7 @@ impl RowCursor {
 /// Returns how many rows were scanned to produce the next `count` matches, and discards their
 /// results.
 fn looked_at(chosen: &Chosen, mut count: usize) -> usize {
-    let mut chosen = chosen.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut chosen = lock(chosen);
     let mut rows = 0;
     while count > 0
         && let Some(first) = chosen.pop_front()

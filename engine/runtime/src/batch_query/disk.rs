@@ -14,7 +14,8 @@ use datafusion::execution::spill_file::{self, SpillWriter, TempFileFactory};
 use datafusion::prelude::SessionConfig;
 use futures::Stream;
 use rainstorm_core::batch::views;
-use rainstorm_core::memory::{Extent, MemoryBudget, SpillDisk, SpillFile, lock};
+use rainstorm_core::memory::{Extent, MemoryBudget, SpillDisk, SpillFile};
+use rainstorm_core::sync::lock;
 
 /// The size of the blocks in which a file is written and read.
 const BLOCK_BYTES: usize = 128 << 10;

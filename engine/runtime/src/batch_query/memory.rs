@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::sync::lock;
 
 use super::{table, window_memory};
 
@@ -35,15 +36,10 @@ impl BudgetPool {
         if !matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) {
             return error;
         }
-        match self.refusal().clone() {
+        match lock(&self.refusal).clone() {
             Some(refused) => DataFusionError::External(Box::new(refused)),
             None => error,
         }
-    }
-
-    fn refusal(&self) -> MutexGuard<'_, Option<rainstorm_core::Error>> {
-        // A poisoned lock still has consistent data.
-        self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether an operator should spill when it is refused memory. A nested-loop join would
@@ -105,7 +101,7 @@ impl MemoryPool for BudgetPool {
         if let Err(error) = resized {
             // The budget records a change even when it refuses it.
             let _ = self.resize(reservation, now, before);
-            *self.refusal() = Some(error.clone());
+            *lock(&self.refusal) = Some(error.clone());
             return Err(if may_spill {
                 DataFusionError::ResourcesExhausted(error.to_string())
             } else {

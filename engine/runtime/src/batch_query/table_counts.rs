@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use rainstorm_core::format::notes::InputNotes;
+use rainstorm_core::sync::lock;
 
 /// The rows that a query has read from one table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,19 +42,19 @@ impl TableCounts {
     /// Records the warnings of one read.
     pub(crate) fn note(&self, table: &str, notes: InputNotes) {
         if !notes.is_empty() {
-            self.notes.lock().unwrap_or_else(PoisonError::into_inner).add_of_table(table, notes);
+            lock(&self.notes).add_of_table(table, notes);
         }
     }
 
     /// Returns the warnings about all tables.
     pub(crate) fn notes(&self) -> InputNotes {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.notes).clone()
     }
 
     /// Counts the rows of one read.
     pub(super) fn add(&self, table: &str, accepted: u64, rejected: u64) {
         self.skipped_rows.fetch_add(rejected, Relaxed);
-        let mut tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = lock(&self.tables);
         let rows = tables.entry(table.to_owned()).or_default();
         rows.accepted += accepted;
         rows.rejected += rejected;
@@ -66,6 +67,6 @@ impl TableCounts {
 
     /// Returns the counts of each table that has been read.
     pub(crate) fn by_table(&self) -> BTreeMap<String, TableRows> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.tables).clone()
     }
 }

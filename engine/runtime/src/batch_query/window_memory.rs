@@ -4,7 +4,7 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use arrow::array::RecordBatch;
@@ -21,6 +21,7 @@ use datafusion::physical_plan::{
 };
 use futures::{Stream, StreamExt};
 use rainstorm_core::batch::size::row_bytes;
+use rainstorm_core::sync::lock;
 
 /// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Window";
@@ -77,8 +78,7 @@ struct Accounts {
 
 impl Shared {
     fn accounts(&self, partition: usize) -> MutexGuard<'_, Accounts> {
-        // A poisoned lock still has consistent data.
-        self.accounts[partition].lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.accounts[partition])
     }
 
     fn take_in(&self, partition: usize, batch: &RecordBatch) -> Result<()> {

@@ -1,13 +1,14 @@
 //! Runs a whole job in this process, without a cluster: for tests and for embedding.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::{self, CommitId, Committable, ConnectorContext, SplitState};
 use rainstorm_core::graph::{JobGraph, SinkTarget, Stage};
 use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::sync::lock;
 use rainstorm_core::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -31,7 +32,7 @@ pub async fn run_local(
 ) -> Result<Vec<Batch>> {
     let rows = Collect::default();
     run_local_to(job, graph, connectors, rows.clone()).await?;
-    let mut rows = rows.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut rows = lock(&rows.0);
     Ok(std::mem::take(&mut *rows))
 }
 
@@ -98,7 +99,7 @@ struct Collect(Arc<Mutex<Vec<Batch>>>);
 #[async_trait]
 impl ClientSink for Collect {
     async fn send(&mut self, batch: Batch) -> Result<()> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(batch);
+        lock(&self.0).push(batch);
         Ok(())
     }
 }
@@ -110,11 +111,6 @@ struct Commands {
     graph: Arc<JobGraph>,
     senders: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     satisfied: BTreeSet<StageId>,
-}
-
-fn lock(commands: &Mutex<Commands>) -> MutexGuard<'_, Commands> {
-    // Nothing panics while the lock is held.
-    commands.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Commands {

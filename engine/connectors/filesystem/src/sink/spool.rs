@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::array::RecordBatch;
 use arrow::error::ArrowError;
@@ -10,6 +10,7 @@ use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use rainstorm_core::batch::views;
+use rainstorm_core::sync::lock;
 use rainstorm_core::{Error, Result};
 
 /// An anonymous temporary file. It is created on first use and deleted when it is dropped.
@@ -102,7 +103,7 @@ impl Spool {
         let file = Arc::clone(&self.file);
         let done = rainstorm_core::spawn_blocking(&tokio::runtime::Handle::current(), move || {
             // The file is still usable if a holder of the lock panicked.
-            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut file = lock(&file);
             let file = match &mut *file {
                 Some(file) => file,
                 none => none.insert(tempfile::tempfile()?),

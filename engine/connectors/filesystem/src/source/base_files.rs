@@ -4,11 +4,12 @@
 //! changes nothing, so the split keeps its position until all of them have been read.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Read, RowDetails, Split, SplitReader};
+use rainstorm_core::sync::lock;
 
 use super::locate::parse_path;
 use super::position::Position;
@@ -27,7 +28,7 @@ pub(super) struct Claims(Mutex<HashMap<String, Split>>);
 impl Claims {
     /// Returns whether `split` is the first to ask for a base file.
     fn take(&self, base: &str, split: &Split) -> bool {
-        let mut claims = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = lock(&self.0);
         claims.entry(base.to_owned()).or_insert_with(|| split.clone()) == split
     }
 }

@@ -1,7 +1,8 @@
 //! Receives librdkafka's log and its reports of failed connections.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
+use rainstorm_core::sync::lock;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
@@ -34,12 +35,12 @@ impl Diagnostics {
 
     /// Returns why a connection failed last, unless [`clear`](Self::clear) was called since.
     pub(super) fn connection_failure(&self) -> Option<ClientError> {
-        self.lock().clone()
+        lock(&self.connection_failure).clone()
     }
 
     /// Forgets the failure. Call it when a request has succeeded.
     pub(super) fn clear(&self) {
-        *self.lock() = None;
+        *lock(&self.connection_failure) = None;
     }
 
     /// Converts the error of a call. A timeout is replaced with its cause, if that is known.
@@ -52,10 +53,6 @@ impl Diagnostics {
     /// Removes passwords and referenced values from a text of librdkafka.
     pub(super) fn redact(&self, text: &str) -> String {
         self.settings.redact(text)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<ClientError>> {
-        self.connection_failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,7 +88,7 @@ impl ClientContext for Diagnostics {
             ) => ClientErrorKind::Transient,
             _ => return,
         };
-        let mut failure = self.lock();
+        let mut failure = lock(&self.connection_failure);
         // This summary follows the failure that has the cause.
         if code != Some(Code::AllBrokersDown) || failure.is_none() {
             *failure = Some(ClientError::new(kind, self.settings.redact(reason)));

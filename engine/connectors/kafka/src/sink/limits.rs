@@ -2,12 +2,13 @@
 //! sending can tell which row is at fault.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_base::backoff::Backoff;
 use rainstorm_core::Result;
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::{ClockRef, TimestampMs};
 
 use super::definition::SinkTable;
@@ -115,16 +116,16 @@ impl Limits {
 
     /// Returns whether the limits of a topic could not be read.
     pub(super) fn has_unknown(&self) -> bool {
-        self.topics().values().any(Option::is_none)
+        lock(&self.topics).values().any(Option::is_none)
     }
 
     /// Returns the limit for a message to a topic.
     pub(super) async fn of(&self, topic: &str) -> Result<Limit> {
-        if !self.topics().contains_key(topic) {
+        if !lock(&self.topics).contains_key(topic) {
             let rules = TopicRules::read(&Admin::new(&self.settings)?, topic).await;
-            self.topics().insert(topic.to_owned(), rules);
+            lock(&self.topics).insert(topic.to_owned(), rules);
         }
-        let rules = self.topics()[topic].unwrap_or_default();
+        let rules = lock(&self.topics)[topic].unwrap_or_default();
         let bytes = Producer::message_bytes_max(&self.settings);
         // The topic's limit applies after compression.
         let is_compressed = self
@@ -146,14 +147,10 @@ impl Limits {
             let retry = backoff.next_delay();
             clock.sleep(if self.has_unknown() { retry } else { REFRESH_INTERVAL }).await;
             let Ok(admin) = Admin::new(&self.settings) else { continue };
-            let names: Vec<_> = self.topics().keys().cloned().collect();
+            let names: Vec<_> = lock(&self.topics).keys().cloned().collect();
             let rules = join_all(names.iter().map(|it| TopicRules::read(&admin, it))).await;
-            self.topics().extend(names.into_iter().zip(rules).filter(|(_, it)| it.is_some()));
+            lock(&self.topics).extend(names.into_iter().zip(rules).filter(|(_, it)| it.is_some()));
         }
-    }
-
-    fn topics(&self) -> MutexGuard<'_, Topics> {
-        self.topics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,12 +4,13 @@
 //! with different prefixes can share the topic. A lane's transactional id is `PREFIX-SINK-WRITER`.
 
 use std::fmt::{self, Debug};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use rainstorm_base::ids::unique_id;
 use rainstorm_core::connector::outbox::{Entries, Lane, Session, Target, Visibility};
 use rainstorm_core::option::OptionResult;
+use rainstorm_core::sync::lock;
 use rainstorm_core::{Error, Result};
 
 use super::definition::SinkTable;
@@ -114,7 +115,7 @@ impl KafkaTarget {
     }
 
     async fn take_follower(&self) -> Result<Follower> {
-        let kept = self.follower.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let kept = lock(&self.follower).take();
         if let Some(follower) = kept {
             return Ok(follower);
         }
@@ -129,7 +130,7 @@ impl KafkaTarget {
     }
 
     fn keep(&self, follower: Follower) {
-        *self.follower.lock().unwrap_or_else(PoisonError::into_inner) = Some(follower);
+        *lock(&self.follower) = Some(follower);
     }
 
     async fn read_latest(&self, mut follower: Follower) -> ClientResult<Entries> {

@@ -4,8 +4,8 @@
 //! here until it is freed, or until its expression has computed a further batch of rows. Whoever
 //! still holds it by then keeps it as state, and counts it.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 
 use arrow::array::{Array as _, ArrayRef};
 use arrow::buffer::Buffer;
@@ -16,6 +16,7 @@ use crate::batch::TARGET_BATCH_ROWS;
 use crate::batch::size::{array_bytes, largest_buffer, retained_bytes};
 use crate::batch::wide::WIDE_ROW_BYTES;
 use crate::memory::MemoryBudget;
+use crate::sync::lock;
 
 /// The wide results of one job.
 #[derive(Debug, Default)]
@@ -70,8 +71,7 @@ impl MemoryBudget {
 
     fn change_results(&self, change: impl FnOnce(&mut Vec<WideResult>)) -> Result<()> {
         let total = |results: &[WideResult]| results.iter().map(|it| it.bytes).sum();
-        // A poisoned lock still has consistent data.
-        let mut results = self.wide_results.results.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut results = lock(&self.wide_results.results);
         let before = total(&results);
         change(&mut results);
         results.retain(|it| it.buffer.strong_count() > 1 && it.later_rows < TARGET_BATCH_ROWS);

@@ -5,7 +5,7 @@
 //! the object's metadata, and look for it after such a failure.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -26,6 +26,7 @@ use tokio::sync::OnceCell;
 use super::access::Access;
 use super::failure::{Refusal, describe, permanent, transient};
 use super::transport::Connector;
+use crate::sync::lock;
 
 /// Begins the name of the object on which conditional writes are tested.
 const PROBE: &str = "_probe-";
@@ -61,7 +62,7 @@ impl Bucket {
         static CLIENTS: LazyLock<Mutex<Clients>> =
             LazyLock::new(|| Mutex::new(LruCache::new(CLIENTS_MAX)));
         let key = (access, name.to_owned());
-        let mut clients = CLIENTS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = lock(&CLIENTS);
         if let Some(bucket) = clients.get(&key) {
             return Ok(Arc::clone(bucket));
         }

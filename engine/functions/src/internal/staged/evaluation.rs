@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array, new_empty_array};
 use arrow::compute::{interleave, take_record_batch};
@@ -16,6 +16,7 @@ use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext
 use datafusion::logical_expr::{ColumnarValue, Expr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
+use rainstorm_core::sync::lock;
 
 use super::{argument_column, step_column};
 
@@ -136,7 +137,7 @@ impl Evaluation {
         if positions.is_empty() {
             return Ok(new_empty_array(self.output.data_type()));
         }
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.known);
         let rows = || positions.values().iter().copied();
         let missing = rows().filter(|row| known.places[*row as usize].is_none());
         let missing = UInt32Array::from_iter_values(missing.collect::<Vec<_>>());

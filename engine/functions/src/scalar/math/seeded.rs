@@ -3,7 +3,7 @@
 //! As in Flink, a constant seed starts one sequence for all rows, and any other seed starts a new
 //! sequence in each row. The position in a sequence is not part of a checkpoint.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::array::{ArrayRef, Float64Array, Int32Array};
 use arrow::datatypes::{DataType, Field};
@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use rainstorm_core::sync::lock;
 
 use crate::udf::{Integers, coerce_strictly, identified_by};
 
@@ -103,7 +104,7 @@ impl Seeded {
         draw: impl Fn(&mut Generator, usize) -> Result<Option<T>>,
     ) -> Result<A> {
         let seeds = Integers::new(args, 0)?;
-        let mut sequence = self.sequence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sequence = lock(&self.sequence);
         let of_row = |row| match (seeds, seeds.get(row)) {
             (_, None) => Ok(None),
             (Integers::Scalar(_), Some(seed)) => {

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
+use rainstorm_core::sync::lock;
 use rainstorm_core::{Error, Result};
 
 use crate::task::Message;
@@ -46,11 +47,6 @@ struct Queue {
     receiver_gone: bool,
     sender_waker: Option<Waker>,
     receiver_waker: Option<Waker>,
-}
-
-fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    // Nothing panics while the lock is held, so a poisoned lock still has consistent data.
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Sender {

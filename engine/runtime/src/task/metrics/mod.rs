@@ -6,10 +6,11 @@ pub(super) mod stopwatch;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::graph::Stage;
+use rainstorm_core::sync::lock;
 
 use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::batch_query::{TableCounts, TableRows};
@@ -95,8 +96,7 @@ impl TaskMetrics {
     }
 
     pub(super) fn lock_watermark_splits(&self) -> MutexGuard<'_, WatermarkSplits> {
-        // Nothing panics while the lock is held.
-        self.watermark_splits.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.watermark_splits)
     }
 
     /// Stores the operators' counts, and warns the first time that an anomaly occurs.

@@ -1,11 +1,12 @@
 //! What the source subtasks of one attempt share within a process.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_core::connector::SourceReader;
 use rainstorm_core::graph::JobGraph;
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::Clock;
 use rainstorm_core::{Epoch, Result, StageId};
 use tokio::sync::{OwnedMutexGuard, watch};
@@ -72,7 +73,7 @@ impl LocalSources {
     /// Tells the readers that a checkpoint of this attempt has been committed.
     pub fn checkpoint_committed(&self, epoch: Epoch) {
         self.committed.send_modify(|committed| *committed = epoch.max(*committed));
-        for mut reader in self.readers().iter().filter_map(|reader| reader.try_lock().ok()) {
+        for mut reader in lock(&self.readers).iter().filter_map(|reader| reader.try_lock().ok()) {
             reader.committed(epoch);
         }
     }
@@ -80,7 +81,7 @@ impl LocalSources {
     /// Closes the readers after their tasks have ended. It waits a few seconds at most.
     pub async fn close(&self, clock: &dyn Clock) {
         let committed = *self.committed.borrow();
-        let readers = std::mem::take(&mut *self.readers());
+        let readers = std::mem::take(&mut *lock(&self.readers));
         let closing = readers.into_iter().map(|reader| async move {
             let mut reader = reader.lock().await;
             reader.committed(committed);
@@ -111,12 +112,7 @@ impl LocalSources {
     ) -> OwnedMutexGuard<CheckpointedReader> {
         let shared = Arc::new(tokio::sync::Mutex::new(CheckpointedReader::new(reader)));
         let lent = Arc::clone(&shared).lock_owned().await;
-        self.readers().push(shared);
+        lock(&self.readers).push(shared);
         lent
-    }
-
-    fn readers(&self) -> MutexGuard<'_, Vec<SharedReader>> {
-        // The list stays consistent even if a reader panics.
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

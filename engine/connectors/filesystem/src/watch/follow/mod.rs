@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -24,6 +24,7 @@ use object_store::ObjectMeta;
 use object_store::path::Path;
 use rainstorm_core::connector::{Split, SplitState, Watch};
 use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::{Instant, TimestampMs};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::Compression;
@@ -148,8 +149,7 @@ impl LogFollower {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while the lock is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn is_own(&self, identity: &str) -> bool {

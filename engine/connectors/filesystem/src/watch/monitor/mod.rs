@@ -6,13 +6,14 @@ mod known_files;
 mod tests;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 use rainstorm_core::connector::{Split, SplitState, Watch};
 use rainstorm_core::hash::hash_bytes;
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs};
 use rainstorm_core::{Error, Result};
 
@@ -130,12 +131,12 @@ impl Poller {
     /// Waits for the next poll and returns the wall-clock time. Returns `None` if the clock was
     /// adjusted since the last poll, because file ages are then unreliable.
     pub(crate) async fn next(&self) -> Option<TimestampMs> {
-        let last = *self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = *lock(&self.last);
         if let Some((last, _)) = last {
             self.clock.sleep_until(last + self.interval).await;
         }
         let (now, now_ms) = (self.clock.instant(), self.clock.now_ms());
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((now, now_ms));
+        *lock(&self.last) = Some((now, now_ms));
         let was_set = last.is_some_and(|(last, last_ms)| {
             let passed_ms = now.since(last).as_millis() as i64;
             (now_ms - last_ms).abs_diff(passed_ms) > DRIFT_MAX_MS
@@ -212,18 +213,13 @@ impl DirectoryMonitor {
             .collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while the lock is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Selects the unknown files of a listing that may be read now, each with its rank.
     fn sort_out(
         &self,
         files: Vec<ObjectMeta>,
         now: Option<TimestampMs>,
     ) -> Result<Vec<(i64, ObjectMeta)>> {
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.state);
         let name_of = |file: &ObjectMeta| hash_bytes(file.location.as_ref().as_bytes());
         let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
         let vanished = state.known.vanished(&seen);
@@ -279,10 +275,10 @@ impl DirectoryMonitor {
 
     /// Returns the splits of the rows that were committed since the last poll.
     async fn committed(&self, log: &mut CommitLog) -> Result<Vec<Split>> {
-        let known = self.lock().known.clone();
+        let known = lock(&self.state).known.clone();
         let (splits, reached) = Unread::new(&self.root, &known).find(log).await?;
         check_removal(&self.root, log, self.last_removal)?;
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.state);
         state.reached = Some(reached);
         state.seen.clear();
         Ok(splits)
@@ -291,7 +287,7 @@ impl DirectoryMonitor {
     /// If the path selects from a table with a log, returns the splits of the rows that were
     /// committed since the last poll, and removes the files of the table's jobs from `listed`.
     async fn selected(&self, listed: &mut Vec<ObjectMeta>) -> Result<Option<Vec<Split>>> {
-        let mut found = self.lock().selection.take();
+        let mut found = lock(&self.state).selection.take();
         match &mut found {
             Some((selection, log)) => log.refresh(&selection.table, Since::Beginning).await?,
             None => found = Selection::find(&self.root, listed).await?,
@@ -299,11 +295,11 @@ impl DirectoryMonitor {
         let Some((selection, mut log)) = found.filter(|(_, log)| !log.is_empty()) else {
             return Ok(None);
         };
-        let known = self.lock().known.clone();
+        let known = lock(&self.state).known.clone();
         let unread = Unread::of_selection(&selection, listed).except(&known);
         let (splits, reached) = unread.find(&mut log).await?;
         selection.remove_logged(&log, listed);
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.state);
         (state.reached, state.selection) = (Some(reached), Some((selection, log)));
         Ok(Some(splits))
     }
@@ -360,15 +356,15 @@ pub(crate) fn version_of(file: &ObjectMeta) -> u32 {
 impl Watch for DirectoryMonitor {
     async fn look(&self) -> Result<Vec<Split>> {
         let now = self.poller.next().await;
-        let mut log = std::mem::take(&mut self.lock().log);
+        let mut log = std::mem::take(&mut lock(&self.state).log);
         let mut files = self.list(&mut log).await?;
         if !log.is_empty() {
             let found = self.committed(&mut log).await;
-            self.lock().log = log;
+            lock(&self.state).log = log;
             return found;
         }
         let selected = self.selected(&mut files).await?;
-        if selected.is_none() && self.lock().known.has_cursor() {
+        if selected.is_none() && lock(&self.state).known.has_cursor() {
             // The table is being deleted, and its log has gone before these files.
             let is_part = |file: &ObjectMeta| {
                 file.location.filename().is_some_and(|it| it.starts_with("part-"))
@@ -387,7 +383,7 @@ impl Watch for DirectoryMonitor {
     }
 
     fn add(&self, found: &[Split]) {
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.state);
         if let Some(reached) = state.reached.take() {
             state.known.advance(&reached);
         }
@@ -407,12 +403,12 @@ impl Watch for DirectoryMonitor {
     }
 
     fn has_incomplete_files(&self) -> bool {
-        self.lock().has_incomplete
+        lock(&self.state).has_incomplete
     }
 
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}
 
     fn splits(&self) -> Vec<Split> {
-        self.lock().known.splits()
+        lock(&self.state).known.splits()
     }
 }

@@ -4,12 +4,13 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 
+use rainstorm_core::sync::lock;
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::Consumer as _;
 
 use super::commits::Commits;
-use super::context::{Client, Context, News, lock};
+use super::context::{Client, Context, News};
 use super::events::{self, Assignment};
 use super::messages::{Contents, Messages};
 use super::partition::{LogEnd, PartitionId, Queue, Stop};

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_core::sync::lock;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
@@ -19,10 +20,6 @@ use crate::client::diagnostics::Diagnostics;
 use crate::client::{ClientError, Settings};
 
 pub(super) type Client = BaseConsumer<Context>;
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Serves the lines of the log, which come first, and returns the client's next report.
 pub(super) fn next_event(client: &Client) -> Option<KafkaResult<BorrowedMessage<'_>>> {

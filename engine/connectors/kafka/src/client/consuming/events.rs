@@ -4,12 +4,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_core::sync::lock;
 use rdkafka::Offset;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, KafkaResult};
 
 use super::cluster::partition_list;
-use super::context::{Client, lock, next_event};
+use super::context::{Client, next_event};
 use super::partition::Watched;
 use crate::client::{ClientError, ClientErrorKind};
 

@@ -8,11 +8,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use rainstorm_core::sync::lock;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, KafkaResult};
 
 use super::cluster::{OffsetQuery, list_offsets, partition_count};
-use super::context::{Client, lock};
+use super::context::Client;
 use super::events::Assignment;
 use super::partition::{LogEnd, PartitionId, Watched};
 use crate::client::{ClientError, ClientErrorKind};

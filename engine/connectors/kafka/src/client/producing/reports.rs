@@ -1,8 +1,9 @@
 //! Receives what librdkafka reports to a producer.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use rainstorm_core::sync::lock;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::producer::{DeliveryResult, ProducerContext};
@@ -46,7 +47,7 @@ impl Reports {
     }
 
     pub(super) fn undelivered(&self) -> MutexGuard<'_, Option<ClientError>> {
-        self.undelivered.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.undelivered)
     }
 }
 

@@ -5,7 +5,7 @@
 //! therefore late that would be on time if a single reader read the split from start to end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
@@ -15,6 +15,7 @@ use rainstorm_core::connector::{
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::memory::MemoryBudget;
+use rainstorm_core::sync::lock;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Epoch, Error, Result};
 use tokio::sync::watch;
@@ -202,8 +203,7 @@ impl SplitPool {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while the lock is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Subscribes to notifications that the watermark may have advanced.
