@@ -5,6 +5,7 @@
 //! - [`mod@format`]: versions of stored formats; [`timeline`]: Raft terms across forced recoveries
 //! - [`threads`]: blocking work and stack sizes; [`log_target`]: shared log targets
 //! - `backoff`: the delays between retries; `tls`: the TLS configurations of servers and clients
+//! - `sync`: locking without poisoning
 
 #[doc(hidden)]
 pub mod backoff;
@@ -14,6 +15,8 @@ pub mod format;
 pub mod ids;
 pub mod log_target;
 pub mod runtime;
+#[doc(hidden)]
+pub mod sync;
 pub mod threads;
 pub mod time;
 pub mod timeline;

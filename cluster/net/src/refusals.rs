@@ -1,9 +1,10 @@
 //! Rate-limited logging of rejected peers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use tonic::{Request, Status};
 
@@ -45,7 +46,7 @@ impl Refusals {
     /// Counts a refusal. If it is due to be logged, returns the number since the last log line.
     fn count(&self, refusal: [String; 3]) -> Option<u64> {
         let now = self.clock.instant();
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.logged);
         if let Some(known) = logged.get_mut(&refusal) {
             known.since += 1;
             if now.since(known.at) < INTERVAL {

@@ -1,9 +1,10 @@
 //! Routes to one node, or to the current leader.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
@@ -100,7 +101,7 @@ impl Route {
             let Ok(Ok(listed)) = listed else { continue };
             let members = listed.into_inner().members;
             let Some(leader) = leader_of(&members) else { continue };
-            let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last = lock(last);
             if *leader.address != *last.0
                 && let Ok(connection) = self::connection(&leader.address, caller)
             {
@@ -115,12 +116,12 @@ impl Route {
         let (lookup, caller, runtime, last) = match &*self.0 {
             Target::Fixed(address, channel, _) => return (Arc::clone(address), channel.clone()),
             Target::Masters { last, .. } => {
-                return last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                return lock(last).clone();
             }
             Target::Leader { lookup, caller, runtime, last } => (lookup, caller, runtime, last),
         };
         let leader = lookup.0();
-        let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(last);
         if let Some(address) = leader.filter(|address| *address != last.0)
             && let Ok(endpoint) = endpoint(&address, caller)
         {

@@ -1,9 +1,10 @@
 //! The open sessions of a server, by the keys with which clients cancel their statements.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use rainstorm_base::ids::unique_id;
+use rainstorm_base::sync::lock;
 use tokio::sync::Notify;
 
 /// What the protocol calls the process id and the secret key. Both are random.
@@ -35,7 +36,7 @@ impl Backends {
 
     /// Adds a session, unless there are too many.
     pub(super) fn add(&self) -> Option<Backend> {
-        let mut open = self.open();
+        let mut open = lock(&self.open);
         if open.len() >= self.capacity {
             return None;
         }
@@ -47,20 +48,15 @@ impl Backends {
 
     /// Cancels the running statement of the session with this key.
     pub(super) fn cancel(&self, key: Key) {
-        if let Some(cancelled) = self.open().get(&key) {
+        if let Some(cancelled) = lock(&self.open).get(&key) {
             cancelled.notify_waiters();
         }
-    }
-
-    fn open(&self) -> MutexGuard<'_, BTreeMap<Key, Arc<Notify>>> {
-        // Nothing panics while the lock is held.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Backend {
     fn drop(&mut self) {
-        self.backends.open().remove(&self.key);
+        lock(&self.backends.open).remove(&self.key);
     }
 }
 

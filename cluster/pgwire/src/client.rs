@@ -4,11 +4,12 @@
 //! how long cursors and portals stay open.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{Field, Schema};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use rainstorm_base::sync::lock;
 use rainstorm_planner::prepared::{StatementText, Value};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::leader::Leaders;
@@ -319,12 +320,12 @@ impl Prepared {
 
     /// Notes the columns that the client is told.
     pub(super) fn remember(&self, columns: Option<&Columns>) {
-        *self.described.lock().unwrap_or_else(PoisonError::into_inner) = Some(types_of(columns));
+        *lock(&self.described) = Some(types_of(columns));
     }
 
     /// Refuses a result that the client would decode as other types.
     pub(super) fn check(&self, columns: Option<&Columns>) -> Result<()> {
-        let described = self.described.lock().unwrap_or_else(PoisonError::into_inner);
+        let described = lock(&self.described);
         if described.as_ref().is_none_or(|described| *described == types_of(columns)) {
             return Ok(());
         }

@@ -1,8 +1,9 @@
 //! Connections to other nodes, by node id, because addresses are reused.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_membership::{Health, MembershipRef};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
@@ -42,13 +43,13 @@ impl Peers {
 
     /// Sets the addresses of the live nodes.
     pub(crate) fn tell(&self, addresses: Addresses) {
-        *self.told.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+        *lock(&self.told) = addresses;
     }
 
     /// Returns the addresses of the live nodes.
     pub(crate) fn alive(&self) -> Addresses {
         let Some(members) = &self.members else {
-            return self.told.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            return lock(&self.told).clone();
         };
         let members = members.members().into_iter();
         let alive = members.filter(|(_, health)| *health == Health::Alive);
@@ -67,7 +68,7 @@ impl Peers {
     pub(crate) fn channel(&self, node: Uuid) -> Result<Connection> {
         let missing = || FsError::unavailable(format!("node {node} is not in the cluster"));
         let address = self.address(node).ok_or_else(missing)?;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = lock(&self.channels);
         if let Some((_, channel)) = channels.get(&node).filter(|(at, _)| *at == address) {
             return Ok(channel.clone());
         }

@@ -4,9 +4,10 @@
 //! keys over the results, and would drop input beyond its line buffer. All keys, including Ctrl-C,
 //! go to [`input_buffer`](super::input_buffer) instead.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use rainstorm_base::sync::lock;
 use rustix::stdio::stdin;
 use rustix::termios::{
     InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
@@ -26,7 +27,7 @@ impl RawModeGuard {
     pub(crate) fn begin() -> Self {
         if let Ok(modes) = tcgetattr(stdin()) {
             set(&raw(modes.clone()));
-            *ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner) = Some(modes);
+            *lock(&ORIGINAL_MODES) = Some(modes);
         }
         Self
     }
@@ -35,7 +36,7 @@ impl RawModeGuard {
 impl Drop for RawModeGuard {
     fn drop(&mut self) {
         restore();
-        *ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&ORIGINAL_MODES) = None;
     }
 }
 
@@ -74,7 +75,7 @@ pub(crate) fn restore() {
 }
 
 fn original_modes() -> Option<Termios> {
-    ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    lock(&ORIGINAL_MODES).clone()
 }
 
 fn raw(mut modes: Termios) -> Termios {

@@ -30,8 +30,6 @@ pub mod secret;
 pub mod semantics;
 pub mod storage;
 #[doc(hidden)]
-pub mod sync;
-#[doc(hidden)]
 pub mod testing;
 pub mod time;
 pub mod wording;
@@ -44,4 +42,6 @@ pub use error::PARQUET_STORE;
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
 pub use opaque::Opaque;
+#[doc(hidden)]
+pub use rainstorm_base::sync;
 pub use rainstorm_base::threads::spawn_blocking;

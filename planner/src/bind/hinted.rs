@@ -1,6 +1,6 @@
 //! Applies the options of `table /*+ OPTIONS(…) */` to the table's scan.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use datafusion::common::TableReference;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -9,6 +9,7 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
+use rainstorm_base::sync::lock;
 use rainstorm_core::semantics::SemanticsVersion;
 use sqlparser::ast::TableFactor;
 
@@ -39,7 +40,7 @@ impl HintedTablePlanner {
             return Ok(plan);
         };
         let own: Vec<_> = options.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.known);
         let index = known.iter().position(|hint| *hint == own).unwrap_or(known.len());
         if index == known.len() {
             known.push(own);

@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -21,6 +21,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_base::sync::lock;
 use rainstorm_core::graph::hash_of;
 use rainstorm_functions::{Registry, argument_column, call_number, is_non_deterministic};
 use sqlparser::ast::{Expr as SqlExpr, FunctionArguments, Ident, VisitMut, VisitorMut};
@@ -187,7 +188,7 @@ impl PinnedExpression {
     }
 
     fn body(&self, arguments: &[DataType]) -> Result<(Expr, DataType)> {
-        let mut known = self.typed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.typed);
         if let Some(typed) = known.get(arguments) {
             return Ok(typed.clone());
         }

@@ -4,13 +4,14 @@
 //! with a reserved name. The planner for it records the operand and returns it unchanged.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawFieldAccessExpr};
 use datafusion::logical_expr::{Expr, GetFieldAccess};
+use rainstorm_base::sync::lock;
 use sqlparser::ast::{AccessExpr, Expr as SqlExpr, Value};
 
 /// The start of a probe's field name, which its number follows.
@@ -49,7 +50,7 @@ impl Probes {
 
     /// Returns what a probe has recorded, or `None` if binding has not reached it.
     pub(crate) fn get(&self, number: usize) -> Option<Probed> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()
+        lock(&self.found).get(&number).cloned()
     }
 }
 
@@ -66,7 +67,7 @@ impl ExprPlanner for Probes {
         let Some(number) = name.and_then(|name| name.strip_prefix(PREFIX)?.parse().ok()) else {
             return Ok(PlannerResult::Original(access));
         };
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = lock(&self.found);
         found.insert(number, (access.expr.clone(), schema.clone()));
         Ok(PlannerResult::Planned(access.expr))
     }

@@ -1,7 +1,9 @@
 //! The read-only definitions that a script sees beneath its own.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use rainstorm_base::sync::lock;
 
 use super::{Catalog, FunctionDefinition, Relation};
 
@@ -28,13 +30,6 @@ impl PartialEq for Inherited {
     }
 }
 
-impl Shared {
-    fn used(&self) -> MutexGuard<'_, Used> {
-        // Nothing panics while the lock is held.
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Inherited {
     /// Returns the definitions, without counting any as used.
     pub(crate) fn catalog(&self) -> Option<&Catalog> {
@@ -44,14 +39,14 @@ impl Inherited {
     pub(crate) fn relation(&self, name: &str) -> Option<&Relation> {
         let shared = self.0.as_ref()?;
         let relation = shared.catalog.relation(name)?;
-        shared.used().relations.insert(relation.name().to_owned());
+        lock(&shared.used).relations.insert(relation.name().to_owned());
         Some(relation)
     }
 
     pub(crate) fn function(&self, name: &str) -> Option<&Arc<FunctionDefinition>> {
         let shared = self.0.as_ref()?;
         let function = shared.catalog.function(name)?;
-        shared.used().functions.insert(function.name.clone());
+        lock(&shared.used).functions.insert(function.name.clone());
         Some(function)
     }
 }
@@ -73,7 +68,7 @@ impl Catalog {
     #[must_use]
     pub fn inherited_in_use(&self) -> Self {
         let Some(shared) = &self.inherited.0 else { return Self::default() };
-        let used = shared.used();
+        let used = lock(&shared.used);
         let mut catalog = shared.catalog.clone();
         catalog.relations.retain(|name, _| used.relations.contains(name));
         catalog.functions.retain(|name, _| used.functions.contains(name));

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::disk::write_atomically;
+use rainstorm_base::sync::lock;
 use tokio::sync::watch;
 
 use super::block::{Block, Builder};
@@ -192,11 +193,6 @@ impl Journal {
         Ok(Self { directory, config, state, end: watch::Sender::new(end) })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while the lock is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a watch of the next line number.
     pub(crate) fn end(&self) -> watch::Receiver<u64> {
         self.end.subscribe()
@@ -204,14 +200,14 @@ impl Journal {
 
     /// Returns the number of the oldest retained line.
     pub(crate) fn begin(&self) -> u64 {
-        let state = self.state();
+        let state = lock(&self.state);
         let first = state.open.first().map(|block| block.stats.first);
         state.complete.keys().next().copied().or(first).unwrap_or(*self.end.borrow())
     }
 
     /// Returns the parts that may have lines from the number `from` on.
     pub(crate) fn parts(&self, from: u64) -> Vec<Part> {
-        let state = self.state();
+        let state = lock(&self.state);
         // A segment ends where the next one begins, or before.
         let open = state.open.first().map_or(*self.end.borrow(), |block| block.stats.first);
         let ends = state.complete.keys().skip(1).copied().chain([open]);
@@ -233,12 +229,12 @@ impl Journal {
 
     /// Records that the complete segments before `before` are archived.
     pub(crate) fn archived(&self, before: u64) {
-        self.state().archived = before;
+        lock(&self.state).archived = before;
     }
 
     /// Returns the complete segments from a number on.
     pub(crate) fn complete_from(&self, first: u64) -> Vec<(u64, PathBuf)> {
-        let state = self.state();
+        let state = lock(&self.state);
         let path = |first: u64| self.directory.join(file_name(first, true));
         state.complete.range(first..).map(|(first, _)| (*first, path(*first))).collect()
     }
@@ -248,7 +244,7 @@ impl Journal {
     /// # Errors
     /// If it cannot be compressed.
     pub(crate) fn open_segment(&self) -> io::Result<Option<(u64, Vec<u8>)>> {
-        let open = self.state().open.clone();
+        let open = lock(&self.state).open.clone();
         let Some(first) = open.first() else { return Ok(None) };
         Ok(Some((first.stats.first, segment::encode(&joined(&open))?)))
     }
@@ -265,14 +261,14 @@ impl Journal {
         let addition = segment::addition(&block);
         let end = block.stats.end();
         let file = {
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             state.open.push(Arc::new(block));
             state.is_dirty = true;
             state.file.take()
         };
         let written = self.write(file, &addition);
         self.end.send_replace(end);
-        self.state().file = Some(written.inspect_err(|error| _ = self.make_room(error))?);
+        lock(&self.state).file = Some(written.inspect_err(|error| _ = self.make_room(error))?);
         Ok(())
     }
 
@@ -292,7 +288,7 @@ impl Journal {
     }
 
     fn first_open(&self) -> Option<u64> {
-        self.state().open.first().map(|block| block.stats.first)
+        lock(&self.state).open.first().map(|block| block.stats.first)
     }
 
     /// Syncs the open segment to disk.
@@ -301,7 +297,7 @@ impl Journal {
     /// If the disk fails.
     pub fn sync(&self) -> io::Result<()> {
         let file = {
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             let is_dirty = std::mem::take(&mut state.is_dirty);
             state.file.as_ref().filter(|_| is_dirty).map(File::try_clone)
         };
@@ -310,7 +306,7 @@ impl Journal {
 
     /// Returns whether the open segment is large or old enough to be completed.
     pub(crate) fn is_full(&self, now_us: i64) -> bool {
-        let state = self.state();
+        let state = lock(&self.state);
         let Some(first) = state.open.first() else { return false };
         let bytes = state.open.iter().map(|block| block.text().len()).sum::<usize>();
         let age = Duration::from_micros((now_us as u64).saturating_sub(first.stats.first));
@@ -334,7 +330,7 @@ impl Journal {
             }
         }
         {
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             state.complete.insert(first, bytes.len() as u64);
             state.open.clear();
             state.file = None;
@@ -347,7 +343,7 @@ impl Journal {
     /// Discards the open segment, and returns its number of lines.
     pub(crate) fn discard_open(&self) -> u64 {
         let first = self.first_open();
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.file = None;
         let lines = state.open.drain(..).map(|block| block.stats.count).sum();
         drop(state);
@@ -361,7 +357,7 @@ impl Journal {
         let oldest = (now_us as u64).saturating_sub(self.config.kept_time.as_micros() as u64);
         loop {
             let is_too_much = {
-                let state = self.state();
+                let state = lock(&self.state);
                 let bytes = state.complete.values().sum::<u64>();
                 // A segment is as old as its last line, and the next one begins after that.
                 let is_old = state.complete.keys().nth(1).is_some_and(|next| *next <= oldest);
@@ -376,14 +372,14 @@ impl Journal {
     /// Deletes the oldest segment if the disk is full and the segment is archived.
     fn make_room(&self, error: &io::Error) -> bool {
         let is_safe = {
-            let state = self.state();
+            let state = lock(&self.state);
             state.complete.keys().next().is_some_and(|first| *first < state.archived)
         };
         error.kind() == io::ErrorKind::StorageFull && is_safe && self.remove_oldest()
     }
 
     fn remove_oldest(&self) -> bool {
-        let oldest = self.state().complete.pop_first();
+        let oldest = lock(&self.state).complete.pop_first();
         oldest.is_some_and(|(first, _)| {
             fs::remove_file(self.directory.join(file_name(first, true))).is_ok()
         })

@@ -1,9 +1,10 @@
 //! Publishes and rolls back the output of a job's sinks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef, TableSnapshot};
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
@@ -34,7 +35,7 @@ impl Committer {
     }
 
     pub(super) fn get(&self, spec: &SinkSpec) -> Result<SinkRef> {
-        let mut sinks = self.sinks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sinks = lock(&self.sinks);
         if let Some(sink) = sinks.get(&spec.id) {
             return Ok(Arc::clone(sink));
         }
@@ -58,7 +59,7 @@ impl Committer {
             let after =
                 if before.is_empty() { Snapshots::new() } else { self.snapshot(graph).await? };
             if before == after || listings == LISTINGS_MAX {
-                *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner) = (before, after);
+                *lock(&self.snapshots) = (before, after);
                 return Ok(splits);
             }
             before = after;
@@ -82,8 +83,7 @@ impl Committer {
         job: &JobId,
         generation: Generation,
     ) -> Result<()> {
-        let (mut before, after) =
-            std::mem::take(&mut *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner));
+        let (mut before, after) = std::mem::take(&mut *lock(&self.snapshots));
         for spec in tables(graph) {
             if let Some(snapshot) = before.remove(&spec.id) {
                 let is_exact = after.get(&spec.id) == Some(&snapshot);

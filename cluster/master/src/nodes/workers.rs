@@ -1,8 +1,9 @@
 //! The workers that the master can place tasks on, and its connections to them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_jobs::{WorkerId, WorkerSlots};
 use rainstorm_membership::{Health, Member, Membership, MembershipRef, Role};
@@ -76,12 +77,12 @@ impl Workers {
 
     /// Places no more tasks on these incarnations of workers.
     pub(crate) fn leave(&self, starts: impl Iterator<Item = (WorkerId, u64)>) {
-        self.leaving.lock().unwrap_or_else(PoisonError::into_inner).extend(starts);
+        lock(&self.leaving).extend(starts);
     }
 
     /// Returns whether this incarnation of a worker is being drained.
     pub(crate) fn is_leaving(&self, worker: &WorkerId, boot: u64) -> bool {
-        let leaving = self.leaving.lock().unwrap_or_else(PoisonError::into_inner);
+        let leaving = lock(&self.leaving);
         leaving.contains(&(worker.clone(), boot))
     }
 
@@ -162,7 +163,7 @@ impl Workers {
     fn connection(&self, worker: &WorkerId) -> Result<Connection, String> {
         let address = self.addresses().remove(worker);
         let address = address.ok_or_else(|| format!("worker {worker} is not in the cluster"))?;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = lock(&self.channels);
         if let Some(channel) = channels.get(&address) {
             return Ok(channel.clone());
         }

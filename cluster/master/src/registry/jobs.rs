@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_base::timeline::timeline_start;
 use rainstorm_engine::{Error, JobId, Result};
@@ -63,17 +64,18 @@ impl Jobs {
 
     /// Returns the saved status of a job that this leader is to resume.
     pub(crate) fn inherited(&self, id: &str) -> Option<client::Job> {
-        self.past().iter().find(|job| job.id == id && is_inherited(job)).cloned()
+        lock(&self.past).iter().find(|job| job.id == id && is_inherited(job)).cloned()
     }
 
     /// Returns whether a job finished under an earlier leader.
     pub fn had_finished(&self, id: &str) -> bool {
-        self.past().iter().any(|job| job.id == id && job.is(JobState::Finished))
+        lock(&self.past).iter().any(|job| job.id == id && job.is(JobState::Finished))
     }
 
     /// Marks the inherited jobs of a script as failed, because they will not be resumed.
     pub fn fail_inherited(&self, script: &str, error: &str) {
-        for job in self.past().iter_mut().filter(|job| job.name == script && is_inherited(job)) {
+        for job in lock(&self.past).iter_mut().filter(|job| job.name == script && is_inherited(job))
+        {
             (job.state, job.error) = (JobState::Failed.into(), error.to_owned());
         }
     }
@@ -82,8 +84,8 @@ impl Jobs {
     /// listed under its name.
     pub fn suspend(&self, script: &str, error: &str) {
         let state = JobState::Suspended;
-        let is_listed_here = self.lock().iter().any(|job| job.script == script);
-        let mut past = self.past();
+        let is_listed_here = lock(&self.all).iter().any(|job| job.script == script);
+        let mut past = lock(&self.past);
         let waits = |job: &client::Job| is_inherited(job) || job.is(state);
         if !is_listed_here && !past.iter().any(|job| job.name == script && waits(job)) {
             past.retain(|job| job.id != script);
@@ -111,19 +113,19 @@ impl Jobs {
     pub fn cancel_suspended(&self, cancelled: client::Job) {
         if let Some(job) = self.find(&cancelled.id) {
             job.enter(JobState::Cancelled, None, cancelled.ended_ms);
-        } else if let Some(job) = self.past().iter_mut().find(|job| job.id == cancelled.id) {
+        } else if let Some(job) = lock(&self.past).iter_mut().find(|job| job.id == cancelled.id) {
             *job = cancelled;
         }
     }
 
     /// Returns whether a job of a script has failed under this leader.
     pub fn has_failed(&self, script: &str) -> bool {
-        self.lock().iter().any(|job| job.script == script && job.state() == JobState::Failed)
+        lock(&self.all).iter().any(|job| job.script == script && job.state() == JobState::Failed)
     }
 
     /// Returns whether the latest run of one of a script's jobs was suspended under this leader.
     pub fn has_suspended(&self, script: &str) -> bool {
-        let (jobs, mut seen) = (self.lock(), BTreeSet::new());
+        let (jobs, mut seen) = (lock(&self.all), BTreeSet::new());
         let mut latest =
             jobs.iter().rev().filter(|job| job.script == script && seen.insert(&job.id));
         latest.any(|job| job.state() == JobState::Suspended)
@@ -140,13 +142,13 @@ impl Jobs {
     /// # Errors
     /// `Invalid` if one of them runs.
     pub fn remove(&self, name: &str) -> Result<bool> {
-        let mut jobs = self.lock();
+        let mut jobs = lock(&self.all);
         let is_named = |job: &Arc<Job>| job.script == name;
         if let Some(running) = jobs.iter().find(|job| is_named(job) && !job.state().is_end()) {
             let id = running.id.as_str();
             return Err(Error::Invalid(format!("job {id} is running: cancel it first")));
         }
-        let mut past = self.past();
+        let mut past = lock(&self.past);
         let before = jobs.len() + past.len();
         jobs.retain(|job| !is_named(job));
         past.retain(|job| job.name != name);
@@ -191,7 +193,7 @@ impl Jobs {
     /// Finds a running job that conflicts with the name or the ids. Queries do not hold their name,
     /// because they store nothing under it.
     fn running(&self, name: &str, ids: &[JobId]) -> Option<Arc<Job>> {
-        let jobs = self.lock();
+        let jobs = lock(&self.all);
         let mut running = jobs.iter().filter(|job| !job.state().is_end());
         let takes_name = |job: &Job| job.durable && job.script == name;
         running.find(|job| takes_name(job) || ids.contains(&job.id)).cloned()
@@ -208,7 +210,7 @@ impl Jobs {
         durable: bool,
         now: TimestampMs,
     ) -> Result<(Arc<Job>, mpsc::UnboundedReceiver<Message>)> {
-        let mut jobs = self.lock();
+        let mut jobs = lock(&self.all);
         if jobs.iter().any(|job| job.id == id && !job.state().is_end()) {
             return Err(is_running(id.as_str()));
         }
@@ -228,18 +230,18 @@ impl Jobs {
 
     /// Removes one job from the list.
     pub fn unlist(&self, job: &Arc<Job>) {
-        self.lock().retain(|listed| !Arc::ptr_eq(listed, job));
+        lock(&self.all).retain(|listed| !Arc::ptr_eq(listed, job));
     }
 
     /// Finds the newest job with this id.
     pub fn find(&self, id: &str) -> Option<Arc<Job>> {
-        self.lock().iter().rev().find(|job| job.id.as_str() == id).cloned()
+        lock(&self.all).iter().rev().find(|job| job.id.as_str() == id).cloned()
     }
 
     /// Finds a job by its id or by the name of its script. Prefers a running job, then a matching
     /// id, then the newest.
     pub fn find_by_name(&self, name: &str) -> Option<Arc<Job>> {
-        let jobs = self.lock();
+        let jobs = lock(&self.all);
         let found = jobs.iter().filter(|job| job.id.as_str() == name || job.script == name);
         let rank = |job: &&Arc<Job>| (!job.state().is_end(), job.id.as_str() == name);
         found.max_by_key(rank).cloned()
@@ -247,7 +249,7 @@ impl Jobs {
 
     /// Returns the running INSERT jobs that have this id or belong to the script with this name.
     pub fn running_inserts(&self, name: &str) -> Vec<Arc<Job>> {
-        let jobs = self.lock();
+        let jobs = lock(&self.all);
         let is_named = |job: &&Arc<Job>| job.id.as_str() == name || job.script == name;
         let running = jobs.iter().filter(|job| job.durable && !job.state().is_end());
         running.filter(is_named).cloned().collect()
@@ -264,8 +266,8 @@ impl Jobs {
     }
 
     fn list_by(&self, describe: fn(&Job) -> client::Job) -> Vec<client::Job> {
-        let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| describe(job)).collect();
-        let past = self.past();
+        let mut jobs: Vec<_> = lock(&self.all).iter().rev().map(|job| describe(job)).collect();
+        let past = lock(&self.past);
         // A job that was resumed here is listed only once.
         let gone: Vec<_> = past
             .iter()
@@ -280,7 +282,7 @@ impl Jobs {
     /// Returns how many slots running jobs use on each worker.
     pub(crate) fn used_slots(&self) -> BTreeMap<WorkerId, usize> {
         let mut used = BTreeMap::new();
-        for job in self.lock().iter().filter(|job| !job.state().is_end()) {
+        for job in lock(&self.all).iter().filter(|job| !job.state().is_end()) {
             for (worker, slots) in job.slots() {
                 *used.entry(worker).or_default() += slots;
             }
@@ -290,7 +292,7 @@ impl Jobs {
 
     /// Returns the jobs that run tasks on a worker.
     pub(crate) fn on(&self, worker: &WorkerId) -> Vec<Arc<Job>> {
-        let jobs = self.lock();
+        let jobs = lock(&self.all);
         let is_there = |job: &&Arc<Job>| job.slots().contains_key(worker);
         jobs.iter().filter(|job| !job.state().is_end()).filter(is_there).cloned().collect()
     }
@@ -321,24 +323,15 @@ impl Jobs {
     }
 
     fn cancel_all(&self) {
-        self.lock().iter().for_each(|job| job.send(Message::Cancel));
+        lock(&self.all).iter().for_each(|job| job.send(Message::Cancel));
     }
 
     /// Returns when all jobs have ended.
     pub async fn all_ended(&self) {
-        let jobs = self.lock().clone();
+        let jobs = lock(&self.all).clone();
         for job in &jobs {
             job.ended().await;
         }
-    }
-
-    fn past(&self) -> MutexGuard<'_, Vec<client::Job>> {
-        self.past.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Job>>> {
-        // Nothing panics while the lock is held.
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

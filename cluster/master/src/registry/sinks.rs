@@ -1,15 +1,14 @@
 //! The status of a job's sinks: what the job waits for.
 
-use std::sync::PoisonError;
-
 use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::sync::lock;
 
 use super::job::Job;
 
 impl Job {
     /// Records why the job is waiting for a sink, or that it no longer is.
     pub(crate) fn wait_for_sink(&self, cause: Option<String>) {
-        let mut wait = self.sink_wait.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wait = lock(&self.sink_wait);
         if let (None, Some(cause)) = (&*wait, &cause) {
             tracing::warn!(target: EVENTS, job_id = %self.id, cause, "job waits for a sink");
         }
@@ -18,6 +17,6 @@ impl Job {
 
     /// Returns why the job is waiting for a sink, if it is.
     pub fn waits_for_sink(&self) -> Option<String> {
-        self.sink_wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.sink_wait).clone()
     }
 }

@@ -1,8 +1,9 @@
 //! The status of a job's sources: their lag, what they wait for, and their aligned watermarks.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_jobs::WorkerId;
@@ -21,11 +22,6 @@ pub(crate) struct SourceStatus {
 struct Reports {
     attempt: Option<(Generation, Attempt)>,
     by_worker: BTreeMap<WorkerId, Vec<GroupWatermark>>,
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while the lock is held.
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl SourceStatus {

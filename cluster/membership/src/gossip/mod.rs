@@ -7,11 +7,12 @@ mod resolver;
 mod status;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_net::dial::Caller;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -102,7 +103,7 @@ impl Gossip {
 
     /// Returns the node's name.
     pub(crate) fn name(&self) -> String {
-        self.lock().swim.own().id.as_str().to_owned()
+        lock(&self.state).swim.own().id.as_str().to_owned()
     }
 
     /// Returns the node's release version.
@@ -112,7 +113,7 @@ impl Gossip {
 
     /// Returns the number of malformed or foreign packets received.
     pub fn dropped_packets(&self) -> u64 {
-        let state = self.lock();
+        let state = lock(&self.state);
         state.garbage + state.foreign
     }
 
@@ -162,7 +163,7 @@ impl Gossip {
     /// # Errors
     /// `FAILED_PRECONDITION` if it rejects this node. Other errors may be transient.
     pub(crate) async fn exchange_all(self: &Arc<Self>, address: &str) -> Result<(), Status> {
-        let known = self.lock().swim.everything();
+        let known = lock(&self.state).swim.everything();
         let found = exchange(address, Some(self.cluster_id), known, &self.caller).await;
         let (_, updates) = found?;
         self.change(|swim, now, effects| swim.merge(now, updates, effects));
@@ -194,7 +195,7 @@ impl Gossip {
     pub async fn run(self: Arc<Self>) {
         let mut datagram = [0; PACKET_BYTES_MAX + 1];
         loop {
-            let due = self.lock().swim.next_timeout();
+            let due = lock(&self.state).swim.next_timeout();
             tokio::select! {
                 received = self.socket.recv_from(&mut datagram) => match received {
                     Ok((length, source)) => self.take(&datagram[..length], source),
@@ -236,7 +237,7 @@ impl Gossip {
 
     /// Returns whether `member` is already an active member, with the same description.
     pub(crate) fn has(&self, member: &Member) -> bool {
-        let state = self.lock();
+        let state = lock(&self.state);
         let known = state.swim.others().find(|known| known.member.uuid == member.uuid);
         known.is_some_and(|known| known.claim <= Claim::Suspect && **known.member == *member)
     }
@@ -259,7 +260,7 @@ impl Gossip {
     }
 
     fn take(self: &Arc<Self>, datagram: &[u8], source: SocketAddr) {
-        let packet = self.lock().read(self.cluster_id, datagram);
+        let packet = lock(&self.state).read(self.cluster_id, datagram);
         match packet {
             Ok(packet) => {
                 let source = source.to_string().into();
@@ -268,7 +269,7 @@ impl Gossip {
                 });
             }
             Err(bad) => {
-                let mut state = self.lock();
+                let mut state = lock(&self.state);
                 let State { garbage, foreign, .. } = &mut *state;
                 let count = if bad == BadPacket::Foreign { foreign } else { garbage };
                 *count += 1;
@@ -287,7 +288,7 @@ impl Gossip {
         change: impl FnOnce(&mut Swim, Instant, &mut Vec<Effect>) -> T,
     ) -> T {
         let mut effects = Vec::new();
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let answer = change(&mut state.swim, self.clock.instant(), &mut effects);
         let mut packets = Vec::new();
         for effect in effects {
@@ -332,7 +333,7 @@ impl Gossip {
     /// Resolves a host name.
     async fn look_up(self: Arc<Self>, address: Arc<str>) {
         match tokio::net::lookup_host(&*address).await.map(|mut found| found.next()) {
-            Ok(Some(socket)) => self.lock().resolver.found(&address, socket),
+            Ok(Some(socket)) => lock(&self.state).resolver.found(&address, socket),
             Ok(None) => {
                 tracing::warn!(peer = &*address, "the host name of a node resolves to no address");
             }
@@ -351,11 +352,6 @@ impl Gossip {
                 "membership exchange failed"
             );
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while the lock is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -414,11 +410,11 @@ impl State {
 
 impl Membership for Gossip {
     fn members(&self) -> Vec<(Member, Health)> {
-        self.lock().members()
+        lock(&self.state).members()
     }
 
     fn leader(&self) -> Option<Arc<str>> {
-        let state = self.lock();
+        let state = lock(&self.state);
         let others = state.swim.others().filter(|known| known.claim <= Claim::Suspect);
         let all = others.map(|known| known.member).chain([state.swim.own()]);
         let leading = all.filter(|member| member.leading_term > 0);
@@ -426,14 +422,14 @@ impl Membership for Gossip {
     }
 
     fn list(&self) -> Vec<MemberStatus> {
-        let state = self.lock();
+        let state = lock(&self.state);
         let (now, now_ms) = (self.clock.instant(), self.clock.now_ms());
         status::members(&state.swim, now, now_ms)
     }
 
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.subscribers.push(sender);
         (state.members(), receiver)
     }

@@ -4,7 +4,9 @@
 //! those lists, so no chunk is garbage until every index chunk has been read.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use rainstorm_base::sync::lock;
 
 use super::id::ChunkId;
 use super::list::{ChunkList, ChunkRef};
@@ -39,7 +41,7 @@ struct Needs {
 impl References {
     /// Adds a record's reference to each of its chunks.
     pub(crate) fn add(&self, list: &ChunkList) {
-        let inner = &mut *self.locked();
+        let inner = &mut *lock(&self.inner);
         inner.add(&list.chunks);
         if list.is_indexed {
             inner.unread.extend(list.ids().into_iter().filter(|id| !inner.listed.contains_key(id)));
@@ -48,17 +50,17 @@ impl References {
 
     /// Removes a record's reference to each of its chunks.
     pub(crate) fn remove(&self, list: &ChunkList) {
-        self.locked().remove(&list.chunks);
+        lock(&self.inner).remove(&list.chunks);
     }
 
     /// Returns the referenced index chunks that have not been read yet.
     pub(crate) fn unread_indexes(&self) -> Vec<ChunkId> {
-        self.locked().unread.iter().copied().collect()
+        lock(&self.inner).unread.iter().copied().collect()
     }
 
     /// Adds references to the entries of an index chunk.
     pub(crate) fn note_index(&self, index: ChunkId, listed: Vec<ChunkRef>) {
-        let mut inner = self.locked();
+        let mut inner = lock(&self.inner);
         if inner.unread.remove(&index) {
             inner.add(&listed);
             inner.listed.insert(index, listed);
@@ -67,7 +69,7 @@ impl References {
 
     /// Protects chunks from garbage collection until the guard is dropped.
     pub(crate) fn pin(self: &Arc<Self>, chunks: Vec<ChunkId>) -> Pins {
-        let mut inner = self.locked();
+        let mut inner = lock(&self.inner);
         for chunk in &chunks {
             inner.needs.entry(*chunk).or_default().pins += 1;
         }
@@ -76,29 +78,24 @@ impl References {
     }
 
     pub(crate) fn is_needed(&self, chunk: &ChunkId) -> bool {
-        self.locked().needs.contains_key(chunk)
+        lock(&self.inner).needs.contains_key(chunk)
     }
 
     /// Returns those of `chunks` that are neither referenced nor pinned.
     pub(crate) fn unneeded(&self, mut chunks: Vec<ChunkId>) -> Vec<ChunkId> {
-        let inner = self.locked();
+        let inner = lock(&self.inner);
         chunks.retain(|chunk| inner.unread.is_empty() && !inner.needs.contains_key(chunk));
         chunks
     }
 
     /// Compares a node's digests with the chunks that records reference.
     pub(crate) fn answer(&self, question: &[Summary]) -> Vec<Answer> {
-        self.locked().catalog.answer(question)
+        lock(&self.inner).catalog.answer(question)
     }
 
     /// Returns whether any chunk has become garbage since the last call.
     pub(crate) fn take_garbage(&self) -> bool {
-        std::mem::take(&mut self.locked().has_garbage)
-    }
-
-    fn locked(&self) -> std::sync::MutexGuard<'_, Inner> {
-        // No update can be left half done by a panic.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::take(&mut lock(&self.inner).has_garbage)
     }
 }
 
@@ -145,7 +142,7 @@ pub(crate) struct Pins {
 
 impl Drop for Pins {
     fn drop(&mut self) {
-        let mut inner = self.references.locked();
+        let mut inner = lock(&self.references.inner);
         for chunk in &self.chunks {
             if let Some(needs) = inner.needs.get_mut(chunk) {
                 needs.pins -= 1;

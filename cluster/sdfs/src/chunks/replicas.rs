@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use uuid::Uuid;
 
@@ -80,12 +81,12 @@ impl Replicas {
 
     /// Returns the latest ring layout known here, with its placement.
     pub(crate) fn topology(&self) -> Arc<Topology> {
-        Arc::clone(&locked(&self.topology))
+        Arc::clone(&lock(&self.topology))
     }
 
     /// Adopts a layout, unless a newer one is known.
     pub(crate) fn set_layout(&self, layout: &RingLayout) {
-        let mut topology = locked(&self.topology);
+        let mut topology = lock(&self.topology);
         if layout.number <= topology.layout.number {
             return;
         }
@@ -211,15 +212,15 @@ impl Replicas {
         id: ChunkId,
         read: impl Future<Output = Result<Bytes>>,
     ) -> Result<Bytes> {
-        if let Some(content) = locked(&self.cache).get(&id) {
+        if let Some(content) = lock(&self.cache).get(&id) {
             return Ok(content);
         }
-        let keep = |content: &Bytes| locked(&self.cache).insert(id, content.clone());
+        let keep = |content: &Bytes| lock(&self.cache).insert(id, content.clone());
         reads.run(id, Box::pin(async { read.await.inspect(keep) })).await
     }
 
     pub fn cache_stats(&self) -> CacheStats {
-        locked(&self.cache).stats()
+        lock(&self.cache).stats()
     }
 
     /// Reads a chunk from the nearest replica. It tries this node, the owners in its zone, the
@@ -301,7 +302,7 @@ impl Replicas {
     /// Returns a predicate for nodes that are unreachable or were recently slow.
     fn suspicion(&self) -> impl Fn(&Uuid) -> bool + use<> {
         let (mut trusted, now) = (self.reachable(), self.clock.instant());
-        let mut slow_until = locked(&self.slow_until);
+        let mut slow_until = lock(&self.slow_until);
         slow_until.retain(|_, until| *until > now);
         trusted.retain(|node| !slow_until.contains_key(node));
         move |node| !trusted.contains(node)
@@ -309,7 +310,7 @@ impl Replicas {
 
     fn mark_slow<'a>(&self, nodes: impl IntoIterator<Item = &'a Uuid>) {
         let until = self.clock.instant() + SLOW_PENALTY;
-        locked(&self.slow_until).extend(nodes.into_iter().map(|node| (*node, until)));
+        lock(&self.slow_until).extend(nodes.into_iter().map(|node| (*node, until)));
     }
 
     fn endpoint(&self, node: Uuid) -> Result<Arc<dyn ChunkEndpoint>> {
@@ -333,9 +334,4 @@ fn not_found(id: ChunkId, away: &[String]) -> FsError {
         "chunk {id} is unavailable: nodes that may have it do not answer ({away}); \
          see `rainstorm ring`"
     ))
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No update can be left half done by a panic.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

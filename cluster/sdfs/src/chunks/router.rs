@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_membership::{Health, Member, MembershipRef};
 use rainstorm_proto::chunks::chunks_client::ChunksClient;
@@ -108,7 +109,7 @@ impl Router {
         {
             let mut chord = self.locked();
             let search = chord.find(self.clock.instant(), key, &mut effects);
-            self.searches.lock().unwrap_or_else(PoisonError::into_inner).insert(search, reply);
+            lock(&self.searches).insert(search, reply);
         }
         self.perform(effects);
         // The lookup has added a timeout.
@@ -128,7 +129,7 @@ impl Router {
             let (to, message) = match effect {
                 Effect::Send(to, message) => (to, message),
                 Effect::Found(search, lookup) => {
-                    let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut searches = lock(&self.searches);
                     // The caller may have gone away.
                     let _ = searches.remove(&search).map(|reply| reply.send(lookup));
                     continue;
@@ -146,7 +147,7 @@ impl Router {
 
     fn locked(&self) -> MutexGuard<'_, Chord> {
         // A state that a panic left is repaired by the protocol, as after a crash.
-        self.chord.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.chord)
     }
 }
 

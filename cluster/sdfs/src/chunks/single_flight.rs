@@ -1,9 +1,10 @@
 //! Deduplicates concurrent reads of the same chunk.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
+use rainstorm_base::sync::lock;
 use tokio::sync::OnceCell;
 
 use super::id::ChunkId;
@@ -25,7 +26,7 @@ impl SingleFlight {
     }
 
     fn join(&self, id: ChunkId) -> Arc<OnceCell<Bytes>> {
-        let mut flights = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut flights = lock(&self.0);
         flights.retain(|_, flight| flight.strong_count() > 0);
         let flight = flights.get(&id).and_then(Weak::upgrade).unwrap_or_default();
         flights.insert(id, Arc::downgrade(&flight));

@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use bytes::Bytes;
 use rainstorm_base::disk::{DiskRef, Space, directory_of};
+use rainstorm_base::sync::lock;
 
 use super::id::ChunkId;
 use crate::error::{FsError, Result};
@@ -96,7 +97,7 @@ impl ChunkStore {
     /// Returns whether a chunk is stored, and marks it as in use. A concurrent removal either sees
     /// the mark or has already finished.
     fn touch(&self, id: &ChunkId) -> bool {
-        let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        let _not_removing = lock(&self.closed);
         self.held().touch(id.as_bytes(), self.number())
     }
 
@@ -124,7 +125,7 @@ impl ChunkStore {
     /// Returns the in-memory inventory. Does not block on the disk.
     pub(crate) fn held(&self) -> MutexGuard<'_, Inventory> {
         // No update can be left half done by a panic.
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.held)
     }
 
     /// Reads and verifies a chunk. A damaged chunk is dropped from the inventory.
@@ -145,7 +146,7 @@ impl ChunkStore {
     pub(crate) fn remove(&self, chunks: &[(ChunkId, Held)]) -> Result<usize> {
         let mut removed = 0;
         for (id, Held { touched, .. }) in chunks {
-            let closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+            let closed = lock(&self.closed);
             if *closed {
                 break;
             }
@@ -181,7 +182,7 @@ impl ChunkStore {
 
     /// Stops all removals, so that the directory can be reopened.
     pub(crate) fn close(&self) {
-        *self.closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *lock(&self.closed) = true;
     }
 
     /// Builds the inventory from the files on disk.
@@ -224,7 +225,7 @@ impl ChunkStore {
 
     /// Creates a chunk directory durably.
     fn create_group(&self, group: &Path) -> Result<()> {
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = lock(&self.groups);
         // The directory, or its parent, may have been deleted externally.
         for path in [&self.chunks, group] {
             if !self.disk.exists(path) {

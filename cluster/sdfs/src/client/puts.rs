@@ -1,9 +1,10 @@
 //! Reuses Put streams for consecutive writes, because opening a stream costs as much as a small
 //! write.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, Instant, SystemClock};
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::files::files_client::FilesClient;
@@ -51,7 +52,7 @@ impl PutCalls {
     }
 
     fn take(&self, node: &str) -> Option<Call> {
-        let (mut calls, now) = (self.calls(), SystemClock.instant());
+        let (mut calls, now) = (lock(&self.0), SystemClock.instant());
         calls.retain(|call| *call.node == *node && now.since(call.answered) < PUTS_PAUSE_MAX);
         calls.pop()
     }
@@ -60,13 +61,9 @@ impl PutCalls {
     async fn answer(&self, mut call: Call) -> Result<Option<PutReply>, Status> {
         let reply = call.replies.message().await?;
         if reply.is_some() {
-            self.calls().push(Call { answered: SystemClock.instant(), ..call });
+            lock(&self.0).push(Call { answered: SystemClock.instant(), ..call });
         }
         Ok(reply)
-    }
-
-    fn calls(&self) -> MutexGuard<'_, Vec<Call>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

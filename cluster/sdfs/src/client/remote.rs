@@ -1,7 +1,7 @@
 //! SDFS as an `object_store`, over gRPC.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use object_store::{
     MultipartUpload, ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
     PutResult, RenameOptions, RenameTargetMode, Result,
 };
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, Instant, SystemClock};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::Caller;
@@ -134,7 +135,7 @@ impl RemoteStore {
         if !self.route.follows_leader() {
             return Ok(None);
         }
-        let known = || self.known_index.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || lock(&self.known_index);
         let (mut index, asked) = *known();
         let now = SystemClock.instant();
         if now.since(asked) > INDEX_LIFETIME {

@@ -9,11 +9,12 @@ pub(crate) mod staging;
 pub(crate) mod upload;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_raft::Term;
 use tokio::runtime::Handle;
@@ -182,7 +183,7 @@ impl Sdfs {
     }
 
     pub(crate) fn drafts(&self) -> MutexGuard<'_, Drafts> {
-        self.inner.drafts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.drafts)
     }
 
     /// Returns the handle to the Raft thread.

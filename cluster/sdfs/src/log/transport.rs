@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::TryStreamExt as _;
 use rainstorm_base::disk::{DiskRef, Space};
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -60,7 +61,7 @@ impl Network {
     /// Records the disk space that a master has reported.
     pub(crate) fn note_space(&self, node: Uuid, space: proto::Space) {
         let proto::Space { available_bytes, total_bytes } = space;
-        let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut full = lock(&self.full);
         match crate::space::check(Space { available_bytes, total_bytes }, 0) {
             Ok(()) => full.remove(&node),
             Err(error) => full.insert(node, error),
@@ -72,7 +73,7 @@ impl Network {
     /// # Errors
     /// `Full`.
     pub(crate) fn check_space(&self, voters: impl FnOnce() -> BTreeSet<Uuid>) -> Result<()> {
-        let full = self.full.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let full = lock(&self.full).clone();
         if full.is_empty() {
             return Ok(());
         }
@@ -95,7 +96,7 @@ impl Network {
 
     /// Closes all streams.
     pub(crate) fn close(&self) {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        lock(&self.streams).clear();
     }
 
     /// Returns a client for a node's current address.
@@ -115,7 +116,7 @@ impl Network {
                 let _ = client.follow(ReceiverStream::new(receiver)).await;
             }
             SystemClock.sleep(RETRY_INTERVAL).await;
-            network.streams.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+            lock(&network.streams).remove(&node);
         });
         sender
     }
@@ -135,7 +136,7 @@ impl WalPeers for RaftTransport {
             total_bytes,
         });
         let message = proto::LogMessage { space, ..wire::message_to_wire(self.0.own, &message) };
-        let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = lock(&self.0.streams);
         let line = streams.entry(to).or_insert_with(|| self.0.open_stream(to));
         // Messages to a slow or dead node are dropped.
         let _ = line.try_send(message);

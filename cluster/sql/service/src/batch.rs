@@ -1,11 +1,12 @@
 //! Batch queries, which the master answers itself.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use rainstorm_base::ids::unique_id;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::graph::BatchQuery;
@@ -111,7 +112,7 @@ async fn send_warnings(
     is_finished: bool,
     events: &Events,
 ) -> Result<(), Stop> {
-    let warnings = notes.lock().unwrap_or_else(PoisonError::into_inner).take_warnings(is_finished);
+    let warnings = lock(notes).take_warnings(is_finished);
     for warning in warnings {
         send(events, Event::Warning(warning)).await?;
     }

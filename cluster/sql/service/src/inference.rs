@@ -1,8 +1,9 @@
 //! Infers tables from their files for the planner, and records the results.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::feed::is_written_by_jobs;
 use rainstorm_engine::connector::filesystem::infer::{InferredTable, InferredTables, infer};
@@ -32,16 +33,12 @@ impl FileInference {
     /// Returns the known tables and those that have been inferred since.
     #[must_use]
     pub fn tables(&self) -> InferredTables {
-        self.lock().clone()
+        lock(&self.tables).clone()
     }
 
     /// Sets it for the planner on this thread, which must not be a thread of `runtime`.
     pub fn enter(self, runtime: Handle, cancelled: CancellationToken) -> InferenceScope {
         InferenceScope::enter(Blocking { inference: self, runtime, cancelled })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, InferredTables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -54,7 +51,7 @@ struct Blocking {
 
 impl Inference for Blocking {
     fn infer(&self, options: &BTreeMap<String, String>) -> Result<InferredTable> {
-        if let Some(known) = self.inference.lock().get(options) {
+        if let Some(known) = lock(&self.inference.tables).get(options) {
             return Ok(known.clone());
         }
         if let Some(path) = options.get("path").filter(|path| path.starts_with(SDFS))
@@ -67,7 +64,7 @@ impl Inference for Blocking {
         }
         let inferred = self.cancelled.run_until_cancelled(infer(&self.inference.storage, options));
         let table = self.runtime.block_on(inferred).ok_or_else(cancelled)??;
-        self.inference.lock().insert(options, &table);
+        lock(&self.inference.tables).insert(options, &table);
         Ok(table)
     }
 

@@ -1,8 +1,9 @@
 //! Limits on concurrent statements: in all, for each user, and with room that only admins may use.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::Error;
 use rainstorm_planner::user::{Role, User};
@@ -98,7 +99,7 @@ impl Limit {
     fn take(&self, user: Option<&User>) -> Result<Permit<'_>, Error> {
         let Quota { total, per_user } = self.quota;
         let unreserved = (total - total.div_ceil(RESERVED_SHARE)).max(1);
-        let mut running = self.running();
+        let mut running = lock(&self.running);
         if let Some(user) = user
             && running.by_user.get(&user.identity).is_some_and(|own| *own >= per_user)
         {
@@ -142,16 +143,11 @@ impl Limit {
             flag.unwrap_or_default()
         ))
     }
-
-    fn running(&self) -> MutexGuard<'_, Running> {
-        // Nothing panics while the lock is held.
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        let mut running = self.limit.running();
+        let mut running = lock(&self.limit.running);
         running.total -= 1;
         if let Some(identity) = self.identity.take()
             && let Some(own @ 2..) = running.by_user.remove(&identity)

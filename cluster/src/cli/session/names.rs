@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use arrow::ipc::reader::StreamReader;
 use arrow::util::display::array_value_to_string;
+use rainstorm_base::sync::lock;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
@@ -32,7 +33,7 @@ pub(crate) struct KnownNames {
 
 impl NameCache {
     pub(crate) fn known(&self) -> MutexGuard<'_, KnownNames> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Marks the cache stale if `statement` may define or drop names.

@@ -16,11 +16,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt;
 use object_store::path::Path;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::task::{
@@ -192,14 +193,9 @@ impl Attempt {
         &self.stop
     }
 
-    fn parts(&self) -> MutexGuard<'_, Unclaimed> {
-        // Nothing panics while the lock is held.
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the receiver of the client's rows. Fails on a second call.
     pub(crate) fn take_results(&self) -> Result<mpsc::Receiver<Item>, Status> {
-        self.parts().results.take().ok_or_else(|| {
+        lock(&self.parts).results.take().ok_or_else(|| {
             Status::failed_precondition(format!(
                 "{} has no result rows here, or they are already being read",
                 self.id
@@ -210,7 +206,7 @@ impl Attempt {
     /// Takes the sender that feeds a channel from another worker into its task. Fails on a second
     /// call.
     pub(crate) fn take_incoming(&self, channel: ChannelId) -> Result<Sender, Status> {
-        self.parts().incoming.remove(&channel).ok_or_else(|| {
+        lock(&self.parts).incoming.remove(&channel).ok_or_else(|| {
             Status::failed_precondition(format!("{} does not expect {channel:?}", self.id))
         })
     }
@@ -219,7 +215,7 @@ impl Attempt {
     /// deployment arrived late is rejected by the master and stopped. Idempotent.
     pub(crate) fn report(self: &Arc<Self>) {
         let (queue, client) = {
-            let mut parts = self.parts();
+            let mut parts = lock(&self.parts);
             let Some(queue) = parts.queue.take() else { return };
             (queue, parts.client.take())
         };
@@ -230,14 +226,14 @@ impl Attempt {
     /// Starts the tasks. Idempotent.
     pub(crate) fn start(self: &Arc<Self>) {
         let (tasks, outgoing) = {
-            let mut parts = self.parts();
+            let mut parts = lock(&self.parts);
             if std::mem::replace(&mut parts.started, true) {
                 return;
             }
             (std::mem::take(&mut parts.tasks), std::mem::take(&mut parts.outgoing))
         };
         let aborts = tasks.into_iter().map(|(task, state)| self.spawn_task(task, state)).collect();
-        self.parts().aborts = aborts;
+        lock(&self.parts).aborts = aborts;
         self.tasks.close();
         tokio::spawn(alignment::exchange_watermarks(Arc::clone(self)));
         for channel in outgoing {
@@ -338,7 +334,7 @@ impl Attempt {
         self.cancel_tasks();
         // Tasks that never started are dropped with their channels.
         let aborts = {
-            let mut parts = self.parts();
+            let mut parts = lock(&self.parts);
             parts.tasks.clear();
             parts.outgoing.clear();
             parts.incoming.clear();

@@ -1,8 +1,9 @@
 //! Tracks the newest attempt of each job, and fences commands for older attempts.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::{JobId, Result};
 use tonic::Status;
 
@@ -44,22 +45,17 @@ impl Shared {
 
     /// Returns the attempts that are deployed here.
     pub(crate) fn running(&self) -> Vec<Arc<Attempt>> {
-        self.jobs().values().filter_map(|known| known.running.clone()).collect()
+        lock(&self.jobs).values().filter_map(|known| known.running.clone()).collect()
     }
 
     /// Marks all attempts as ended, and returns those that must be stopped.
     pub(crate) fn end_all(&self) -> Vec<Arc<Attempt>> {
-        self.jobs().values_mut().filter_map(LatestAttempt::end_attempt).collect()
-    }
-
-    fn jobs(&self) -> MutexGuard<'_, HashMap<JobId, LatestAttempt>> {
-        // Nothing panics while the lock is held.
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.jobs).values_mut().filter_map(LatestAttempt::end_attempt).collect()
     }
 
     /// Registers an attempt that is about to be deployed. Returns `None` if it is already deployed.
     pub(crate) fn begin(&self, id: &AttemptId) -> Result<Option<Begin>, Status> {
-        let mut jobs = self.jobs();
+        let mut jobs = lock(&self.jobs);
         if let Some(known) = jobs.get(&id.job) {
             known.check_not_older(id)?;
             if known.id == *id {
@@ -78,7 +74,7 @@ impl Shared {
 
     /// Registers a deployed attempt, unless it has been cancelled meanwhile.
     pub(crate) fn deployed(&self, attempt: Arc<Attempt>) -> Result<(), Status> {
-        let mut jobs = self.jobs();
+        let mut jobs = lock(&self.jobs);
         match jobs.get_mut(&attempt.id().job) {
             Some(known) if known.id == *attempt.id() && !known.ended => {
                 known.running.get_or_insert(attempt).report();
@@ -89,7 +85,7 @@ impl Shared {
     }
 
     pub(crate) fn find(&self, id: &AttemptId) -> Result<Arc<Attempt>, Status> {
-        let jobs = self.jobs();
+        let jobs = lock(&self.jobs);
         let unknown = || Status::not_found(format!("{id} is not deployed here"));
         let known = jobs.get(&id.job).ok_or_else(unknown)?;
         known.check_not_older(id)?;
@@ -105,7 +101,7 @@ impl Shared {
 
     /// Marks an attempt as ended, and returns the attempt that must be stopped, if any.
     pub(crate) fn end(&self, id: &AttemptId) -> Option<Arc<Attempt>> {
-        let mut jobs = self.jobs();
+        let mut jobs = lock(&self.jobs);
         match jobs.get_mut(&id.job) {
             Some(known) if known.id > *id => None,
             Some(known) if known.id == *id => known.end_attempt(),

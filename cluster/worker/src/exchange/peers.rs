@@ -1,8 +1,9 @@
 //! Connections to other workers, one per address.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{self, Caller};
@@ -34,8 +35,7 @@ impl Peers {
     /// # Errors
     /// `Invalid` if the address is malformed.
     pub(crate) fn client(&self, peer: &Peer) -> Result<WorkerClient<Connection>> {
-        // Nothing panics while the lock is held.
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = lock(&self.channels);
         let channel = if let Some(channel) = channels.get(&peer.address) {
             channel.clone()
         } else {

@@ -1,9 +1,10 @@
 //! The gRPC service through which the master has a worker publish the outbox of a sink.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
 use rainstorm_engine::connector::outbox::{Checkpoint, Publication, Publisher};
 use rainstorm_engine::connector::{self, Committable};
@@ -61,7 +62,7 @@ impl Publishing {
     async fn advance(self, request: PublishRequest) -> Result<bool> {
         let sink = request.sink.as_ref().map_or(0, |sink| sink.id);
         let key = (request.run.clone(), request.generation, sink, request.writer);
-        let kept = self.idle().remove(&key);
+        let kept = lock(&self.idle).remove(&key);
         let mut publisher = match kept {
             Some((publisher, _)) => publisher,
             None => self.create(&request)?,
@@ -96,18 +97,14 @@ impl Publishing {
     fn keep(&self, key: Key, publisher: Publisher) {
         let clock = Arc::clone(&self.shared.config.connectors.clock);
         let expiry = clock.instant() + IDLE_TIMEOUT;
-        self.idle().insert(key, (publisher, expiry));
+        lock(&self.idle).insert(key, (publisher, expiry));
         let idle = Arc::downgrade(&self.idle);
         tokio::spawn(async move {
             clock.sleep_until(expiry).await;
             if let Some(idle) = idle.upgrade() {
-                let mut idle = idle.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut idle = lock(&idle);
                 idle.retain(|_, (_, until)| *until > expiry);
             }
         });
-    }
-
-    fn idle(&self) -> MutexGuard<'_, HashMap<Key, (Publisher, Instant)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

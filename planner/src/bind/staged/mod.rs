@@ -16,7 +16,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::common::{DFSchema, internal_err};
@@ -25,6 +25,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_base::sync::lock;
 use rainstorm_functions::{Registry, STAGED, argument_column, step_column};
 use sqlparser::ast::VisitMut;
 use sqlparser::tokenizer::Span;
@@ -128,7 +129,7 @@ impl StagedExpression {
     /// # Errors
     /// The first type error.
     pub(crate) fn steps(&self, arguments: &[DataType]) -> Result<Arc<[TypedStep]>> {
-        let mut known = self.typed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.typed);
         if let Some(steps) = known.get(arguments) {
             return Ok(Arc::clone(steps));
         }

@@ -5,9 +5,10 @@ mod freshness;
 mod input_warnings;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{Instant, TimestampMs};
 use rainstorm_engine::format::notes::InputNotes;
 use rainstorm_engine::state::Counts;
@@ -466,12 +467,12 @@ impl Job {
 
     /// Sets the job's current graph, and the means to plan it for another parallelism.
     pub fn set_scalable(&self, planned: Scalable) {
-        *self.scalable.lock().unwrap_or_else(PoisonError::into_inner) = Some(planned);
+        *lock(&self.scalable) = Some(planned);
     }
 
     /// Returns the value of the last [`set_scalable`](Self::set_scalable).
     pub fn scalable(&self) -> Option<Scalable> {
-        self.scalable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.scalable).clone()
     }
 
     /// Returns the parallelism of the widest operator, as it is deployed.
@@ -480,8 +481,7 @@ impl Job {
     }
 
     fn status(&self) -> MutexGuard<'_, JobStatus> {
-        // Nothing panics while the lock is held.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.status)
     }
 }
 

@@ -8,12 +8,13 @@ mod rows;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arrow::array::ArrayRef;
 use arrow::error::ArrowError;
 use futures::future::BoxFuture;
+use rainstorm_base::sync::lock;
 use rainstorm_base::threads::spawn_blocking;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::feed::Feed;
@@ -152,7 +153,7 @@ impl Indexes {
     }
 
     fn index_of(self: &Arc<Self>, target: &Target) -> Option<Arc<Index>> {
-        let (path, mut open) = (target.files.options.get("path")?, self.open());
+        let (path, mut open) = (target.files.options.get("path")?, lock(&self.open));
         if let Some(index) = open.get(path) {
             return Some(Arc::clone(index));
         }
@@ -187,7 +188,7 @@ impl Indexes {
             tracing::warn!(view, %error, "lookups scan this view, because its index has failed");
             self.stopped.run_until_cancelled(self.context.clock.sleep(RETRY_DELAY)).await;
         }
-        self.open().remove(&path);
+        lock(&self.open).remove(&path);
     }
 
     /// Applies the view's commits until the index is unused or outdated.
@@ -222,10 +223,6 @@ impl Indexes {
             }
         }
         Ok(())
-    }
-
-    fn open(&self) -> MutexGuard<'_, HashMap<String, Arc<Index>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

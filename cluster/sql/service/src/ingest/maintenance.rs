@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::PositionStore;
 use rainstorm_engine::connector::http::{DIRECTORY, LogSettings, LogWriter};
 use rainstorm_engine::{Error, Result};
@@ -78,7 +79,7 @@ impl Ingest {
 
     /// Deletes the log of a dropped table, or only marks it while a job has a position in it.
     async fn retire(&self, url: &str, positions: &PositionStore) -> Result<()> {
-        self.queues().remove(url);
+        lock(&self.queues).remove(url);
         if positions.read().await?.iter().any(|it| it.offsets.contains_key(url)) {
             return using_reserve(LogWriter::mark_dropped(&self.context, url)).await;
         }

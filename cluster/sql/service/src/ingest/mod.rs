@@ -7,8 +7,9 @@ mod maintenance;
 mod queue;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::http::{
     Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, read_body,
@@ -169,12 +170,7 @@ impl Ingest {
 
     fn queue(&self, url: &str) -> LogQueue {
         let start = || LogQueue::start(self.context.clone());
-        self.queues().entry(url.to_owned()).or_insert_with(start).clone()
-    }
-
-    fn queues(&self) -> MutexGuard<'_, BTreeMap<String, LogQueue>> {
-        // Nothing panics while the lock is held.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queues).entry(url.to_owned()).or_insert_with(start).clone()
     }
 }
 

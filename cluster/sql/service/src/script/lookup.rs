@@ -5,7 +5,7 @@
 
 use std::num::NonZero;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
@@ -13,6 +13,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use lru::LruCache;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::Error;
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_jobs::JobState;
@@ -41,12 +42,6 @@ pub(crate) struct LookupPlans(Mutex<LruCache<(String, Shape), Arc<LookupPlan>>>)
 impl Default for LookupPlans {
     fn default() -> Self {
         Self(Mutex::new(LruCache::sparse(PLANS_MAX)))
-    }
-}
-
-impl LookupPlans {
-    fn lock(&self) -> MutexGuard<'_, LruCache<(String, Shape), Arc<LookupPlan>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,7 +141,7 @@ impl Scripts {
         user: Option<&str>,
         shape: Shape,
     ) -> Option<Arc<LookupPlan>> {
-        let plan = self.lookups.lock().get(&(session.to_owned(), shape)).cloned()?;
+        let plan = lock(&self.lookups.0).get(&(session.to_owned(), shape)).cloned()?;
         // Every role may read a view.
         if let Some(user) = user {
             self.planner.users.role_of(user).await.ok()??;
@@ -185,7 +180,7 @@ impl Scripts {
             zone: *planned.zones.first()?,
             timeout: *planned.timeouts.first()?,
         });
-        self.lookups.lock().put((request.session.clone(), shape), Arc::clone(&plan));
+        lock(&self.lookups.0).put((request.session.clone(), shape), Arc::clone(&plan));
         Some(plan)
     }
 

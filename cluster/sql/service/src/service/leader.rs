@@ -1,9 +1,10 @@
 //! The connection over which the sessions of a master reach the leader.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures::FutureExt as _;
 use object_store::ObjectStore;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial;
@@ -77,7 +78,7 @@ impl Leaders {
     /// Returns the master that is thought to lead.
     pub(super) fn current(&self) -> Result<Leader> {
         let (address, _) = self.route.get();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.last);
         if let Some(leader) = last.as_ref().filter(|leader| leader.address == address) {
             return Ok(leader.clone());
         }

@@ -5,10 +5,11 @@
 //! committed only if that snapshot is still current. A catalog in an older format is upgraded in
 //! memory. It is stored in the current format by the first commit after every node supports that.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_membership::MembershipRef;
@@ -77,15 +78,15 @@ impl SharedCatalog {
     /// # Errors
     /// `Invalid` if it cannot be read. The next call tries again.
     pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>> {
-        if let Some(snapshot) = self.cached().clone() {
+        if let Some(snapshot) = lock(&self.cached).clone() {
             return Ok(snapshot);
         }
         let _io = self.io.lock().await;
-        if let Some(snapshot) = self.cached().clone() {
+        if let Some(snapshot) = lock(&self.cached).clone() {
             return Ok(snapshot);
         }
         let snapshot = Arc::new(self.read().await.map_err(unreadable)?);
-        *self.cached() = Some(Arc::clone(&snapshot));
+        *lock(&self.cached) = Some(Arc::clone(&snapshot));
         Ok(snapshot)
     }
 
@@ -99,7 +100,7 @@ impl SharedCatalog {
         let encode = if is_upgraded { Catalog::to_document } else { Catalog::to_document_for_0_2 };
         let body = planning_threads::on_thread(move || encode(&stored)).await?.into();
         let _io = self.io.lock().await;
-        if !self.cached().as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
+        if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
         }
         let dropped = base.dropped.record((&base.catalog, catalog), &*self.store).await?;
@@ -110,7 +111,7 @@ impl SharedCatalog {
         let only_drops = changes.iter().all(|(.., change)| *change == Change::Dropped);
         let written = if only_drops { using_reserve(put).await } else { put.await };
         // After a failure the stored version is unknown, so it is read again.
-        *self.cached() = written.as_ref().ok().map(|written| {
+        *lock(&self.cached) = written.as_ref().ok().map(|written| {
             Arc::new(Snapshot {
                 catalog: catalog.clone(),
                 version: Some(written.clone().into()),
@@ -146,11 +147,6 @@ impl SharedCatalog {
         let planner = self.planner.clone();
         let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))
-    }
-
-    fn cached(&self) -> MutexGuard<'_, Option<Arc<Snapshot>>> {
-        // Nothing panics while the lock is held.
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,10 @@
 //! fails with an explanation.
 
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use lru::LruCache;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_planner::catalog::Catalog;
 use rainstorm_planner::settings::Settings;
@@ -49,7 +50,7 @@ impl Sessions {
 
     /// Returns the state of a session, if it has any here.
     pub(crate) fn get(&self, name: &str) -> Option<Arc<SessionState>> {
-        self.table().open.get(name).cloned()
+        lock(&self.0).open.get(name).cloned()
     }
 
     /// Returns the state that a statement of the session starts from.
@@ -57,7 +58,7 @@ impl Sessions {
     /// # Errors
     /// `Invalid`, once, if the session was evicted.
     pub(crate) fn begin(&self, name: &str) -> Result<Arc<SessionState>> {
-        let mut table = self.table();
+        let mut table = lock(&self.0);
         if table.evicted.pop(name).is_some() {
             return Err(Error::Invalid(format!(
                 "the statement was not run: this session lost its temporary objects and settings, \
@@ -70,7 +71,7 @@ impl Sessions {
 
     /// Sets the state of a session.
     pub(crate) fn put(&self, name: &str, state: SessionState) {
-        let mut table = self.table();
+        let mut table = lock(&self.0);
         table.evicted.pop(name);
         if let Some((oldest, state)) = table.open.push(name.to_owned(), Arc::new(state))
             && oldest != name
@@ -82,21 +83,16 @@ impl Sessions {
 
     /// Returns a temporary table or view that uses a directory, in any session but `own`.
     pub(crate) fn user_of(&self, directory: &str, own: &str) -> Option<String> {
-        let table = self.table();
+        let table = lock(&self.0);
         let mut others = table.open.iter().filter(|(name, _)| *name != own);
         others.find_map(|(_, state)| state.temporary.user_of(directory)).map(str::to_owned)
     }
 
     /// Discards a session.
     pub(crate) fn close(&self, name: &str) {
-        let mut table = self.table();
+        let mut table = lock(&self.0);
         table.open.pop(name);
         table.evicted.pop(name);
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        // Nothing panics while the lock is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

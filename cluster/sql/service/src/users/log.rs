@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_planner::user::name_of;
 use rainstorm_proto::client::Failed;
@@ -109,7 +110,7 @@ impl Rate {
 
     /// If a line is due, returns how many were skipped before it.
     fn admit(&self, mut sender: String, now: Instant) -> Option<u64> {
-        let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut senders = lock(&self.senders);
         if senders.len() >= SENDERS_MAX && !senders.contains_key(&sender) {
             senders.retain(|it, window| it.is_empty() || now.since(window.start) < WINDOW);
             if senders.len() >= SENDERS_MAX {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::{ClockRef, Instant};
 
 use super::log::{AccessLog, FailedLogin, USER_BYTES_MAX};
@@ -76,7 +77,7 @@ impl Throttle {
         let user = &user[..user.floor_char_boundary(USER_BYTES_MAX)];
         let (now, network) = (self.clock.instant(), network_of(address));
         let keys = [(network, Some(user.to_ascii_lowercase())), (network, None)];
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = lock(&self.failures);
         failures.retain(|_, (first, _)| now.since(*first) < WINDOW);
         for (key, limit) in keys.iter().zip(FAILURES_MAX) {
             if let Some((first, _)) = failures.get(key).filter(|(_, count)| *count >= limit) {

@@ -21,9 +21,10 @@ mod steps;
 pub(super) mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use object_store::path::Path;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::batch_query::tables_of;
 use rainstorm_engine::graph::SourceSpec;
@@ -57,17 +58,13 @@ pub(crate) struct Views {
 }
 
 impl Views {
-    fn reconcilers(&self) -> MutexGuard<'_, BTreeMap<String, watch::Receiver<Report>>> {
-        self.reconcilers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn report_of(&self, build: &str) -> Option<Report> {
-        self.reconcilers().get(build).map(|reports| reports.borrow().clone())
+        lock(&self.reconcilers).get(build).map(|reports| reports.borrow().clone())
     }
 
     /// Records a time as of which a build is current, and returns the latest one that is known.
     fn note_refreshed(&self, build: &str, time: Option<TimestampMs>) -> Option<TimestampMs> {
-        let mut all = self.refreshed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.refreshed);
         let known = all.get(build).copied();
         all.extend(time.filter(|_| time > known).map(|time| (build.to_owned(), time)));
         time.max(known)
@@ -75,23 +72,19 @@ impl Views {
 
     /// Records that a build keeps results that have been corrected since.
     pub(super) fn note_old_results(&self, build: &str) {
-        self.with_old_results().insert(build.to_owned());
-    }
-
-    fn with_old_results(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.with_old_results.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.with_old_results).insert(build.to_owned());
     }
 
     /// Forgets a build that has been removed.
     fn forget(&self, build: &str) {
-        self.reconcilers().remove(build);
-        self.with_old_results().remove(build);
-        self.refreshed.lock().unwrap_or_else(PoisonError::into_inner).remove(build);
+        lock(&self.reconcilers).remove(build);
+        lock(&self.with_old_results).remove(build);
+        lock(&self.refreshed).remove(build);
     }
 
     /// Returns whether a job belongs to a view.
     pub(super) fn has_job(&self, name: &str) -> bool {
-        self.reconcilers().contains_key(name)
+        lock(&self.reconcilers).contains_key(name)
     }
 }
 
@@ -106,7 +99,7 @@ impl Scripts {
             tokio::spawn(self.views.stopped.clone().run_until_cancelled_owned(reconciler));
             receiver
         };
-        self.views.reconcilers().entry(build.to_owned()).or_insert_with(start).clone()
+        lock(&self.views.reconcilers).entry(build.to_owned()).or_insert_with(start).clone()
     }
 
     fn checkpoints_of(&self, build: &str) -> CheckpointStore {
@@ -116,7 +109,7 @@ impl Scripts {
 
     /// Starts the reconcilers of the views in a catalog.
     pub(super) fn reconcile_views(self: &Arc<Self>, snapshot: &Arc<Snapshot>) {
-        let mut seen = self.views.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = lock(&self.views.seen);
         if std::mem::replace(&mut *seen, Arc::downgrade(snapshot)).ptr_eq(&seen) {
             return;
         }

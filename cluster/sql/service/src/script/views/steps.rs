@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use object_store::path::Path;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::Materialization;
@@ -113,7 +114,7 @@ impl Scripts {
 
     /// Waits until all builds of a dropped view are gone.
     async fn await_removal(self: &Arc<Self>, id: &str) -> Result<()> {
-        let mut builds: Vec<String> = self.views.reconcilers().keys().cloned().collect();
+        let mut builds: Vec<String> = lock(&self.views.reconcilers).keys().cloned().collect();
         for directory in ["jobs", Materialization::DIRECTORY] {
             let listed = self.node.files.list_with_delimiter(Some(&Path::from(directory))).await;
             let listed =

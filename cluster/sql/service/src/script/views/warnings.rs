@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::time::TimestampMs;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::catalog::{Catalog, Materialization};
@@ -126,7 +127,7 @@ impl Scripts {
     }
 
     fn has_old_results(&self, record: &Materialization) -> bool {
-        let builds = self.views.with_old_results();
+        let builds = lock(&self.views.with_old_results);
         !builds.is_empty()
             && record.served.is_some_and(|it| builds.contains(&record.build_name(it)))
     }
