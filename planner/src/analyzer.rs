@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
@@ -45,7 +45,7 @@ use crate::session::QueryContext;
 use crate::stream::{Pinned, Sealed, TemporalTable, node_of, plan_of};
 use crate::subquery::{by_key, dependent, extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
-use crate::walk::{has_expression, walk, with_outer_types};
+use crate::walk::{any_node, has_expression, walk, with_outer_types};
 
 /// Applies the rules that must precede DataFusion's coercion, and checks what it would overlook.
 ///
@@ -183,10 +183,7 @@ fn inline_pinned(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 /// Returns whether a plan or one of its subqueries has a node of this type.
 fn has_node<T: UserDefinedLogicalNode + 'static>(plan: &LogicalPlan) -> Result<bool> {
-    let walked = plan.apply_with_subqueries(|node| {
-        Ok(node_of::<T>(node).map_or(TreeNodeRecursion::Continue, |_| TreeNodeRecursion::Stop))
-    })?;
-    Ok(walked == TreeNodeRecursion::Stop)
+    any_node(plan, |node| Ok(node_of::<T>(node).is_some()))
 }
 
 /// Makes the steps of staged expressions follow the same rules as the query around them.

@@ -1,4 +1,4 @@
-//! Applies several rewrite rules to a plan in one traversal.
+//! Applies several rewrite rules to a plan in one traversal, and searches plans.
 
 use std::sync::Arc;
 
@@ -149,16 +149,47 @@ pub(crate) fn with_parts_joined(
     })
 }
 
+/// Returns whether any node of a plan or its subqueries satisfies `is_meant`.
+pub(crate) fn any_node(
+    plan: &LogicalPlan,
+    mut is_meant: impl FnMut(&LogicalPlan) -> Result<bool>,
+) -> Result<bool> {
+    let walked = plan.apply_with_subqueries(|node| is_meant(node).map(stop_if))?;
+    Ok(walked == TreeNodeRecursion::Stop)
+}
+
+/// Returns whether any top-level expression of a single node satisfies `is_meant`.
+pub(crate) fn any_expression(
+    node: &LogicalPlan,
+    mut is_meant: impl FnMut(&Expr) -> Result<bool>,
+) -> Result<bool> {
+    let walked = node.apply_expressions(|expr| is_meant(expr).map(stop_if))?;
+    Ok(walked == TreeNodeRecursion::Stop)
+}
+
+/// Returns whether any subexpression of a single node satisfies `is_meant`.
+pub(crate) fn any_part(node: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
+    any_expression(node, |expr| expr.exists(|part| Ok(is_meant(part))))
+}
+
+fn stop_if(is_found: bool) -> TreeNodeRecursion {
+    if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue }
+}
+
+/// Returns an expression and all its subexpressions, in pre-order.
+pub(crate) fn parts_of(expr: &Expr) -> Vec<&Expr> {
+    let mut parts = Vec::new();
+    // The visitor does not fail.
+    let _ = expr.apply(|part| {
+        parts.push(part);
+        Ok(TreeNodeRecursion::Continue)
+    });
+    parts
+}
+
 /// Returns whether any subexpression in a plan or its subqueries satisfies `is_meant`.
 pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
-    let mut found = false;
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
-            found |= expr.exists(|part| Ok(is_meant(part)))?;
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })?;
-    Ok(found)
+    any_node(plan, |node| any_part(node, is_meant))
 }
 
 /// Returns whether an expression is a scalar subquery or a subquery predicate.
@@ -171,15 +202,7 @@ pub(crate) fn is_subquery(expr: &Expr) -> bool {
 
 /// Returns whether a plan refers to columns of an outer query.
 pub(crate) fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
-    let is_outer = |part: &Expr| Ok(matches!(part, Expr::OuterReferenceColumn(..)));
-    plan.exists(|node| {
-        let mut found = false;
-        node.apply_expressions(|expr| {
-            found |= expr.exists(is_outer)?;
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        Ok(found)
-    })
+    plan.exists(|node| any_part(node, |part| matches!(part, Expr::OuterReferenceColumn(..))))
 }
 
 /// Applies rules to an expression and its parts, from the bottom up.

@@ -20,7 +20,7 @@ use super::over_limit::over_limit;
 use crate::inspect::{Lineage, Measure};
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
-use crate::walk::{each_expression, has_expression, walk};
+use crate::walk::{any_part, each_expression, has_expression, walk};
 
 /// Values of more bytes are large: a full batch of them takes half a gigabyte.
 const LARGE_BYTES: usize = 64 << 10;
@@ -126,12 +126,7 @@ fn of_call(mut expr: Expr, constant_bytes: &Cell<usize>) -> Result<Transformed<E
 }
 
 fn with_checked_concatenations(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let mut concatenates = false;
-    node.apply_expressions(|expr| {
-        concatenates |= expr.exists(|part| Ok(is_concatenation(part)))?;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    if !concatenates {
+    if !any_part(&node, is_concatenation)? {
         return Ok(Transformed::no(node));
     }
     let unchanged = node.clone();

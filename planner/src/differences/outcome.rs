@@ -18,6 +18,7 @@ use crate::error::SqlErrors;
 use crate::execution::Engine;
 use crate::resolve::resolve_expression;
 use crate::session::QueryContext;
+use crate::walk::parts_of;
 
 /// What an expression means in a dialect.
 #[derive(Debug)]
@@ -76,15 +77,11 @@ impl Outcome {
 
 /// Returns the registered names of the functions that an expression calls.
 fn functions_of(expr: &Expr) -> Vec<String> {
-    let mut names = Vec::new();
-    let _ = expr.apply(|part| {
-        names.extend(match part {
-            Expr::ScalarFunction(call) => Some(call.name().to_owned()),
-            Expr::AggregateFunction(call) => Some(call.func.name().to_owned()),
-            Expr::WindowFunction(call) => Some(call.fun.name().to_owned()),
-            _ => None,
-        });
-        Ok(TreeNodeRecursion::Continue)
+    let names = parts_of(expr).into_iter().filter_map(|part| match part {
+        Expr::ScalarFunction(call) => Some(call.name()),
+        Expr::AggregateFunction(call) => Some(call.func.name()),
+        Expr::WindowFunction(call) => Some(call.fun.name()),
+        _ => None,
     });
-    names
+    names.map(str::to_owned).collect()
 }

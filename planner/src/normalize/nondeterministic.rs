@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
 use rainstorm_functions::call_number;
@@ -21,6 +21,7 @@ use rainstorm_functions::call_number;
 use crate::inspect::internal_name;
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
+use crate::walk::parts_of;
 
 /// Computes the non-deterministic calls of each node in a projection below it.
 pub(crate) fn project_nondeterministic_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -29,14 +30,9 @@ pub(crate) fn project_nondeterministic_calls(plan: LogicalPlan) -> Result<Logica
 
 /// Returns every occurrence of a RANDOM or UUID call in an expression.
 pub(crate) fn nondeterministic_calls(expr: &Expr) -> Vec<&Expr> {
-    let mut found = Vec::new();
-    // The visitor does not fail.
-    let _ = expr.apply(|part| {
-        let is_draw =
-            matches!(part, Expr::ScalarFunction(call) if call_number(&call.func).is_some());
-        found.extend(is_draw.then_some(part));
-        Ok(TreeNodeRecursion::Continue)
-    });
+    let mut found = parts_of(expr);
+    found
+        .retain(|it| matches!(it, Expr::ScalarFunction(call) if call_number(&call.func).is_some()));
     found
 }
 

@@ -28,6 +28,7 @@ use crate::catalog::{CatalogTable, TableDefinition};
 use crate::inspect::internal_name;
 use crate::stream::{Pinned, node_of, unaliased};
 use crate::visit::Rewrite;
+use crate::walk::any_node;
 
 /// Aggregates whose result depends on the order of their input.
 const ORDER_DEPENDENT: [&str; 5] =
@@ -70,13 +71,9 @@ pub(super) fn order_by_position(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 /// Returns whether an aggregate of the plan depends on the order in which its input is read.
 pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
-    let walked = plan.apply_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {
-            Ok(TreeNodeRecursion::Stop)
-        }
-        _ => Ok(TreeNodeRecursion::Continue),
-    })?;
-    Ok(walked == TreeNodeRecursion::Stop)
+    any_node(plan, |node| {
+        Ok(matches!(node, LogicalPlan::Aggregate(it) if it.aggr_expr.iter().any(needs_order)))
+    })
 }
 
 /// Returns the names of the aggregates that [`order_by_position`] orders.

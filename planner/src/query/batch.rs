@@ -29,7 +29,7 @@ use crate::stream::{
     AsOf, Recognize, SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of,
 };
 use crate::visit::Rewrite;
-use crate::walk::is_subquery;
+use crate::walk::{any_node, is_subquery};
 
 /// A query planned for the batch engine.
 #[derive(Debug, Clone)]
@@ -342,12 +342,7 @@ fn subquery(expr: &Expr) -> Option<Leftover> {
 }
 
 fn has_unnest(plan: &LogicalPlan) -> Result<bool> {
-    let mut found = false;
-    plan.apply_with_subqueries(|node| {
-        found |= matches!(node, LogicalPlan::Unnest(_));
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(found)
+    any_node(plan, |node| Ok(matches!(node, LogicalPlan::Unnest(_))))
 }
 
 fn has_lateral(plan: &LogicalPlan) -> Result<bool> {

@@ -1,6 +1,6 @@
 //! Chooses between the streaming engine and the batch engine.
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
 use rainstorm_core::connector::{Connector, is_read_once};
@@ -16,6 +16,7 @@ use crate::lower::Coverage;
 use crate::settings::RuntimeMode;
 use crate::stream::{AsOf, Recognize, TemporalTable};
 use crate::stream::{Pinned, Results, derive, goes_by_arrival, node_of, unaliased};
+use crate::walk::any_part;
 
 /// A plan for either engine.
 #[derive(Debug)]
@@ -130,13 +131,7 @@ fn orders_by_arrival(node: &LogicalPlan) -> DataFusionResult<bool> {
 /// Returns whether a node has grouping sets or scalar subqueries. In a stream, each change of a
 /// total or of a subquery's value touches all rows.
 fn suits_batch(node: &LogicalPlan) -> DataFusionResult<bool> {
-    let is_total = |part: &Expr| Ok(matches!(part, Expr::GroupingSet(_) | Expr::ScalarSubquery(_)));
-    let mut found = false;
-    node.apply_expressions(|expr| {
-        found |= expr.exists(is_total)?;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(found)
+    any_part(node, |part| matches!(part, Expr::GroupingSet(_) | Expr::ScalarSubquery(_)))
 }
 
 /// Plans a query for the engine that `mode` selects.

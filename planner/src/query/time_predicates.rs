@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result;
 use datafusion::logical_expr::Operator::{Eq, Gt, GtEq, Lt, LtEq, Minus, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
@@ -27,6 +27,7 @@ use super::recent::reads_system;
 use crate::error::{fail, unsupported};
 use crate::stream::{Results, TimeFilter, derive, node_of, plan_of, unaliased};
 use crate::visit::Rewrite as _;
+use crate::walk::any_part;
 
 /// A value of the row, how it compares, and a bound that grows with the current time.
 type Comparison = (Expr, Operator, Expr);
@@ -144,12 +145,7 @@ fn grows(expr: &Expr) -> bool {
 }
 
 fn has_time_predicate(node: &LogicalPlan) -> Result<bool> {
-    let mut found = false;
-    node.apply_expressions(|expr| {
-        found |= expr.exists(|it| Ok(compares_with_time(it)))?;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(found && node_of::<TimeFilter>(node).is_none())
+    Ok(any_part(node, compares_with_time)? && node_of::<TimeFilter>(node).is_none())
 }
 
 fn compares_with_time(expr: &Expr) -> bool {

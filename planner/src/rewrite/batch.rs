@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
@@ -18,7 +18,7 @@ use super::overrides::prune_projections::PruneProjections;
 use super::overrides::push_down_filters::PushDownFilters;
 use super::{Rule, Rules, Simplify};
 use crate::subquery::mark_joins::MarkSubqueries;
-use crate::walk::has_expression;
+use crate::walk::{any_expression, any_node, has_expression};
 
 /// This rule gives all join keys the NULL semantics of the last one, so it can turn `=` into IS NOT
 /// DISTINCT FROM.
@@ -65,19 +65,13 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
 
 /// Returns whether an expression with AND or OR can fail.
 fn has_guards(plan: &LogicalPlan) -> Result<bool> {
-    let mut found = false;
-    plan.apply_with_subqueries(|node| {
+    let is_logic = |part: &Expr| {
+        Ok(matches!(part, Expr::BinaryExpr(it) if matches!(it.op, Operator::And | Operator::Or)))
+    };
+    any_node(plan, |node| {
         let schema = merge_schema(&node.inputs());
-        node.apply_expressions(|expr| {
-            let is_logic = |part: &Expr| {
-                matches!(part, Expr::BinaryExpr(binary)
-                    if matches!(binary.op, Operator::And | Operator::Or))
-            };
-            found |= expr.exists(|part| Ok(is_logic(part)))? && can_fail(expr, &schema);
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })?;
-    Ok(found)
+        any_expression(node, |expr| Ok(expr.exists(is_logic)? && can_fail(expr, &schema)))
+    })
 }
 
 /// Returns whether a plan uses IS NOT DISTINCT FROM.
@@ -89,14 +83,9 @@ pub(super) fn compares_nulls(plan: &LogicalPlan) -> Result<bool> {
 }
 
 fn has_sum(plan: &LogicalPlan) -> Result<bool> {
-    let mut found = false;
-    plan.apply_with_subqueries(|node| {
-        if let LogicalPlan::Aggregate(aggregate) = node {
-            found |= aggregate.aggr_expr.iter().any(is_sum);
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(found)
+    any_node(plan, |node| {
+        Ok(matches!(node, LogicalPlan::Aggregate(it) if it.aggr_expr.iter().any(is_sum)))
+    })
 }
 
 fn is_sum(expr: &Expr) -> bool {

@@ -1,6 +1,5 @@
 //! The rules that derive stream properties, one for each kind of node.
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
@@ -14,6 +13,7 @@ use super::property::{OutputWatermark, Properties, Results, State, TimeColumn, t
 use super::{aggregate, is_temporal_sort, join, nodes, over};
 use crate::catalog::CatalogTable;
 use crate::inspect::{describe, leaf};
+use crate::walk::any_part;
 
 /// Derives a node's properties from those of its inputs. There is deliberately no wildcard arm: a
 /// new kind of node must not compile without a rule.
@@ -178,12 +178,7 @@ pub(crate) fn unaliased(expr: &Expr) -> &Expr {
 
 /// Returns whether a node calls `CURRENT_WATERMARK`.
 pub(crate) fn reads_watermark(plan: &LogicalPlan) -> bool {
-    let walked = plan.apply_expressions(|expr| {
-        expr.apply(|part| {
-            Ok(watermarked(part).map_or(TreeNodeRecursion::Continue, |_| TreeNodeRecursion::Stop))
-        })
-    });
-    walked.is_ok_and(|walked| walked == TreeNodeRecursion::Stop)
+    any_part(plan, |part| watermarked(part).is_some()).unwrap_or(false)
 }
 
 /// Returns the argument if an expression is a call of `CURRENT_WATERMARK`.

@@ -25,16 +25,15 @@ use super::outer_join;
 use crate::inspect::internal_name;
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
-use crate::walk::is_subquery;
+use crate::walk::{any_expression, is_subquery};
 
 /// Applies the rewrite to one node. A volatile operand of IN, ANY or ALL becomes a column too,
 /// because a join would evaluate it more than once per row, or once for all rows.
 pub(crate) fn extract_subqueries(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let mut found = false;
-    plan.apply_expressions(|expr| {
-        found |= has_subquery(expr) || is_random_sort_key(&plan, expr);
-        found |= matches!(plan, LogicalPlan::Join(_)) && !nondeterministic_calls(expr).is_empty();
-        Ok(TreeNodeRecursion::Continue)
+    let found = any_expression(&plan, |expr| {
+        Ok(has_subquery(expr)
+            || is_random_sort_key(&plan, expr)
+            || (matches!(plan, LogicalPlan::Join(_)) && !nondeterministic_calls(expr).is_empty()))
     })?;
     match plan {
         _ if !found => Ok(Transformed::no(plan)),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_core::OperatorId;
@@ -22,6 +21,7 @@ use crate::lower::flow::{Distribution, FlowId, FlowKind, FlowNode, Port, schema_
 use crate::lower::node::upsert::is_in_key_order;
 use crate::lower::relation::Relation;
 use crate::stream::{Derived, Properties, Results, waits_above_deduplication};
+use crate::walk::any_node;
 
 impl Lowering<'_> {
     /// Lowers an INSERT. The plan's columns are the table's physical columns.
@@ -346,11 +346,8 @@ pub(crate) fn results_of(plan: &LogicalPlan, version: SemanticsVersion) -> Resul
     if version >= SemanticsVersion::V2 && waits_above_deduplication(plan)? {
         return Ok(Results::Final);
     }
-    let mut picks = false;
-    plan.apply_with_subqueries(|node| {
-        picks |= matches!(node, LogicalPlan::Sort(_) | LogicalPlan::Limit(_));
-        Ok(if picks { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    })?;
+    let picks =
+        any_node(plan, |node| Ok(matches!(node, LogicalPlan::Sort(_) | LogicalPlan::Limit(_))))?;
     Ok(if picks { Results::Final } else { Results::Changes })
 }
 

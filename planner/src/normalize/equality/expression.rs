@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -17,7 +17,7 @@ use rainstorm_functions::{interval_length, sql_name};
 use super::{Equality, call, equivalence, is_interval, is_interval_type, refuse_holding};
 use crate::inspect::comparison::compared;
 use crate::visit::Rewrite;
-use crate::walk::is_correlated;
+use crate::walk::{is_correlated, parts_of};
 
 /// Functions that compare the elements of arrays.
 const OF_ELEMENTS: &[&str] = &[
@@ -83,11 +83,8 @@ impl Equality {
     /// Above an aggregation, DataFusion makes join keys only of plain columns.
     pub(super) fn of_filter(&self, mut filter: Filter) -> Result<Transformed<LogicalPlan>> {
         let schema = Arc::clone(filter.input.schema());
-        let mut keys = HashSet::new();
-        filter.predicate.apply(|part| {
-            keys.extend(is_correlation(part).then(|| part.column_refs()).into_iter().flatten());
-            Ok(TreeNodeRecursion::Continue)
-        })?;
+        let correlations = parts_of(&filter.predicate).into_iter().filter(|it| is_correlation(it));
+        let mut keys: HashSet<_> = correlations.flat_map(Expr::column_refs).collect();
         keys.retain(|key| is_float_column(&Expr::Column((*key).clone()), &schema));
         if keys.is_empty() {
             return Ok(Transformed::no(LogicalPlan::Filter(filter)));

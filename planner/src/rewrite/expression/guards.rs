@@ -13,7 +13,7 @@
 //! left side that is volatile or long. This must be the last rewrite of an expression, because
 //! other rules would undo it.
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
@@ -23,7 +23,7 @@ use datafusion::logical_expr::{
 use super::fallible::{can_fail, node_can_fail};
 use crate::normalize::chains::balanced_tree;
 use crate::visit::Rewrite;
-use crate::walk::each_expression;
+use crate::walk::{each_expression, parts_of};
 
 /// What the consumer of a boolean expression needs to know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -276,13 +276,7 @@ fn literal(truth: bool) -> Expr {
 }
 
 fn nodes(expr: &Expr) -> usize {
-    let mut count = 0;
-    // The visitor does not fail.
-    let _ = expr.apply(|_| {
-        count += 1;
-        Ok(TreeNodeRecursion::Continue)
-    });
-    count
+    parts_of(expr).len()
 }
 
 #[cfg(test)]

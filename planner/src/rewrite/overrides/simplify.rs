@@ -23,6 +23,7 @@ use sqlparser::tokenizer::Span;
 use crate::error::{fail, nondeterministic_twice};
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
+use crate::walk::parts_of;
 
 /// The name of the placeholder for a hidden list. A number follows it.
 const HIDDEN: &str = "in_list";
@@ -99,12 +100,7 @@ fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
 fn hide(plan: LogicalPlan, hidden: &mut Vec<Expr>) -> Result<LogicalPlan> {
     let names = NamePreserver::new(&plan);
     let plan = plan.map_expressions(|expr| {
-        let mut lists = 0;
-        expr.apply(|part| {
-            lists += usize::from(matches!(part, Expr::InList(_)));
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        if lists < 2 {
+        if parts_of(&expr).iter().filter(|part| matches!(part, Expr::InList(_))).count() < 2 {
             return Ok(Transformed::no(expr));
         }
         let name = names.save(&expr);
