@@ -14,13 +14,13 @@ use rainstorm_functions::{
     CorrectedCall, EXACT_INTERVAL, FLINK_EXTRACT, Registry, fraction_digits,
 };
 use sqlparser::ast::{
-    BinaryOperator, CastKind, Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Ident, ObjectNamePart, Spanned, Value, VisitMut,
+    BinaryOperator, Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+    Ident, ObjectNamePart, Spanned, Value, VisitMut,
 };
 use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode, fail};
-use crate::parse::named_type;
+use crate::parse::{self, named_type};
 use crate::visit::change_expressions;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
@@ -166,13 +166,9 @@ pub(super) fn prepare_conversions(node: &mut impl VisitMut, semantics: Semantics
             (7.., FunctionArguments::List(list)) => (TimeUnit::Nanosecond, list),
             _ => return,
         };
-        let null = FunctionArg::Unnamed(FunctionArgExpr::Expr(SqlExpr::Cast {
-            kind: CastKind::Cast,
-            expr: Box::new(SqlExpr::value(Value::Null)),
-            data_type: named_type(&DataType::Timestamp(unit, None)),
-            array: false,
-            format: None,
-        }));
+        let null =
+            parse::cast(SqlExpr::value(Value::Null), named_type(&DataType::Timestamp(unit, None)));
+        let null = FunctionArg::Unnamed(FunctionArgExpr::Expr(null));
         // A part of a query may be bound again.
         if list.args.last() != Some(&null) {
             list.args.push(null);

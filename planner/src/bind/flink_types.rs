@@ -4,9 +4,11 @@
 //! fractional digits as it is written with.
 
 use rainstorm_functions::BINARY_LENGTH;
-use sqlparser::ast::{DataType, Expr, Interval, Spanned, TypedString, Value, VisitMut};
+use sqlparser::ast::{DataType, Expr, Spanned, TypedString, Value, VisitMut};
+use sqlparser::tokenizer::Span;
 
 use crate::parse::call;
+use crate::parse::tree::interval;
 use crate::types::declared_length;
 use crate::visit::change_expressions;
 
@@ -63,12 +65,6 @@ fn truncated(time: &Expr, digits: u32) -> Option<Expr> {
         return None;
     }
     let width = format!("{} nanoseconds", 10_u64.pow(9 - digits));
-    let width = Expr::Interval(Interval {
-        value: Box::new(Expr::value(Value::SingleQuotedString(width))),
-        leading_field: None,
-        leading_precision: None,
-        last_field: None,
-        fractional_seconds_precision: None,
-    });
+    let width = interval(&width, Span::empty(), None);
     Some(call("date_bin", vec![width, time.clone()], time.span()))
 }

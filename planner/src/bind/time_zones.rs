@@ -5,13 +5,11 @@ use datafusion::error::Result;
 use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type};
 use rainstorm_functions::{AS_INSTANT, AT_TIME_ZONE, WITH_TIME_ZONE};
-use sqlparser::ast::{
-    CastKind, Expr, Function, FunctionArguments, Spanned, TypedString, Value, VisitMut,
-};
+use sqlparser::ast::{Expr, Function, FunctionArguments, Spanned, TypedString, Value, VisitMut};
 
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::parse::interval::of_parts;
-use crate::parse::{call, is_instant_literal, named_type};
+use crate::parse::{call, cast, is_instant_literal, named_type};
 use crate::visit::change_expressions;
 
 /// Rewrites the expressions in a part of a statement.
@@ -85,7 +83,8 @@ fn local_clock(function: &Function) -> Option<Expr> {
     };
     let has_arguments =
         matches!(&function.args, FunctionArguments::List(list) if !list.args.is_empty());
-    (!has_arguments).then(|| cast(call("now", Vec::new(), function.name.span()), &data_type))
+    (!has_arguments)
+        .then(|| cast(call("now", Vec::new(), function.name.span()), named_type(&data_type)))
 }
 
 /// Gives a literal the precision that it is written with, at least milliseconds. Without an offset
@@ -101,17 +100,13 @@ fn instant_literal(literal: &TypedString, semantics: Semantics) -> Expr {
     };
     let value = Expr::Value(literal.value.clone());
     if !semantics.is_flink() {
-        return cast(value, &instant_type(unit));
+        return cast(value, named_type(&instant_type(unit)));
     }
     let utc = Expr::value(Value::SingleQuotedString(Zone::UTC.to_string()));
     let span = literal.value.span;
     // DATE_BIN records the precision, which a cast to STRING shows.
     let width = of_parts(IntervalMonthDayNano::new(0, 0, 10_i64.pow(9 - digits)), span);
-    let local = call("date_bin", vec![width, cast(value, &DataType::Timestamp(unit, None))], span);
+    let time = cast(value, named_type(&DataType::Timestamp(unit, None)));
+    let local = call("date_bin", vec![width, time], span);
     call(AT_TIME_ZONE, vec![local, utc], span)
-}
-
-fn cast(value: Expr, to: &DataType) -> Expr {
-    let (expr, data_type) = (Box::new(value), named_type(to));
-    Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None }
 }

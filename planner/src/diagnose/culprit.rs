@@ -10,8 +10,8 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    BinaryOperator, CastKind, Cte, DataType, Expr, Function, GroupByExpr, JoinConstraint, Query,
-    Select, SelectItem, SetExpr, Spanned, Value, Visitor, With,
+    BinaryOperator, Cte, DataType, Expr, Function, GroupByExpr, JoinConstraint, Query, Select,
+    SelectItem, SetExpr, Spanned, Value, Visitor, With,
 };
 use sqlparser::parser::Parser;
 
@@ -20,7 +20,7 @@ use crate::analyzer::analyze;
 use crate::bind::bind_query;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::execution::Engine;
-use crate::parse::RainstormDialect;
+use crate::parse::{RainstormDialect, cast};
 use crate::resolve::constraint;
 use crate::session::QueryContext;
 use crate::visit::{change_expressions, visit, visit_expressions};
@@ -194,13 +194,7 @@ fn with_types(expr: &Expr) -> Expr {
             && let Value::Number(digits, _) = &value.value
             && digits.parse::<i32>().is_ok()
         {
-            *part = Expr::Cast {
-                kind: CastKind::Cast,
-                expr: Box::new(part.clone()),
-                data_type: DataType::Int(None),
-                array: false,
-                format: None,
-            };
+            *part = cast(part.clone(), DataType::Int(None));
         }
     });
     expr

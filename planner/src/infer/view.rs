@@ -11,6 +11,7 @@ use crate::parse::{Source, parse_script};
 use crate::session::Session;
 use crate::statement::{CreateView, Statement};
 use crate::table_options::{absolute_url, is_relative};
+use crate::types::text_sql;
 use crate::visit::visit_mut;
 
 /// Returns a view whose paths in FROM are resolved against `base`, in its query and in its text.
@@ -32,8 +33,7 @@ pub(crate) fn with_absolute_paths(
     let (source, mut text) = (Source::new(&create.query_sql), String::new());
     let mut copied = Location::new(1, 1);
     for path in paths {
-        let quoted = path.value.replace('\'', "''");
-        text.extend([source.slice(Span::new(copied, path.span.start)), "'", &quoted, "'"]);
+        text.extend([source.slice(Span::new(copied, path.span.start)), &text_sql(&path.value)]);
         copied = path.span.end;
     }
     text.push_str(source.slice(Span::new(copied, Location::empty())));

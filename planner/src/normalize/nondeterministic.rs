@@ -30,10 +30,8 @@ pub(crate) fn project_nondeterministic_calls(plan: LogicalPlan) -> Result<Logica
 
 /// Returns every occurrence of a RANDOM or UUID call in an expression.
 pub(crate) fn nondeterministic_calls(expr: &Expr) -> Vec<&Expr> {
-    let mut found = parts_of(expr);
-    found
-        .retain(|it| matches!(it, Expr::ScalarFunction(call) if call_number(&call.func).is_some()));
-    found
+    let is_draw = |part: &&Expr| matches!(part, Expr::ScalarFunction(call) if call_number(&call.func).is_some());
+    parts_of(expr).into_iter().filter(is_draw).collect()
 }
 
 fn project_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

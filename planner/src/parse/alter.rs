@@ -43,7 +43,7 @@ impl StatementParser<'_> {
         Ok(maintain(table, MaintenanceClause::ShowPartitions(partition)))
     }
 
-    fn parse_table_name(&mut self) -> Result<TableName, SqlError> {
+    pub(super) fn parse_table_name(&mut self) -> Result<TableName, SqlError> {
         let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
         Ok(TableName { name: self.parse_name()?, if_exists })
     }

@@ -7,15 +7,13 @@ use arrow::compute::kernels::cast_utils::parse_interval_month_day_nano;
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::ScalarValue;
 use rainstorm_functions::interval_times;
-use sqlparser::ast::{
-    BinaryOperator, CastKind, DateTimeField, Expr, Interval, UnaryOperator, Value,
-};
+use sqlparser::ast::{BinaryOperator, DateTimeField, Expr, Interval, UnaryOperator, Value};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
 use super::SUGGESTION;
-use super::tree::{call, named_type};
+use super::tree::{self, call, cast, named_type};
 use crate::error::suggest;
 use crate::interval::interval_ms;
 
@@ -38,13 +36,17 @@ pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
     };
     if !parser.next_token_is_temporal_unit() {
         let has_unit = text.contains(char::is_alphabetic);
-        return if has_unit { Ok(literal(text, value.span, None)) } else { no_unit(text, parser) };
+        return if has_unit {
+            Ok(tree::interval(text, value.span, None))
+        } else {
+            no_unit(text, parser)
+        };
     }
     let first = parser.parse_date_time_field()?;
     skip_precision(parser)?;
     if !parser.parse_keyword(Keyword::TO) {
         let quarters = (first == DateTimeField::Quarter).then(|| quarters(text, value.span));
-        let written = || literal(text, value.span, Some(first));
+        let written = || tree::interval(text, value.span, Some(first));
         return Ok(quarters.flatten().unwrap_or_else(written));
     }
     let last = parser.parse_date_time_field()?;
@@ -55,7 +57,7 @@ pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
             "'{text}' is not an interval of {first} TO {last}{location}"
         )));
     };
-    Ok(literal(&text, value.span, None))
+    Ok(tree::interval(&text, value.span, None))
 }
 
 fn no_unit(text: &str, parser: &Parser) -> Result<Expr, ParserError> {
@@ -78,17 +80,6 @@ fn skip_precision(parser: &mut Parser) -> Result<(), ParserError> {
         parser.expect_token(&Token::RParen)?;
     }
     Ok(())
-}
-
-fn literal(text: &str, span: Span, unit: Option<DateTimeField>) -> Expr {
-    let value = Value::SingleQuotedString(text.to_owned()).with_span(span);
-    Expr::Interval(Interval {
-        value: Box::new(Expr::Value(value)),
-        leading_field: unit,
-        leading_precision: None,
-        last_field: None,
-        fractional_seconds_precision: None,
-    })
 }
 
 /// Converts quarters, a unit that Arrow lacks.
@@ -171,19 +162,13 @@ fn times(length: IntervalMonthDayNano, number: i64, span: Span) -> Option<Expr> 
 /// Builds an interval literal from months, days and nanoseconds.
 pub(crate) fn of_parts(parts: IntervalMonthDayNano, span: Span) -> Expr {
     let IntervalMonthDayNano { months, days, nanoseconds } = parts;
-    literal(&format!("{months} MONTH {days} DAY {nanoseconds} NANOSECOND"), span, None)
+    tree::interval(&format!("{months} MONTH {days} DAY {nanoseconds} NANOSECOND"), span, None)
 }
 
 fn duration(number: &Expr, length: IntervalMonthDayNano) -> Option<Expr> {
     let milliseconds = interval_ms(&ScalarValue::IntervalMonthDayNano(Some(length)))?;
     let value = |value: Value| Expr::Value(value.with_span(Span::empty()));
-    let as_bigint = |expr| Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(expr),
-        data_type: named_type(&DataType::Int64),
-        array: false,
-        format: None,
-    };
+    let as_bigint = |expr| cast(expr, named_type(&DataType::Int64));
     // An INT would overflow after 24 days of milliseconds.
     let factor = as_bigint(value(Value::Number(milliseconds.to_string(), false)));
     let product = Expr::BinaryOp {

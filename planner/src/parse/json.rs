@@ -15,7 +15,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
 use super::tree::call;
-use super::types;
+use super::{tokens, types};
 
 /// `->` and `->>` bind more tightly than `||` and arithmetic, and less tightly than `::`.
 const ARROW_PRECEDENCE: u8 = 45;
@@ -197,8 +197,7 @@ pub(crate) fn as_keywords(expr: &Expr) -> Option<(&str, Span)> {
 
 /// Returns whether the unquoted word at `offset` from the next token is `wanted`.
 fn is_word(parser: &Parser, offset: usize, wanted: &str) -> bool {
-    matches!(&parser.peek_nth_token_ref(offset).token, Token::Word(word)
-        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
+    tokens::is_word(parser.peek_nth_token_ref(offset), wanted)
 }
 
 fn follows(parser: &Parser, words: &str) -> bool {

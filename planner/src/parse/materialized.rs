@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use sqlparser::ast::Expr;
-use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token};
 
@@ -27,8 +26,7 @@ impl StatementParser<'_> {
 
     fn parse_view_name(&mut self) -> Result<TableName, SqlError> {
         self.parse_view_word()?;
-        let if_exists = self.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
-        Ok(TableName { name: self.parse_name()?, if_exists })
+        self.parse_table_name()
     }
 
     pub(super) fn parse_create_materialized(

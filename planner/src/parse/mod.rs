@@ -52,7 +52,7 @@ pub(crate) use split::{is_complete, split};
 pub(crate) use table_argument::PARTITION;
 pub(crate) use template::{Template, next_place, variable};
 pub(crate) use tokens::has_bare_decimal;
-pub(crate) use tree::{call, custom_type, named_type};
+pub(crate) use tree::{call, cast, custom_type, named_type};
 pub(crate) use types::{FlinkTypePlanner, type_from_text};
 
 /// Parses a script.
@@ -333,8 +333,7 @@ impl StatementParser<'_> {
     }
 
     fn next_is(&self, wanted: &str) -> bool {
-        matches!(&self.parser.peek_token_ref().token, Token::Word(word)
-            if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
+        tokens::is_word(self.parser.peek_token_ref(), wanted)
     }
 
     fn at_end(&self) -> bool {

@@ -1,8 +1,8 @@
 //! Constructors for nodes of sqlparser's syntax tree.
 
 use sqlparser::ast::{
-    DataType as SqlType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName,
+    CastKind, DataType as SqlType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, Interval, ObjectName, Value,
 };
 use sqlparser::tokenizer::Span;
 
@@ -27,6 +27,23 @@ pub(crate) fn call(name: &str, arguments: Vec<Expr>, span: Span) -> Expr {
     })
 }
 
+/// Builds a CAST.
+pub(crate) fn cast(expr: Expr, data_type: SqlType) -> Expr {
+    Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
+}
+
+/// Builds an interval literal.
+pub(crate) fn interval(text: &str, span: Span, unit: Option<DateTimeField>) -> Expr {
+    let value = Value::SingleQuotedString(text.to_owned()).with_span(span);
+    Expr::Interval(Interval {
+        value: Box::new(Expr::Value(value)),
+        leading_field: unit,
+        leading_precision: None,
+        last_field: None,
+        fractional_seconds_precision: None,
+    })
+}
+
 /// Converts an Arrow type to a sqlparser type.
 pub(crate) fn named_type(data_type: &arrow::datatypes::DataType) -> SqlType {
     custom_type(type_sql(data_type))
@@ -39,5 +56,5 @@ pub(crate) fn custom_type(text: String) -> SqlType {
 
 /// Returns whether an expression is the literal TRUE.
 pub(crate) fn is_true(expr: &Expr) -> bool {
-    matches!(expr, Expr::Value(literal) if literal.value == sqlparser::ast::Value::Boolean(true))
+    matches!(expr, Expr::Value(literal) if literal.value == Value::Boolean(true))
 }

@@ -7,10 +7,10 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token};
 
 use super::escape::escaped_string;
-use super::value::quoted;
 use super::{Value, ValueType};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::parse;
+use crate::types::text_sql;
 
 /// The highest number of a parameter.
 const PARAMETERS_MAX: usize = 65_535;
@@ -186,7 +186,7 @@ impl StatementText {
         let is_cast = matches!(self.tokens.get(index + count), Some((Token::DoubleColon, _)));
         let is_bytes = is_cast && self.is_word(index + count + 1, "BYTEA");
         let Some(digits) = text.strip_prefix("\\x").filter(|_| is_bytes) else {
-            return Ok((count > 1).then(|| (quoted(&text), count)));
+            return Ok((count > 1).then(|| (text_sql(&text), count)));
         };
         let literal = Value::Scalar(ValueType::Bytes, Some(digits.to_owned())).literal();
         let invalid = |_| error(SqlErrorCode::Type, "invalid digits in a BYTEA literal".to_owned());

@@ -5,6 +5,8 @@
 
 use sqlparser::keywords::Keyword;
 
+use crate::types::text_sql;
+
 /// The type of a parameter, or of the elements of an array.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
@@ -121,14 +123,14 @@ impl ValueType {
             });
         };
         let literal = match self {
-            Self::Unknown | Self::String => Some(quoted(text)),
+            Self::Unknown | Self::String => Some(text_sql(text)),
             Self::Boolean => parse_boolean(text.trim()).map(|value| value.to_string()),
             Self::SmallInt | Self::Int | Self::BigInt => {
                 text.trim().parse::<i64>().ok().map(|value| format!("CAST({value} AS {name})"))
             }
             Self::Float | Self::Double => {
                 let is_number = text.trim().parse::<f64>().is_ok();
-                is_number.then(|| format!("CAST({} AS {name})", quoted(text.trim())))
+                is_number.then(|| format!("CAST({} AS {name})", text_sql(text.trim())))
             }
             Self::Decimal => decimal(text.trim()),
             Self::Bytes => {
@@ -136,15 +138,11 @@ impl ValueType {
                 (is_hex && text.len().is_multiple_of(2)).then(|| format!("X'{text}'"))
             }
             Self::Date | Self::Time | Self::Timestamp | Self::Instant | Self::Interval => {
-                Some(format!("{name} {}", quoted(text)))
+                Some(format!("{name} {}", text_sql(text)))
             }
         };
         literal.ok_or_else(|| format!("expected a {name}"))
     }
-}
-
-pub(super) fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 /// Parses the words that PostgreSQL takes for a boolean.

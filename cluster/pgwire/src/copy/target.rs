@@ -5,6 +5,7 @@ use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::StatementText;
+use rainstorm_planner::types::identifier_sql;
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::Output;
 use rainstorm_sql_service::service::session::Session;
@@ -44,7 +45,7 @@ impl Target {
     pub(super) async fn resolve(named: &TableColumns, session: &mut Session) -> Result<Self> {
         let table = named.table.clone();
         let described = describe(&table, session).await?;
-        let names = list(described.iter().map(|column| quoted(&column.name)));
+        let names = list(described.iter().map(|column| identifier_sql(&column.name)));
         let values = list((1..=described.len()).map(|number| format!("${number}")));
         let insert = statement(&format!("INSERT INTO {table} ({names}) VALUES ({values})"))?;
         let mut types = session.parameter_types(&insert).await?;
@@ -97,7 +98,7 @@ impl Target {
              INSERT INTO {} ({}) SELECT * FROM {ROWS_TABLE}",
             list(fields),
             self.table,
-            list(self.columns.iter().map(|column| quoted(&column.name))),
+            list(self.columns.iter().map(|column| identifier_sql(&column.name))),
         )
     }
 }
@@ -130,10 +131,6 @@ fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
 fn statement(text: &str) -> Result<StatementText> {
     let empty = || StatementError::new(sql_state::INTERNAL_ERROR, "the statement is empty");
     StatementText::split(text)?.pop().ok_or_else(empty)
-}
-
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 fn list(items: impl Iterator<Item = String>) -> String {

@@ -1,11 +1,11 @@
 //! Expands `BETWEEN SYMMETRIC`, `CASE x WHEN a, b` and the constants `UNKNOWN` and `PI`.
 
 use arrow::datatypes::DataType;
-use sqlparser::ast::{BinaryOperator, CaseWhen, CastKind, Expr, Value};
+use sqlparser::ast::{BinaryOperator, CaseWhen, Expr, Value};
 
 use super::functions::binary;
 use super::tuples::rewrite_comparison;
-use crate::parse::{SYMMETRIC, WHEN_IN, call, named_type};
+use crate::parse::{SYMMETRIC, WHEN_IN, call, cast, named_type};
 use crate::resolve::scope::{Match, Scope};
 
 /// Rewrites `x BETWEEN SYMMETRIC a AND b` to `x BETWEEN a AND b OR x BETWEEN b AND a`.
@@ -59,13 +59,7 @@ pub(in crate::resolve) fn rewrite_constant(expr: &mut Expr, scope: &Scope<'_>) {
     if is("PI") {
         *expr = call("pi", Vec::new(), name.span);
     } else if is("UNKNOWN") {
-        *expr = Expr::Cast {
-            kind: CastKind::Cast,
-            expr: Box::new(Expr::Value(Value::Null.with_span(name.span))),
-            data_type: named_type(&DataType::Boolean),
-            array: false,
-            format: None,
-        };
+        *expr = cast(Expr::Value(Value::Null.with_span(name.span)), named_type(&DataType::Boolean));
     }
 }
 

@@ -7,16 +7,15 @@ use std::ops::ControlFlow;
 
 use arrow::datatypes::DataType;
 use sqlparser::ast::{
-    CastKind, CeilFloorKind, DateTimeField, Expr, Function, Ident, ObjectNamePart, Spanned, Visit,
-    VisitorMut,
+    CeilFloorKind, DateTimeField, Expr, Function, Ident, ObjectNamePart, Spanned, Visit, VisitorMut,
 };
 
 use super::dates::rewrite_rounding;
 use super::json::rewrite_json;
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, unsupported};
-use crate::parse::named_type;
 use crate::parse::pin::{Pin, has_pin, of_caller};
+use crate::parse::{cast, named_type};
 use crate::resolve::expression::{plain_arguments, with_fields};
 use crate::session::QueryContext;
 use crate::visit::{visit_expressions, visit_mut};
@@ -139,7 +138,7 @@ pub(in crate::resolve) fn expanded_body(
     let (pin, body) = definition.pinned_body();
     let mut body = body.clone();
     let _ = visit_mut(&mut body, &mut Substitution { definition, arguments, is_pinned });
-    let body = cast(body, &definition.return_type);
+    let body = nested_cast(body, &definition.return_type);
     if is_pinned { pin.wrap(body) } else { body }
 }
 
@@ -153,14 +152,8 @@ fn parameter<'a>(definition: &FunctionDefinition, expr: &'a Expr) -> Option<(usi
     Some((definition.args.iter().position(|(known, _)| *known == first.value)?, fields))
 }
 
-fn cast(expr: Expr, data_type: &DataType) -> Expr {
-    Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(Expr::Nested(Box::new(expr))),
-        data_type: named_type(data_type),
-        array: false,
-        format: None,
-    }
+fn nested_cast(expr: Expr, data_type: &DataType) -> Expr {
+    cast(Expr::Nested(Box::new(expr)), named_type(data_type))
 }
 
 /// Substitutes arguments for a function's parameters.
@@ -175,7 +168,8 @@ impl VisitorMut for Substitution<'_> {
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if let Some((index, fields)) = parameter(self.definition, expr) {
-            let argument = cast(self.arguments[index].clone(), &self.definition.args[index].1);
+            let argument =
+                nested_cast(self.arguments[index].clone(), &self.definition.args[index].1);
             let argument = if self.is_pinned { of_caller(argument) } else { argument };
             *expr = with_fields(argument, fields);
         }

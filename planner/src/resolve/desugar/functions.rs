@@ -6,15 +6,14 @@ use rainstorm_functions::any_function;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     BinaryOperator, CaseWhen, DateTimeField, Expr, ExtractSyntax, Function, FunctionArg,
-    FunctionArgExpr, FunctionArguments, Ident, Interval, ObjectName, ObjectNamePart, Spanned,
-    UnaryOperator, Value, ValueWithSpan,
+    FunctionArgExpr, FunctionArguments, Ident, ObjectName, ObjectNamePart, Spanned, UnaryOperator,
+    Value, ValueWithSpan,
 };
 use sqlparser::tokenizer::Span;
 
 use super::dates::timestamp_add;
 use crate::error::{SqlError, SqlErrorCode, counted};
-use crate::parse::call;
-use crate::parse::snippet;
+use crate::parse::{call, snippet, tree};
 use crate::resolve::expression::plain_arguments;
 use crate::statement::DEFAULT_DATABASE;
 
@@ -209,11 +208,5 @@ fn extract(field: DateTimeField, expr: Expr) -> Expr {
 }
 
 pub(in crate::resolve) fn interval(value: &str, span: Span) -> Expr {
-    Expr::Interval(Interval {
-        value: Box::new(text(value, span)),
-        leading_field: None,
-        leading_precision: None,
-        last_field: None,
-        fractional_seconds_precision: None,
-    })
+    tree::interval(value, span, None)
 }

@@ -9,7 +9,7 @@ use rainstorm_core::wording::json::{
     JSON_OBJECT_TEXT, JSON_OBJECTAGG_TEXT, JSON_QUERY_ARRAY, NULL_ON_NULL,
 };
 use sqlparser::ast::{
-    BinaryOperator, CastKind, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArgumentList, FunctionArguments, Ident, JsonNullClause, ObjectName, ObjectNamePart,
     Spanned, UnaryOperator, Value, VisitMut,
 };
@@ -17,7 +17,7 @@ use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode, unsupported};
 use crate::parse::json::{Behavior, Clauses, JsonFunction, as_json_test};
-use crate::parse::{call, custom_type, type_from_text};
+use crate::parse::{call, cast, custom_type, type_from_text};
 use crate::resolve::expression::plain_arguments;
 use crate::session::QueryContext;
 use crate::visit::change_expressions;
@@ -205,7 +205,7 @@ fn rewritten(context: QueryContext<'_>, expr: &mut Expr) -> Option<Expr> {
             Some(call(name, vec![take(left), take(right)], span))
         }
         Expr::Function(written) if let Some(value) = json_of_json(context, written) => {
-            Some(cast(value, "STRING"))
+            Some(cast(value, custom_type("STRING".to_owned())))
         }
         Expr::Function(written) if written.over.is_none() => {
             rewritten_call(context, &JsonCall::of(context, written)?)
@@ -255,7 +255,8 @@ fn with_clauses(function: JsonFunction, document: &Expr, path: &Expr, span: Span
             for behavior in [on_empty, on_error] {
                 arguments.push(words(behavior.as_ref()));
                 let value = behavior.and_then(|behavior| behavior.value);
-                arguments.push(cast(value.unwrap_or_else(|| Expr::value(Value::Null)), &returning));
+                let value = value.unwrap_or_else(|| Expr::value(Value::Null));
+                arguments.push(cast(value, custom_type(returning.clone())));
             }
             "json_value"
         }
@@ -271,11 +272,6 @@ fn with_clauses(function: JsonFunction, document: &Expr, path: &Expr, span: Span
         }
     };
     Some(call(name, arguments, span))
-}
-
-fn cast(value: Expr, declared: &str) -> Expr {
-    let (expr, data_type) = (Box::new(value), custom_type(declared.to_owned()));
-    Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None }
 }
 
 fn text(value: &str) -> Expr {

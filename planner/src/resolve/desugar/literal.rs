@@ -7,7 +7,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::functions::interval;
-use crate::parse::{call, named_type};
+use crate::parse::{call, cast, named_type};
 use crate::types::{character_limit, coarser_unit};
 
 /// Rewrites a literal or cast, if it needs a different type than DataFusion would give it.
@@ -91,8 +91,4 @@ fn truncated(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
 
 fn text(value: &str, span: Span) -> Expr {
     Expr::Value(Value::SingleQuotedString(value.to_owned()).with_span(span))
-}
-
-fn cast(expr: Expr, data_type: SqlType) -> Expr {
-    Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
 }
