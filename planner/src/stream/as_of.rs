@@ -4,14 +4,14 @@ use std::collections::HashSet;
 use std::fmt;
 
 use arrow::datatypes::DataType;
-use datafusion::common::{Column, DFSchemaRef, TableReference};
+use datafusion::common::{Column, TableReference};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, ExprSchemable, Join, LogicalPlan, UserDefinedLogicalNodeCore,
 };
 use sqlparser::tokenizer::Span;
 
-use super::nodes::{Node, node_of, one};
+use super::nodes::{Node, node_of, one, unary_node};
 use super::property::{Properties, Results, TimeColumn};
 use super::rules::only;
 use super::{derive, time_of};
@@ -103,17 +103,7 @@ impl Node for TemporalTable {
 }
 
 impl UserDefinedLogicalNodeCore for TemporalTable {
-    fn name(&self) -> &'static str {
-        "TemporalTable"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("TemporalTable", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         Vec::new()

@@ -1,6 +1,5 @@
 //! The logical nodes above a source that emits changes.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_core::graph::ChangelogMode;
 
-use super::nodes::{Node, one};
+use super::nodes::{Node, one, unary_node};
 use super::property::{Properties, Results, State};
 use super::rules::{column_of, only};
 
@@ -55,17 +54,7 @@ impl Node for ChangelogNormalize {
 }
 
 impl UserDefinedLogicalNodeCore for ChangelogNormalize {
-    fn name(&self) -> &'static str {
-        "ChangelogNormalize"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("ChangelogNormalize", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         self.keys.clone()
@@ -124,24 +113,8 @@ impl Node for ChangelogLines {
     }
 }
 
-impl PartialOrd for ChangelogLines {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
-
 impl UserDefinedLogicalNodeCore for ChangelogLines {
-    fn name(&self) -> &'static str {
-        "ChangelogEncode"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("ChangelogEncode", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         Vec::new()

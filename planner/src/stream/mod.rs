@@ -40,7 +40,9 @@ pub(crate) use conjuncts::{AsOfCondition, Comparison, conjuncts};
 pub(crate) use deduplication::waits_above_deduplication;
 pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, conditions, is_lookup};
-pub(crate) use nodes::{WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of, window_fields};
+pub(crate) use nodes::{
+    WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of, unary_node, window_fields,
+};
 pub(crate) use over::{RunningCalls, goes_by_arrival, is_arrival};
 pub(crate) use pattern::{MatchValue, Navigation, PatternRule, Recognize};
 pub(crate) use pinned::{Pinned, Sealed};

@@ -73,6 +73,39 @@ mod sealed {
     pub(crate) trait Known {}
 }
 
+/// Implements `name`, `inputs` and `schema` for a node whose only input is its field `input`. The
+/// second argument gives the schema of a node.
+macro_rules! unary_node {
+    ($name:literal, $node:ident => $schema:expr) => {
+        fn name(&self) -> &'static str {
+            $name
+        }
+
+        fn inputs(&self) -> Vec<&LogicalPlan> {
+            vec![&self.input]
+        }
+
+        fn schema(&self) -> &datafusion::common::DFSchemaRef {
+            let $node = self;
+            $schema
+        }
+    };
+}
+pub(crate) use unary_node;
+
+/// Implements `PartialOrd`, which DataFusion requires, so that only equal nodes are comparable.
+macro_rules! unordered {
+    ($($node:ty),*) => {
+        $(impl PartialOrd for $node {
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                (self == other).then_some(Ordering::Equal)
+            }
+        })*
+    };
+}
+
+unordered!(WindowTable, SessionTable, TopN, ChangelogLines, TemporalJoin, Recognize);
+
 macro_rules! known_nodes {
     ($($node:ty),*) => {
         $(impl sealed::Known for $node {})*
@@ -150,17 +183,7 @@ impl Node for Watermark {
 }
 
 impl UserDefinedLogicalNodeCore for Watermark {
-    fn name(&self) -> &'static str {
-        "Watermark"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("Watermark", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         vec![self.time.clone(), self.expr.clone()]
@@ -270,24 +293,8 @@ impl Node for WindowTable {
     }
 }
 
-impl PartialOrd for WindowTable {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
-
 impl UserDefinedLogicalNodeCore for WindowTable {
-    fn name(&self) -> &'static str {
-        "WindowTable"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("WindowTable", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         self.time.iter().cloned().collect()

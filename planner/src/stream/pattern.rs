@@ -1,6 +1,5 @@
 //! The logical node for MATCH_RECOGNIZE.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_core::graph::{AfterMatch, PatternTime, RowOfMatch, RowPattern};
 
-use super::nodes::{Node, one};
+use super::nodes::{Node, one, unary_node};
 use super::property::{OutputWatermark, Properties, Results, State, TimeColumn};
 use super::rules::{only, time_in};
 use super::temporal::follows_watermark;
@@ -139,24 +138,8 @@ impl Node for Recognize {
     }
 }
 
-impl PartialOrd for Recognize {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
-
 impl UserDefinedLogicalNodeCore for Recognize {
-    fn name(&self) -> &'static str {
-        "MatchRecognize"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("MatchRecognize", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         let order_by = self.order_by.iter().map(|sort| &sort.expr);

@@ -10,7 +10,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_core::semantics::Semantics;
 
-use super::nodes::{Node, one};
+use super::nodes::{Node, one, unary_node};
 use super::property::{Properties, Results};
 use super::rules::only;
 
@@ -40,17 +40,7 @@ impl Node for Pinned {
 }
 
 impl UserDefinedLogicalNodeCore for Pinned {
-    fn name(&self) -> &'static str {
-        "Pinned"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("Pinned", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         Vec::new()

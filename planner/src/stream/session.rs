@@ -1,6 +1,5 @@
 //! The logical node for the SESSION table function.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use rainstorm_core::graph::Window;
 use rainstorm_core::time::Zone;
 use rainstorm_core::wording::describe_ms;
 
-use super::nodes::{Node, with_window_columns, write_zone, zone_of_windows};
+use super::nodes::{Node, unary_node, with_window_columns, write_zone, zone_of_windows};
 use super::over::recomputed;
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowKind,
@@ -99,24 +98,8 @@ impl Node for SessionTable {
     }
 }
 
-impl PartialOrd for SessionTable {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
-
 impl UserDefinedLogicalNodeCore for SessionTable {
-    fn name(&self) -> &'static str {
-        "SessionTable"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("SessionTable", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         std::iter::once(self.time.clone()).chain(self.keys.iter().cloned()).collect()

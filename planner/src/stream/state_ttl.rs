@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
-use datafusion::common::{DFSchemaRef, JoinType};
+use datafusion::common::JoinType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_core::wording::describe_ms;
 
-use super::nodes::{Node, node_of, one};
+use super::nodes::{Node, node_of, one, unary_node};
 use super::property::{Properties, Results};
 use super::rules::only;
 
@@ -49,17 +49,7 @@ impl Node for StateTtl {
 }
 
 impl UserDefinedLogicalNodeCore for StateTtl {
-    fn name(&self) -> &'static str {
-        "StateTtl"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("StateTtl", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         Vec::new()

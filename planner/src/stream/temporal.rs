@@ -1,6 +1,5 @@
 //! The logical node for joins that give each row one version of its key, and for ordering by time.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -134,12 +133,6 @@ impl Node for TemporalJoin {
         }
         known.times.resize(self.schema.fields().len(), None);
         Ok(known)
-    }
-}
-
-impl PartialOrd for TemporalJoin {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
     }
 }
 

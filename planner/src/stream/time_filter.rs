@@ -3,12 +3,11 @@
 use std::collections::HashSet;
 use std::fmt;
 
-use datafusion::common::DFSchemaRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_core::graph::ChangelogMode;
 
-use super::nodes::{Node, one};
+use super::nodes::{Node, one, unary_node};
 use super::property::{Properties, Results};
 use super::rules::only;
 
@@ -35,17 +34,7 @@ impl Node for TimeFilter {
 }
 
 impl UserDefinedLogicalNodeCore for TimeFilter {
-    fn name(&self) -> &'static str {
-        "TimeFilter"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        self.input.schema()
-    }
+    unary_node!("TimeFilter", node => node.input.schema());
 
     fn expressions(&self) -> Vec<Expr> {
         vec![self.predicate.clone()]

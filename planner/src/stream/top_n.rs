@@ -1,6 +1,5 @@
 //! The logical node for Top-N: a ranking function with an upper bound on the rank.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use datafusion::logical_expr::{
 use rainstorm_core::graph::{ChangelogMode, Ranking};
 use rainstorm_core::time::Zone;
 
-use super::nodes::Node;
+use super::nodes::{Node, unary_node};
 use super::property::{
     OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowPart,
 };
@@ -132,24 +131,8 @@ impl Node for TopN {
     }
 }
 
-impl PartialOrd for TopN {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
-
 impl UserDefinedLogicalNodeCore for TopN {
-    fn name(&self) -> &'static str {
-        "TopN"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("TopN", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         let order_by = self.order_by.iter().map(|sort| sort.expr.clone());

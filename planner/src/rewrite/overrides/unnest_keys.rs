@@ -15,7 +15,7 @@ use datafusion::common::{DFSchemaRef, FunctionalDependencies};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 
-use crate::stream::node_of;
+use crate::stream::{node_of, unary_node};
 use crate::visit::Rewrite;
 
 /// Applies `rules` with the keys below every UNNEST hidden.
@@ -66,17 +66,7 @@ impl PartialOrd for Keyless {
 }
 
 impl UserDefinedLogicalNodeCore for Keyless {
-    fn name(&self) -> &'static str {
-        "Keyless"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    unary_node!("Keyless", node => &node.schema);
 
     fn expressions(&self) -> Vec<Expr> {
         Vec::new()
