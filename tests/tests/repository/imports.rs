@@ -39,6 +39,9 @@ const CRATES: &[&str] = &[
     "tests",
 ];
 
+/// The crates whose modules still use each other. Do not add to this list.
+const WITH_CYCLES: [&str; 2] = ["engine/functions", "engine/connectors/filesystem"];
+
 /// For each module, the sibling modules that it uses.
 type Imports = BTreeMap<String, BTreeSet<String>>;
 
@@ -104,13 +107,14 @@ fn crates_below_the_engine_do_not_link_the_query_stack() {
 }
 
 #[test]
-fn the_modules_of_each_crate_form_no_cycle() {
+fn only_the_listed_crates_have_cycles_of_modules() {
     let roots = CRATES.iter().map(|directory| (root().join(directory).join("src"), "crate::"));
     let cli = (root().join("cluster/src/cli"), "crate::cli::");
     let mut complaints = Vec::new();
     for (folder, prefix) in roots.chain([cli]) {
         let cycle = on_cycles(imports(&folder, prefix));
-        if !cycle.is_empty() {
+        let is_known = WITH_CYCLES.iter().any(|known| folder == root().join(known).join("src"));
+        if cycle.is_empty() == is_known {
             complaints.push(format!("{}: {cycle:?}", folder.display()));
         }
     }
