@@ -196,7 +196,7 @@ impl PartitionStream for Partition {
         };
         let span = self.span.clone();
         let rows = futures::stream::try_unfold(reading, move |mut reading| {
-            async move { Ok(reading.next().await?.map(|rows| (rows, reading))) }
+            async move { Ok::<_, Error>(reading.next().await?.map(|rows| (rows, reading))) }
                 .instrument(span.clone())
         });
         let rows_max = context.session_config().batch_size();
