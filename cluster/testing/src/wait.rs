@@ -6,8 +6,10 @@ use rainstorm_base::time::{Clock as _, SystemClock};
 
 /// Only a failing test waits this long.
 pub const TIMEOUT: Duration = Duration::from_mins(3);
-/// Most attempts start a process, so polling without a pause would slow down all other tests.
-const POLL_INTERVAL_MS: u64 = 100;
+/// Most attempts start a process, which slows down the other tests. The pause between attempts
+/// therefore grows by this step, up to a limit.
+const PAUSE_STEP_MS: u64 = 50;
+const PAUSE_MAX_MS: u64 = 500;
 
 /// Waits for a number of milliseconds.
 pub async fn pause(ms: u64) {
@@ -16,14 +18,15 @@ pub async fn pause(ms: u64) {
 
 /// Repeats an attempt until it succeeds. After [`TIMEOUT`], panics with the last error.
 pub async fn retry<T>(mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let mut last = String::new();
+    let (mut last, mut pause_ms) = (String::new(), 0);
     let attempts = async {
         loop {
             match attempt().await {
                 Ok(value) => return value,
                 Err(error) => last = error,
             }
-            pause(POLL_INTERVAL_MS).await;
+            pause_ms = PAUSE_MAX_MS.min(pause_ms + PAUSE_STEP_MS);
+            pause(pause_ms).await;
         }
     };
     let result = tokio::time::timeout(TIMEOUT, Box::pin(attempts)).await;

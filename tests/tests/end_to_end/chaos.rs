@@ -274,7 +274,7 @@ impl Chaos {
             if ["finished", "failed", "cancelled"].iter().any(|end| jobs.contains(end)) {
                 break;
             }
-            pause(100).await;
+            pause(300).await;
         }
         Ok(jobs)
     }

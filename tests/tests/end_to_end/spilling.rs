@@ -175,7 +175,7 @@ async fn await_job(
         if jobs.lines().filter_map(|line| line.parse().ok()).any(|job| is_ready(&job)) {
             return Ok(());
         }
-        pause(100).await;
+        pause(300).await;
     }
     Err(format!("no job got that far: {jobs}").into())
 }
