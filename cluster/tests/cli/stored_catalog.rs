@@ -1,10 +1,10 @@
 //! The file that holds the catalog. Each command starts a cluster, which reads that file.
 
-use rainstorm_testing::eventually;
+use rainstorm_testing::{Cluster, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{Ran, interrupt, run, serving};
+use crate::{Ran, interrupt, program, run, serving};
 
 const HEADER: &str = "-- rainstorm catalog 3\n";
 
@@ -249,4 +249,35 @@ async fn only_a_drop_deletes_the_rows_of_a_view_or_an_http_table() {
     let files = "SELECT COUNT(*) AS n FROM rainstorm.files WHERE path LIKE '/tables/view-v-%'";
     let is_deleted = async || (sql(&address, files).await == "n\n0\n").then_some(());
     eventually("an unreadable view is deleted by DROP", is_deleted).await;
+}
+
+/// Changes the catalog until it is stored in this version.
+async fn until_stored_as(cluster: &Cluster, version: u64) {
+    let (here, masters) = (cluster.here(), cluster.masters());
+    let header = format!("-- rainstorm catalog {version}\n");
+    eventually("the catalog has the version", async || {
+        let change = "DROP VIEW IF EXISTS z; CREATE VIEW z AS SELECT 1 AS n";
+        run(here, &["sql", "--master", &masters, "-c", change]).await;
+        let stored = run(here, &["fs", "cat", "/catalog/default", "--master", &masters]).await;
+        stored.stdout.starts_with(&header).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
+    let mut cluster = Cluster::of_three(program).await;
+    cluster.start("w1").await;
+    let create = "CREATE MATERIALIZED VIEW v AS SELECT 1 AS n";
+    let ran = run(cluster.here(), &["sql", "--master", &cluster.masters(), "-c", create]).await;
+    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    until_stored_as(&cluster, 4).await;
+    for name in ["w1", "c", "b", "a"] {
+        cluster.kill(name).await;
+    }
+    cluster.start("a").await;
+    cluster.start("b").await;
+    until_stored_as(&cluster, 3).await;
+    cluster.start("c").await;
+    until_stored_as(&cluster, 4).await;
 }

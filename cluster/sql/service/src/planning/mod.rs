@@ -176,7 +176,7 @@ impl ScriptPlanner {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
-                .in_cluster(Arc::clone(&node.members)),
+                .in_cluster(Arc::clone(&node.members), node.records.clone()),
             sessions: Sessions::default(),
             users: Arc::new(Users::new(
                 Arc::clone(&files),

@@ -15,7 +15,7 @@ use rainstorm_jobs::Failure;
 use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change};
-use rainstorm_sdfs::using_reserve;
+use rainstorm_sdfs::{Sdfs, using_reserve};
 
 use super::dropped::{Dropped, names_in};
 use crate::planning_threads;
@@ -52,6 +52,8 @@ pub(crate) struct SharedCatalog {
     planner: Planner,
     /// The nodes that may read the catalog. `None` if they are unknown.
     members: Option<MembershipRef>,
+    /// Knows the masters that vote, also those that are not members now.
+    masters: Option<Sdfs>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -63,14 +65,25 @@ impl SharedCatalog {
             store,
             planner,
             members: None,
+            masters: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
         }
     }
 
     /// Allows the newest format to be written, once all of these nodes support it.
-    pub(crate) fn in_cluster(self, members: MembershipRef) -> Self {
-        Self { members: Some(members), ..self }
+    pub(crate) fn in_cluster(self, members: MembershipRef, masters: Option<Sdfs>) -> Self {
+        Self { members: Some(members), masters, ..self }
+    }
+
+    /// Returns whether every node is known to read the newest format. A voter that has been down
+    /// since the other nodes started has an unknown release, and may become the leader.
+    fn is_upgraded(&self) -> bool {
+        let Some(members) = &self.members else { return false };
+        let known: Vec<_> = members.list().into_iter().map(|node| node.uuid).collect();
+        let voters = self.masters.as_ref().map(|masters| masters.lead().borrow().voters.clone());
+        !members.has_release("0.2")
+            && voters.iter().flatten().all(|voter| known.contains(&voter.to_string()))
     }
 
     /// Returns the current version.
@@ -96,8 +109,8 @@ impl SharedCatalog {
     /// `Storage` if the catalog cannot be written.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
         let stored = catalog.clone();
-        let is_upgraded = self.members.as_ref().is_some_and(|members| !members.has_release("0.2"));
-        let encode = if is_upgraded { Catalog::to_document } else { Catalog::to_document_for_0_2 };
+        let encode =
+            if self.is_upgraded() { Catalog::to_document } else { Catalog::to_document_for_0_2 };
         let body = planning_threads::on_thread(move || encode(&stored)).await?.into();
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
@@ -208,7 +221,7 @@ mod tests {
         shared(&store).planner.plan(&mut session, &script).unwrap();
         for (release, version) in [("0.2.1", 3), ("0.3.0", 4)] {
             let catalog =
-                shared(&store).in_cluster(Arc::new(InactiveNodes(vec!["0.3.0", release])));
+                shared(&store).in_cluster(Arc::new(InactiveNodes(vec!["0.3.0", release])), None);
             let base = catalog.snapshot().await.unwrap();
             assert!(catalog.commit(&base, &session.catalog).await.unwrap());
             let text = store.get(&Path::from(PATH)).await.unwrap().bytes().await.unwrap();
