@@ -175,6 +175,10 @@ impl Connector for Filesystem {
         super::commit::overwrite::target_read(source, target, is_batch)
     }
 
+    fn has_files(&self) -> bool {
+        true
+    }
+
     fn can_infer_columns(&self) -> bool {
         true
     }

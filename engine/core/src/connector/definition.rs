@@ -265,6 +265,11 @@ pub trait Connector: Debug + Send + Sync {
         TargetRead::Untracked
     }
 
+    /// Returns whether the splits of a table are files.
+    fn has_files(&self) -> bool {
+        false
+    }
+
     /// Returns whether the columns of a table can be inferred from the data at its `path`.
     fn can_infer_columns(&self) -> bool {
         false

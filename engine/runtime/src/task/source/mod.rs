@@ -20,7 +20,9 @@ use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use rainstorm_core::batch::Batch;
-use rainstorm_core::connector::{Read, RowDetails, SourceRef, Split, SplitReader, SplitState};
+use rainstorm_core::connector::{
+    Connector, Read, RowDetails, SourceRef, Split, SplitReader, SplitState, named,
+};
 use rainstorm_core::graph::WatermarkSpec;
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
 use rainstorm_core::{Epoch, Error, Result};
@@ -146,8 +148,9 @@ impl SourceDriver {
             TaskSplits::Shared(pool, reader) => (Vec::new(), Some(pool), reader),
         };
         let is_pipe = source.bounded() && source.waits();
+        let has_files = named(&spec.connector).is_some_and(Connector::has_files);
         Self {
-            reads_files: spec.connector == "filesystem" && spec.query.is_none() && !is_pipe,
+            reads_files: has_files && spec.query.is_none() && !is_pipe,
             source,
             table: spec.table.clone(),
             clock,
