@@ -32,9 +32,12 @@ const RENAMES: &[(&str, &str)] = &[
     ("rainstorm_engine::connector::filesystem", "rainstorm_filesystem"),
     ("rainstorm_engine::format", "rainstorm_formats"),
     ("rainstorm_engine::function", "rainstorm_functions"),
+    ("rainstorm_master::driver::upkeep", "rainstorm_master::driver::table_maintenance"),
     ("rainstorm_sql", "rainstorm_sql_service"),
     ("rainstorm_sql::http", "rainstorm_http"),
+    ("rainstorm_sql::ingest::upkeep", "rainstorm_sql_service::ingest::maintenance"),
     ("rainstorm_sql::postgres", "rainstorm_pgwire"),
+    ("rainstorm_sql::script::views::keeper", "rainstorm_sql_service::script::views::reconciler"),
 ];
 
 /// Returns `filter` with a directive added for each current target that its old targets refer to.
@@ -173,6 +176,8 @@ mod tests {
         let specific = added("rainstorm_sql::http=off,rainstorm_sql=info");
         assert!(specific.ends_with("rainstorm_http=off"), "{specific}");
         assert_eq!(added("rainstorm_sql_service::users=info"), "");
+        let views = added("rainstorm_sql::script::views::keeper=info");
+        assert!(views.ends_with("rainstorm_sql_service::script::views::reconciler=info"));
     }
 
     #[test]
