@@ -157,7 +157,8 @@ async fn spilled_state_outlives_workers() -> Result<(), Failed> {
     first.kill().await?;
     expect_equal(&cluster.path("spill").read_dir()?.count().to_string(), "0")?;
     let mut second = worker("1 kb").await;
-    await_job(&cluster, |job| job["restarts"].as_u64() >= Some(2)).await?;
+    // Counting restarts is not enough: the job can fail on the first worker more than once.
+    await_job(&cluster, |job| job.to_string().contains("--spill-limit")).await?;
     second.kill().await?;
     let _third = worker("10 gb").await;
     let ended = ended(running).await;
