@@ -57,6 +57,7 @@ pub mod infer;
 mod inspect;
 mod interval;
 mod lower;
+mod managed;
 mod normalize;
 mod options;
 mod parse;

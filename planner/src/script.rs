@@ -13,6 +13,7 @@ use rainstorm_core::graph::{BatchQuery, ChangelogMode, JobGraph, SinkSpec};
 use rainstorm_core::semantics::Semantics;
 
 use crate::catalog::{Catalog, Relation, TableDefinition};
+use crate::settings::ReadSettings;
 use crate::statement::SecretCommand;
 use crate::user::UserCommand;
 
@@ -109,6 +110,12 @@ pub enum Step {
     View(ViewStep),
     /// SUBSCRIBE, which the master answers.
     Subscribe(Box<Subscription>),
+    /// The later steps read with these settings.
+    #[doc(hidden)]
+    Reading(ReadSettings),
+    /// FLUSH, which waits until all views have every acknowledged write.
+    #[doc(hidden)]
+    Flush,
 }
 
 /// The directory of a dropped table, which the planner had chosen.

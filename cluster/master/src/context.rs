@@ -36,4 +36,14 @@ impl Context {
     pub fn job_records(&self) -> JobRecords {
         JobRecords::new(&self.files)
     }
+
+    /// Returns whether every node is known to run a release after 0.2. A voter that has been down
+    /// since the other nodes started has an unknown release, and may become the leader.
+    #[doc(hidden)]
+    pub fn is_upgraded(&self) -> bool {
+        let known: Vec<_> = self.members.list().into_iter().map(|node| node.uuid).collect();
+        let voters = self.records.as_ref().map(|masters| masters.lead().borrow().voters.clone());
+        !self.members.has_release("0.2")
+            && voters.iter().flatten().all(|voter| known.contains(&voter.to_string()))
+    }
 }

@@ -355,6 +355,9 @@ impl<'a> ScriptPlanner<'a> {
         if !settings.list().eq(self.session.settings.list()) {
             self.flush()?;
         }
+        if settings.reads() != self.session.settings.reads() {
+            self.push(Step::Reading(settings.reads()));
+        }
         self.session.settings = settings;
         self.push(step);
         Ok(())

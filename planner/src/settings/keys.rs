@@ -39,6 +39,10 @@ pub(super) const PARALLELISM: &str = "parallelism.default";
 pub(super) const SCHEDULER: &str = "jobmanager.scheduler";
 pub(super) const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
 pub(super) const NAME: &str = "pipeline.name";
+pub(super) const READ_CONSISTENCY: &str = "read.consistency";
+pub(super) const READ_MIN_TIMESTAMP: &str = "read.min-timestamp";
+pub(super) const READ_ON_TIMEOUT: &str = "read.on-timeout";
+pub(super) const READ_TIMEOUT: &str = "read.wait-timeout";
 pub(super) const RESTARTS: &str = "restart-strategy.type";
 pub(super) const RATE_FAILURES: &str = "restart-strategy.failure-rate.max-failures-per-interval";
 pub(super) const RATE_INTERVAL: &str = "restart-strategy.failure-rate.failure-rate-interval";
@@ -113,6 +117,30 @@ pub(super) const KEYS: &[Key] = &[
             -1: the default",
     },
     Key { name: NAME, default: "", kind: Kind::String, description: "name of the job" },
+    Key {
+        name: READ_CONSISTENCY,
+        default: "session",
+        kind: Kind::OneOf(&["session", "strict"]),
+        description: "whose earlier writes a read sees through views: those of its session, or all",
+    },
+    Key {
+        name: READ_MIN_TIMESTAMP,
+        default: "0",
+        kind: Kind::Number { min: 0, max: 1 << 53 },
+        description: "timestamp of a write that reads must see, as the HTTP API returns it",
+    },
+    Key {
+        name: READ_ON_TIMEOUT,
+        default: "warn",
+        kind: Kind::OneOf(&["warn", "error"]),
+        description: "if a view is behind: warn and read the newest rows of each relation, or fail",
+    },
+    Key {
+        name: READ_TIMEOUT,
+        default: "5 s",
+        kind: Kind::Duration,
+        description: "time that a statement waits for its views to reach its timestamp",
+    },
     Key {
         name: BACKOFF_ATTEMPTS,
         default: "",

@@ -6,6 +6,7 @@
 mod checkpoints;
 mod flink;
 mod keys;
+mod timeline;
 mod view;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ use self::keys::{
     STATEMENT_TIMEOUT, STAYS_OPEN, TIME_ZONE, UNSET,
 };
 pub(crate) use self::keys::{LATE_ROWS_TABLE, PARALLELISM_MAX};
+#[doc(hidden)]
+pub use self::timeline::{ReadSettings, TimelineUse};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
 /// The behaviour of arithmetic on overflow.
@@ -61,6 +64,7 @@ pub struct Settings {
     semantics_version: SemanticsVersion,
     /// Whether the session plans the job of a materialized view.
     is_view: bool,
+    timeline: TimelineUse,
 }
 
 /// The error for an unknown setting or an invalid value.

@@ -6,6 +6,7 @@ use super::Settings;
 use super::keys::{
     CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, RUNTIME_MODE, STATEMENT_TIMEOUT, TIME_PREDICATES,
 };
+use super::timeline::READ_KEYS;
 
 impl Settings {
     /// Declares that the session plans the job of a materialized view.
@@ -20,7 +21,9 @@ impl Settings {
         let (storage, interval) =
             (self.checkpoint_storage(), format!("{checkpoint_interval_ms} ms"));
         let is_kept = |key: &str| {
-            ![NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key) && !storage.contains_key(key)
+            ![NAME, RUNTIME_MODE, STATEMENT_TIMEOUT].contains(&key)
+                && !READ_KEYS.contains(&key)
+                && !storage.contains_key(key)
         };
         let own = [
             (CHECKPOINT_INTERVAL, &*interval),

@@ -28,6 +28,7 @@ const CRATES: &[&str] = &[
     "engine/connectors/builtin",
     "engine/runtime",
     "engine",
+    "cluster/timeline",
     "cluster/jobs",
     "cluster/worker",
     "cluster/master",

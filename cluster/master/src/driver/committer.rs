@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use rainstorm_base::sync::lock;
 use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef, TableSnapshot};
+use rainstorm_engine::connector::{CommitId, Committable, SinkRef, TableSnapshot};
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
 use rainstorm_engine::{ErrorKind, Generation, JobId, OperatorId, Result};
+use rainstorm_timeline::Opener;
 
 /// How many times a failed commit is retried before the job fails.
 const COMMIT_RETRIES_MAX: u32 = 3;
@@ -24,14 +25,16 @@ type Snapshots = BTreeMap<OperatorId, TableSnapshot>;
 /// they cache the state of their tables.
 pub(super) struct Committer {
     connectors: ConnectorContext,
+    timeline: Arc<Opener>,
     sinks: Mutex<BTreeMap<OperatorId, SinkRef>>,
     /// The snapshots from before and after the sources were listed, until the sinks get them.
     snapshots: Mutex<(Snapshots, Snapshots)>,
 }
 
 impl Committer {
-    pub(super) fn new(connectors: ConnectorContext) -> Self {
-        Self { connectors, sinks: Mutex::default(), snapshots: Mutex::default() }
+    pub(super) fn new(connectors: ConnectorContext, timeline: &Arc<Opener>) -> Self {
+        let timeline = Arc::clone(timeline);
+        Self { connectors, timeline, sinks: Mutex::default(), snapshots: Mutex::default() }
     }
 
     pub(super) fn get(&self, spec: &SinkSpec) -> Result<SinkRef> {
@@ -39,7 +42,7 @@ impl Committer {
         if let Some(sink) = sinks.get(&spec.id) {
             return Ok(Arc::clone(sink));
         }
-        let sink = connector::sink(spec, &self.connectors)?;
+        let sink = self.timeline.sink(spec, &self.connectors)?;
         sinks.insert(spec.id, Arc::clone(&sink));
         Ok(sink)
     }

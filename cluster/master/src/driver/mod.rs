@@ -44,6 +44,7 @@ use rainstorm_jobs::{
     JobState, Message, WorkerId,
 };
 use rainstorm_proto::client;
+use rainstorm_timeline::Opener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -127,12 +128,23 @@ pub struct JobRunner {
     connectors: ConnectorContext,
     workers: Workers,
     jobs: Arc<Jobs>,
+    timeline: Arc<Opener>,
 }
 
 impl JobRunner {
     pub(crate) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        Self { connectors: node.connectors.clone(), node, workers, jobs }
+        let cluster = node.clone();
+        let timeline = Opener::new(&node.files, &node.connectors, jobs.leader_epoch(), move || {
+            cluster.is_upgraded()
+        });
+        Self { connectors: node.connectors.clone(), node, workers, jobs, timeline }
+    }
+
+    /// Returns the timeline of this leader.
+    #[doc(hidden)]
+    pub fn timeline(&self) -> &Arc<Opener> {
+        &self.timeline
     }
 
     /// Returns whether any worker accepts tasks.
@@ -175,7 +187,7 @@ async fn drive_to_end(
         .with_semantics(run.semantics)
         .with_initial_checkpoint(has_enumerators);
     let stopping = CancellationToken::new();
-    let tables = Arc::new(Committer::new(runner.connectors_of(&store)));
+    let tables = Arc::new(Committer::new(runner.connectors_of(&store), &runner.timeline));
     let mut driver = Driver {
         maintenance: TableMaintenance::new(&tables, &run.graph, &job, &clock),
         tables,

@@ -48,7 +48,7 @@ impl JobRunner {
     ) -> Result<()> {
         for spec in tables(graph) {
             // The tasks report a sink or source that cannot be created.
-            let sink = connector::sink(spec, &self.connectors).ok();
+            let sink = self.timeline.sink(spec, &self.connectors).ok();
             if let Some(maintenance) = sink.and_then(|sink| sink.upkeep()) {
                 maintenance.check_restore(job, Epoch(checkpoint.checkpoint.epoch)).await?;
             }

@@ -30,6 +30,8 @@ const JOBS_TABLE_DELAY: Duration = Duration::from_secs(5);
 /// A batch query and how to run it.
 pub(crate) struct BatchStep<'a> {
     pub(crate) query: &'a BatchQuery,
+    /// The context of its sources, which has the rows of its managed relations.
+    pub(crate) connectors: &'a ConnectorContext,
     pub(crate) memory_budget_bytes: usize,
     /// Whether measurements are shown instead of rows.
     pub(crate) analyzed: bool,
@@ -43,26 +45,34 @@ pub(crate) struct BatchStep<'a> {
 
 /// Runs batch queries. The engine gives each one its own threads.
 pub(crate) struct BatchQueries {
-    connectors: ConnectorContext,
     statements: Arc<Statements>,
 }
 
 impl BatchQueries {
-    pub(crate) fn new(connectors: ConnectorContext, statements: &Arc<Statements>) -> Self {
-        Self { connectors, statements: Arc::clone(statements) }
+    pub(crate) fn new(statements: &Arc<Statements>) -> Self {
+        Self { statements: Arc::clone(statements) }
     }
 
     /// Runs a query and sends its result, unless it is stopped first.
     pub(crate) async fn run(&self, step: BatchStep<'_>, events: &Events) -> Result<(), Stop> {
-        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name, user, zone } = step;
+        let BatchStep {
+            query,
+            connectors,
+            memory_budget_bytes,
+            analyzed,
+            timeout,
+            name,
+            user,
+            zone,
+        } = step;
         let _permit = self.statements.queries.admit(user)?;
         let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
         let rows_out = AtomicU64::new(0);
         let answer = async {
             if !analyzed {
-                return self.send_result(query, zone, &memory, &rows_out, events).await;
+                return self.send_result(query, connectors, zone, &memory, &rows_out, events).await;
             }
-            let text = batch_query::analyze(query, &self.connectors, &memory).await;
+            let text = batch_query::analyze(query, connectors, &memory).await;
             show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
         };
         let reads_jobs = batch_query::reads_table(query, JOBS_TABLE);
@@ -76,14 +86,14 @@ impl BatchQueries {
     async fn send_result(
         &self,
         query: &BatchQuery,
+        connectors: &ConnectorContext,
         zone: Zone,
         memory: &Arc<MemoryBudget>,
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<(), Stop> {
         let (skipped_rows, notes) = (Arc::new(AtomicU64::new(0)), Arc::default());
-        let rows =
-            batch_query::run_noting(query, &self.connectors, &skipped_rows, &notes, memory).await;
+        let rows = batch_query::run_noting(query, connectors, &skipped_rows, &notes, memory).await;
         let mut rows = rows.map_err(Error::of_query)?;
         let schema = with_shown_zone(&rows.schema(), zone);
         send(events, rows_started(&schema, None, true)?).await?;

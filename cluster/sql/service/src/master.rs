@@ -1,6 +1,7 @@
 //! The leading master: the SQL service together with the coordinator that runs its jobs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rainstorm_engine::Error;
 use rainstorm_master::context::Context;
@@ -18,7 +19,11 @@ use crate::script::lookup::LookupPlans;
 use crate::script::views::Views;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
+use crate::session::floors::Floors;
 use crate::statements::Statements;
+
+/// How long a master that stops writes the recent changes of tables to their files.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The leading master of a cluster, for one Raft term.
 pub struct Master {
@@ -32,6 +37,7 @@ pub struct Master {
 impl Drop for Master {
     fn drop(&mut self) {
         self.is_leader.cancel();
+        self.coordinator.runner.timeline().stop();
     }
 }
 
@@ -57,14 +63,15 @@ impl Master {
         let coordinator = Coordinator::open(node, term).await?;
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));
-        let planner = Arc::new(ScriptPlanner::new(&node, &workers));
+        let planner = Arc::new(ScriptPlanner::new(&node, &workers, runner.timeline()));
         let ingest = Arc::new(Ingest::new(&planner, node.connectors.clone()));
         let views = Views::default();
         let scripts = Arc::new(Scripts {
             indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
             lookups: LookupPlans::default(),
+            floors: Floors::default(),
             purging: tokio::sync::Mutex::default(),
-            batch: BatchQueries::new(node.connectors.clone(), &statements),
+            batch: BatchQueries::new(&statements),
             statements,
             runner,
             rescaler: Rescaler::new(&node.clock, &workers, &jobs),
@@ -115,6 +122,7 @@ impl Master {
     pub fn resign(&self) {
         self.is_leader.cancel();
         self.coordinator.jobs.resign();
+        self.coordinator.runner.timeline().stop();
     }
 
     /// Stops all jobs and waits until they have stopped. The next leader resumes the submitted
@@ -122,5 +130,13 @@ impl Master {
     pub async fn cancel_jobs(&self) {
         self.is_leader.cancel();
         self.coordinator.jobs.suspend_all().await;
+        // Other programs then find the rows of tables in their files. The next leader would write them
+        // too.
+        if let Some(timeline) = self.coordinator.runner.timeline().if_open() {
+            tokio::select! {
+                _ = Box::pin(timeline.flush_where(|url| !timeline.is_view(url))) => {}
+                () = self.coordinator.node.clock.sleep(FLUSH_TIMEOUT) => {}
+            }
+        }
     }
 }

@@ -10,6 +10,7 @@
 //! - `compaction` merges small files, and `maintenance` removes and adopts files. `retention` says
 //!   which files have expired, and `retained_checkpoints` which commits a restore may still undo.
 //! - [`feed`] follows the commits of a table without a job.
+//! - `managed` adds the recent changes of the timeline to the files of a managed relation.
 //! - [`infer`] derives the columns of a table from its files.
 
 mod commit;
@@ -20,6 +21,8 @@ pub mod feed;
 mod file_format;
 pub mod infer;
 mod maintenance;
+#[doc(hidden)]
+pub mod managed;
 mod options;
 mod overlap;
 mod partition;

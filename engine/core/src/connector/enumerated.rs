@@ -9,6 +9,7 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 
+use super::timeline::Timestamp;
 use super::{Lease, Read, RowDetails, Source, SourceRef, Split, SplitReader};
 use crate::Result;
 use crate::time::TimestampMs;
@@ -20,6 +21,13 @@ use crate::time::TimestampMs;
 pub trait SplitEnumerator: Debug + Send + Sync {
     /// Returns whether the input is finite.
     fn bounded(&self) -> bool;
+
+    /// Returns whether it is the managed input of a view. Its reader has rows only after a
+    /// [tick](SourceReader::tick), and its [lag](SourceReader::lag) is unknown before the first.
+    #[doc(hidden)]
+    fn is_ticked(&self) -> bool {
+        false
+    }
 
     /// Lists the splits of a new job. Their positions are absolute, so that a restart before the
     /// first checkpoint reads the same rows.
@@ -146,6 +154,12 @@ pub trait SourceReader: Send {
     fn can_checkpoint(&self) -> bool {
         true
     }
+
+    /// Announces the barrier of a tick to a [ticked](SplitEnumerator::is_ticked) reader that has a
+    /// split. The reader returns the changes up to the tick, and cannot
+    /// [checkpoint](Self::can_checkpoint) until it has. The next tick comes after that barrier.
+    #[doc(hidden)]
+    fn tick(&mut self, _at: Timestamp) {}
 
     /// Returns the watermark after the rows returned so far, if it does not come from the rows.
     fn progress(&self) -> Option<TimestampMs> {

@@ -54,6 +54,8 @@ pub mod outbox;
 mod positions;
 mod registry;
 mod shared;
+#[doc(hidden)]
+pub mod timeline;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -11,6 +11,7 @@ pub mod s3;
 mod special;
 mod system;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -39,6 +40,8 @@ pub struct Storage {
     state: Option<(Arc<dyn ObjectStore>, Path)>,
     /// S3 with the options of a table. Without it, the environment says how to reach S3.
     s3: Option<S3Store>,
+    /// Values that crates above this one pass to their connectors, the newest last.
+    extensions: Vec<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Storage {
@@ -74,6 +77,20 @@ impl Storage {
     #[must_use]
     pub fn with_state_directory(self, store: &Arc<dyn ObjectStore>, directory: Path) -> Self {
         Self { state: Some((Arc::clone(store), directory)), ..self }
+    }
+
+    /// Adds a value for connectors, which hides any earlier one of its type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_extension<T: Any + Send + Sync>(mut self, value: T) -> Self {
+        self.extensions.push(Arc::new(value));
+        self
+    }
+
+    /// Returns the value of this type that was added last.
+    #[doc(hidden)]
+    pub fn extension<T: Any>(&self) -> Option<&T> {
+        self.extensions.iter().rev().find_map(|value| value.downcast_ref())
     }
 
     /// Returns the storage as a table with these options sees it.

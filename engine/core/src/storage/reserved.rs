@@ -26,6 +26,7 @@ pub fn is_system_path(path: &Path) -> bool {
                         | "_positions"
                         | "_purges"
                         | "_secrets"
+                        | "_timeline"
                         | "_users"
                 ),
                 _

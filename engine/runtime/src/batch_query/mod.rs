@@ -83,6 +83,27 @@ pub fn tables_of(query: &BatchQuery) -> Vec<SourceSpec> {
     tables
 }
 
+/// Returns a query whose scans have been changed by a function.
+///
+/// # Errors
+/// The first error of `change`.
+#[doc(hidden)]
+pub fn with_tables(
+    query: &BatchQuery,
+    mut change: impl FnMut(&mut SourceSpec) -> rainstorm_core::Result<()>,
+) -> Result<BatchQuery> {
+    let plan = LogicalPlan::clone(&query.plan).transform_up_with_subqueries(|mut node| {
+        if let LogicalPlan::TableScan(scan) = &mut node
+            && let Some(mut spec) = QueryTable::spec_of(&scan.source).cloned()
+        {
+            change(&mut spec)?;
+            scan.source = QueryTable::source(spec);
+        }
+        Ok(datafusion::common::tree_node::Transformed::yes(node))
+    })?;
+    Ok(BatchQuery { plan: plan.data.into(), parallelism: query.parallelism })
+}
+
 /// Runs a query. Skipped malformed rows are added to `skipped_rows`, and its memory counts against
 /// `memory`.
 ///

@@ -328,6 +328,8 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Job(job) => format!("job({})", job.inserts.join(" ")),
         Step::StopJob { .. } => "stop job".to_owned(),
         Step::DropJob { .. } => "drop job".to_owned(),
+        Step::Reading(_) => "reading".to_owned(),
+        Step::Flush => "flush".to_owned(),
         Step::View(step) => format!("{:?} {}", step.action, step.name),
         Step::Subscribe(subscription) => format!("subscribe {}", subscription.view.name),
     };

@@ -177,8 +177,13 @@ impl WorkerChannel {
     async fn trigger(&mut self, trigger: Trigger) -> Result<(), Status> {
         let Trigger { epoch, committed, is_full: full } = trigger;
         let attempt = Some(self.wire_attempt());
-        let request =
-            TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0, full };
+        let request = TriggerCheckpointRequest {
+            attempt,
+            epoch: epoch.0,
+            committed: committed.0,
+            full,
+            tick: None,
+        };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
     }
 

@@ -28,8 +28,10 @@ use rainstorm_planner::catalog::{Catalog, Change, Namespace};
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
+use rainstorm_planner::settings::{ReadSettings, TimelineUse};
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::{ExecuteRequest, Failed};
+use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -48,6 +50,8 @@ pub(crate) const JOB_NAME: &str = "pipeline.name";
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
 /// The variable that marks a submitted script as the job of a view. Its value is the view's name.
 pub(crate) const VIEW_VARIABLE: &str = "materialized view";
+/// The variable that marks the job of a view as planned for the timeline.
+pub(crate) const TICKED_VARIABLE: &str = "view on the timeline";
 
 /// A planned script.
 pub(crate) struct Planned {
@@ -65,6 +69,8 @@ pub(crate) struct Planned {
     pub(crate) keeps_old_results: bool,
     /// The session time zone of each step.
     pub(crate) zones: Vec<Zone>,
+    /// How it reads, until a step says otherwise.
+    pub(crate) reads: ReadSettings,
     /// The name that `pipeline.name` gives it.
     pub(crate) job_name: Option<String>,
     /// The settings in effect before the script.
@@ -169,10 +175,11 @@ pub(crate) struct ScriptPlanner {
     storage: Storage,
     /// The name under which this master opens checkpoint stores.
     writer: String,
+    timeline: Arc<Opener>,
 }
 
 impl ScriptPlanner {
-    pub(crate) fn new(node: &Context, workers: &Workers) -> Self {
+    pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
             catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
@@ -189,6 +196,7 @@ impl ScriptPlanner {
             members: Arc::clone(&node.members),
             storage: node.connectors.storage.clone(),
             writer: node.writer.clone(),
+            timeline: Arc::clone(timeline),
             planner,
             files,
         }
@@ -282,6 +290,26 @@ impl ScriptPlanner {
         Ok(true)
     }
 
+    /// Returns how far a script may rely on the timeline. The job of a view that release 0.2 has
+    /// built keeps its plan.
+    async fn timeline_use(&self, request: &ExecuteRequest) -> TimelineUse {
+        let has = |variable| request.variables.contains_key(variable);
+        if has(VIEW_VARIABLE) {
+            return if has(TICKED_VARIABLE) { TimelineUse::Reads } else { TimelineUse::None };
+        }
+        let is_restorable = request.session.is_empty()
+            || request.detached
+            || !request.job_name.is_empty()
+            || request.restore.is_some()
+            || !request.from.is_empty();
+        // A script that needs no storage runs while that cannot be read.
+        match self.timeline.is_enabled().await {
+            Ok(false) => TimelineUse::None,
+            _ if is_restorable => TimelineUse::Reads,
+            _ => TimelineUse::Writes,
+        }
+    }
+
     async fn plan_in(
         &self,
         mut session: Session,
@@ -292,6 +320,8 @@ impl ScriptPlanner {
     ) -> Result<Planned, Stop> {
         let before = session.clone();
         apply_settings(&mut session, request)?;
+        let reads = session.settings.reads();
+        session.settings.use_timeline(self.timeline_use(request).await);
         let own: BTreeMap<_, _> = changed(&session);
         for (key, value) in saved.iter().filter(|(key, _)| !own.contains_key(*key)) {
             // A setting that this release no longer knows is ignored.
@@ -312,6 +342,7 @@ impl ScriptPlanner {
         let (mut session, steps) = planned.await?;
         // An earlier version belongs to the restored job, not to the session.
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
+        session.settings.use_timeline(TimelineUse::None);
         let jobs = steps.iter().filter(|timed| matches!(timed.step, Step::Job(_)));
         let semantics = jobs.map(|timed| timed.semantics).collect();
         let zones = steps.iter().map(|timed| timed.semantics.zone).collect();
@@ -345,6 +376,7 @@ impl ScriptPlanner {
             semantics,
             keeps_old_results: false,
             zones,
+            reads,
             job_name,
             settings,
             checkpoint_storage,

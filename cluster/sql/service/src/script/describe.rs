@@ -79,6 +79,8 @@ fn rows_of(step: &Step) -> Result<Option<RowsStarted>, Stop> {
         | Step::Copy(_)
         | Step::Purge(_)
         | Step::View(_)
+        | Step::Reading(_)
+        | Step::Flush
         | Step::Created(_) => return Ok(None),
     };
     announcement(&schema, None, true).map(Some)

@@ -3,7 +3,7 @@
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`describe`]: plans a statement without running it
 //! - [`lookup`]: answers a query for one key of a view without planning it
-//! - [`step`]: runs one step
+//! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
 //! - [`notices`]: tells a client what its job warns of and waits for
@@ -24,6 +24,7 @@ pub(crate) mod lookup;
 mod notices;
 mod plan;
 mod purge;
+pub(crate) mod reading;
 mod remove;
 pub(crate) mod resume;
 mod start;
@@ -61,6 +62,7 @@ use tokio::sync::mpsc;
 use self::background::with_background;
 use self::location::Location;
 use self::lookup::LookupPlans;
+use self::reading::Reader;
 use self::stop::CancelledWithScript;
 use self::views::Views;
 use self::views::warnings::ViewWarnings;
@@ -70,6 +72,7 @@ use crate::index::Indexes;
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::rescale::Rescaler;
+use crate::session::floors::Floors;
 use crate::show::analyze;
 use crate::statements::Statements;
 
@@ -89,6 +92,7 @@ pub(crate) struct Scripts {
     pub(crate) views: Views,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) lookups: LookupPlans,
+    pub(crate) floors: Floors,
     /// Held while directories are marked for a purge, or deleted.
     pub(crate) purging: tokio::sync::Mutex<()>,
 }
@@ -212,6 +216,7 @@ pub(crate) struct ScriptRun {
     timeouts: Vec<Option<Duration>>,
     /// The session time zone of each step.
     zones: Vec<Zone>,
+    reader: std::sync::Mutex<Reader>,
     /// The inputs for planning its jobs at another parallelism.
     replan_inputs: Arc<ReplanInputs>,
     /// The steps that take checkpoints, if the script is named.
@@ -252,8 +257,10 @@ impl ScriptRun {
             0 => RestorePoint::Latest,
             epoch => RestorePoint::Epoch(Epoch(epoch)),
         });
+        let reader = Reader { floor: scripts.floors.of(request), settings: planned.reads };
         Ok(Self {
             scripts,
+            reader: reader.into(),
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
             user: planned.user.clone(),
@@ -410,10 +417,12 @@ impl ScriptRun {
     async fn begin(
         &self,
         number: usize,
-        plan: JobPlan,
+        mut plan: JobPlan,
         zone: Zone,
         events: &Events,
     ) -> Result<StartedJob, Stop> {
+        let is_restored = self.restored.contains_key(&number);
+        let followed = self.prepare_job(&mut plan.graph, is_restored, events).boxed().await?;
         for warning in &plan.warnings {
             send(events, Event::Warning(warning.clone())).await?;
         }
@@ -428,12 +437,12 @@ impl ScriptRun {
             let schema = with_shown_zone(&query.schema, zone);
             send(events, rows_started(&schema, Some(query), plan.bounded)?).await?;
         }
-        Ok(StartedJob { number, plan, job, results })
+        Ok(StartedJob { number, plan, job, results, followed })
     }
 
     /// Forwards a job's rows and progress until it ends, then reports the outcome.
     async fn finish(&self, running: StartedJob, events: &Events) -> Result<(), Stop> {
-        let StartedJob { number, plan, job, results } = running;
+        let StartedJob { number, plan, job, results, followed: _followed } = running;
         let job = &*job.0;
         let (state, failure) = self.follow(job, &plan, results, events).await?;
         send(events, Event::Progress(job.progress())).await?;
@@ -443,6 +452,7 @@ impl ScriptRun {
             (_, None) => return Err(Stop::Cancelled(job.id.clone())),
         }
         if is_durable(&plan) {
+            self.note_write();
             self.forget(number, &job.id).await;
         }
         if plan.analyzed {
@@ -471,4 +481,6 @@ struct StartedJob {
     job: CancelledWithScript,
     /// The rows for the client.
     results: mpsc::Receiver<Bytes>,
+    /// Keeps the files current that the job follows.
+    followed: Vec<Arc<()>>,
 }

@@ -1,11 +1,15 @@
 //! Dispatches one step of a script to the component that runs it.
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use rainstorm_base::sync::lock;
 use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::Maintenance;
+use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::time::Zone;
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_planner::statement::SecretCommand;
@@ -31,6 +35,8 @@ impl ScriptRun {
                 | Step::Copy(_)
                 | Step::Purge(_)
                 | Step::View(_)
+                | Step::Reading(_)
+                | Step::Flush
                 | Step::Created(_) => false,
                 // The earlier leader has run it, and the name may be in use again.
                 Step::StopJob { .. } | Step::DropJob { .. } => self.is_resumed,
@@ -103,18 +109,61 @@ impl ScriptRun {
                 analyze::job(&job, events).await
             }
             Step::Batch { query, memory_budget_bytes, analyzed } => {
-                let name = self.named.then_some(self.name.as_str());
-                let (query, user) = (&*query, self.user.as_ref());
-                let step =
-                    BatchStep { query, memory_budget_bytes, analyzed, timeout, name, user, zone };
-                self.scripts.batch.run(step, events).await
+                self.query(query, (memory_budget_bytes, analyzed), timeout, zone, events)
+                    .boxed()
+                    .await
             }
+            Step::Reading(settings) => {
+                lock(&self.reader).settings = settings;
+                Ok(())
+            }
+            Step::Flush => self.waiting(timeout, events, self.flush(events).boxed()).await,
             Step::Job(plan) => {
                 let _permit = (!is_durable(&plan)).then(|| self.admit_query(&plan)).transpose()?;
                 let job = Box::pin(self.job(number, *plan, zone, events));
                 self.scripts.statements.with_timeout(timeout, job).await
             }
         }
+    }
+
+    async fn query(
+        &self,
+        mut query: Arc<BatchQuery>,
+        (memory_budget_bytes, analyzed): (usize, bool),
+        timeout: Option<Duration>,
+        zone: Zone,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let connectors = {
+            let mut queries = [&mut query];
+            self.waiting(timeout, events, self.prepare_queries(&mut queries, events).boxed())
+                .await?
+        };
+        let name = self.named.then_some(self.name.as_str());
+        let (query, user, connectors) = (&*query, self.user.as_ref(), &connectors);
+        let step = BatchStep {
+            query,
+            connectors,
+            memory_budget_bytes,
+            analyzed,
+            timeout,
+            name,
+            user,
+            zone,
+        };
+        self.scripts.batch.run(step, events).await
+    }
+
+    /// Runs work that may wait for other statements or for views. It can time out or be cancelled.
+    pub(super) async fn waiting<T>(
+        &self,
+        timeout: Option<Duration>,
+        events: &Events,
+        work: BoxFuture<'_, Result<T, Stop>>,
+    ) -> Result<T, Stop> {
+        let (statements, rows_out) = (&self.scripts.statements, AtomicU64::new(0));
+        let work = statements.with_timeout(timeout, work);
+        statements.supervise(self.listing(&rows_out), events, work).await
     }
 
     /// Counts a streaming SELECT as a query if it is bounded, and otherwise as a subscription.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use rainstorm_base::ids::unique_id;
+use rainstorm_engine::Error;
 use rainstorm_engine::connector::maintenance::{Maintenance, Outcome};
 use rainstorm_engine::graph::{SinkSpec, SinkTarget};
-use rainstorm_engine::{Error, connector};
 use rainstorm_master::driver::attempts::LastAttempt;
 use rainstorm_planner::script::{CreatedTable, RUN_ID, Step};
 use rainstorm_proto::client::ExecuteRequest;
@@ -94,7 +94,7 @@ impl ScriptRun {
             matches!(operation, Maintenance::Truncate | Maintenance::DropPartitions { .. });
         let is_urgent = frees_space && self.is_on_full_disk(table).await;
         let table = if is_urgent { &without_grace_period(table) } else { table };
-        let sink = connector::sink(table, &self.scripts.node.connectors)?;
+        let sink = self.scripts.runner.timeline().sink(table, &self.scripts.node.connectors)?;
         // A repair may accept a loss, and clients show messages only at the prompt.
         let report = if operation == Maintenance::Repair { Event::Warning } else { Event::Message };
         let work = async move {
@@ -105,7 +105,9 @@ impl ScriptRun {
         let rows_out = AtomicU64::new(0);
         let listing = self.listing(&rows_out);
         let work = statements.with_timeout(timeout, work);
-        match statements.supervise(listing, events, work).await? {
+        let outcome = statements.supervise(listing, events, work).await?;
+        self.note_write();
+        match outcome {
             Outcome::Done(message) => send(events, report(message)).await,
             Outcome::Partitions(names) => {
                 let names: ArrayRef = Arc::new(StringViewArray::from_iter_values(names));

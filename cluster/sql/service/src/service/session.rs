@@ -32,6 +32,7 @@ use super::login::login_of;
 use super::rows::{Columns, Execution, schema_of};
 use crate::events::Stop;
 use crate::planning::JOB_NAME;
+use crate::session::floors::CLIENT_VARIABLE;
 use crate::users::Identity;
 use crate::{job_names, sql_state};
 
@@ -48,6 +49,8 @@ const CONSTANT_BYTES_MAX: usize = 256;
 pub struct Session {
     leaders: Arc<Leaders>,
     name: String,
+    /// Names its reads and writes, also those of its scripts and after it has been recreated.
+    client: String,
     /// The copy from which a new leader restores the session.
     saved: SessionState,
     /// Whether a statement may have changed the session since the copy was made.
@@ -63,6 +66,7 @@ impl Session {
         let (leaders, name) = (Arc::clone(leaders), unique_id().simple().to_string());
         Self {
             leaders,
+            client: name.clone(),
             name,
             saved: SessionState::default(),
             is_unsaved: false,
@@ -102,8 +106,9 @@ impl Session {
             saved.settings.remove(key);
         }
         // The next statement recreates the session from the copy.
+        let client = std::mem::take(&mut self.client);
         *self = Self::open(&self.leaders);
-        self.saved = saved;
+        (self.client, self.saved) = (client, saved);
         Ok(())
     }
 
@@ -275,6 +280,7 @@ impl Session {
     /// Every request must come from here, because one without its user has the rights of an admin.
     fn request(&self, text: &str) -> ExecuteRequest {
         let user = self.leaders.user.iter().flat_map(Identity::variables);
+        let user = user.chain([(CLIENT_VARIABLE.to_owned(), self.client.clone())]);
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
         ExecuteRequest {
             text: text.to_owned(),

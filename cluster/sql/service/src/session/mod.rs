@@ -2,4 +2,5 @@
 
 pub(crate) mod catalog;
 mod dropped;
+pub(crate) mod floors;
 pub(crate) mod state;

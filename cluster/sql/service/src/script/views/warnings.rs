@@ -131,6 +131,14 @@ impl Scripts {
         ))
     }
 
+    /// Returns whether a view or one of its inputs is suspended, stale or failed, so that waiting for
+    /// it is of no use.
+    pub(in crate::script) fn is_out_of_service(&self, view: &str, catalog: &Catalog) -> bool {
+        let Lineage(views) = Lineage::of(catalog, view);
+        let mut faults = views.iter().filter_map(|(_, record)| self.fault_of(record));
+        views.is_empty() || faults.any(|fault| !matches!(fault, Fault::Blocked(_)))
+    }
+
     fn has_old_results(&self, record: &Materialization) -> bool {
         let builds = lock(&self.views.with_old_results);
         !builds.is_empty()

@@ -1,0 +1,340 @@
+//! Chooses the timestamp at which a step reads its tables and views, and gives their rows to its scans.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use rainstorm_base::sync::lock;
+use rainstorm_engine::batch_query::{tables_of, with_tables};
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::managed::{Snapshot, StatementRows};
+use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
+use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
+use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
+use rainstorm_engine::{Error, Result};
+use rainstorm_planner::catalog::Catalog;
+use rainstorm_planner::settings::ReadSettings;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_timeline::{Behind, Definition, Timeline, Timestamp};
+
+use super::{ScriptRun, Scripts};
+use crate::events::{Events, Stop, send};
+use crate::session::floors::Floor;
+
+/// How often a statement looks whether a view that is being rebuilt has its new rows.
+const REBUILD_INTERVAL: Duration = Duration::from_millis(20);
+/// How long FLUSH waits for a view before it looks whether that has been rebuilt or dropped.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A session as it reads.
+#[derive(Debug, Clone)]
+pub(crate) struct Reader {
+    pub(crate) floor: Floor,
+    pub(crate) settings: ReadSettings,
+}
+
+/// The relations of a statement at one timestamp.
+#[derive(Debug, Default)]
+pub(crate) struct Read {
+    /// By the URLs with which the statement was planned.
+    pub(crate) snapshots: BTreeMap<String, Snapshot>,
+    /// Set if they have no timestamp in common.
+    pub(crate) warning: Option<String>,
+}
+
+impl Scripts {
+    /// Returns the timeline for a statement that cannot run without it.
+    pub(crate) async fn timeline(&self, statement: &str) -> Result<Arc<Timeline>> {
+        self.runner.timeline().timeline().await?.ok_or_else(|| {
+            Error::Invalid(format!("{statement} needs release 0.3 or later on every node"))
+        })
+    }
+
+    /// Reads relations at one timestamp. With `in_files`, their files have all the rows.
+    pub(crate) async fn read(
+        &self,
+        timeline: &Arc<Timeline>,
+        relations: &[Arc<Definition>],
+        reader: &Reader,
+        in_files: bool,
+    ) -> Result<Read> {
+        let (settings, clock) = (reader.settings, &self.node.clock);
+        let mut floor = reader.floor.get().max(timeline.opened()).max(settings.min_timestamp);
+        if settings.is_strict {
+            floor = floor.max(timeline.confirmed_now().await?);
+        }
+        let (deadline, mut served) = (clock.instant() + settings.timeout, relations.to_vec());
+        let mut moment = loop {
+            let timeout = deadline.since(clock.instant());
+            let moment = if in_files {
+                Box::pin(timeline.read_files(&served, floor, timeout)).await?
+            } else {
+                timeline.read(&served, floor, timeout).await?
+            };
+            if moment.behind.is_empty() || clock.instant() >= deadline {
+                break moment;
+            }
+            let catalog = &self.planner.catalog.snapshot().await?.catalog;
+            let rebuilt: Vec<_> = served.iter().map(|view| as_served(view, catalog)).collect();
+            let is_stuck = |view: &Arc<Definition>| {
+                moment.behind.iter().any(|behind| behind.url == view.url())
+                    && self.is_out_of_service(&view.name, catalog)
+            };
+            if rebuilt == served && served.iter().any(is_stuck) {
+                break moment;
+            }
+            if rebuilt == served {
+                clock.sleep(REBUILD_INTERVAL).await;
+            }
+            served = rebuilt;
+        };
+        let warning = disagreement(&served, &moment.behind, settings.timeout);
+        if let Some(warning) = warning.as_ref().filter(|_| settings.fails_if_behind) {
+            let message = format!("{warning}; 'read.on-timeout' is 'error'");
+            return Err(Error::External { message, is_transient: true });
+        }
+        reader.floor.raise(moment.floor);
+        let snapshots = relations.iter().zip(&served).filter_map(|(planned, served)| {
+            let snapshot = moment.snapshots.get_mut(served.url())?.clone();
+            Some((planned.url().to_owned(), snapshot))
+        });
+        let warning = warning.map(|warning| {
+            format!("{warning}; the statement reads the newest rows, which may disagree with other tables and views")
+        });
+        Ok(Read { snapshots: snapshots.collect(), warning })
+    }
+
+    /// Writes the recent changes of the relations that these scans read by their paths.
+    async fn flush_paths(&self, scans: &[SourceSpec]) -> Result<()> {
+        let reads = |scan: &SourceSpec, url: &str| {
+            overlap(&scan.options, &[("path".to_owned(), url.to_owned())].into())
+        };
+        let is_near = |scan: &&SourceSpec| {
+            let path = scan.options.get("path").map_or("", String::as_str);
+            path.starts_with(DIRECTORY)
+                || path.starts_with("sdfs:")
+                    && (path.contains(['*', '?', '[', '{']) || reads(scan, DIRECTORY))
+        };
+        let scans: Vec<_> = scans.iter().filter(is_near).collect();
+        if !scans.is_empty()
+            && let Some(timeline) = self.runner.timeline().timeline().await?
+        {
+            Box::pin(timeline.flush_where(|url| scans.iter().any(|scan| reads(scan, url)))).await?;
+        }
+        Ok(())
+    }
+}
+
+impl ScriptRun {
+    /// Returns the script's session as it reads now.
+    pub(super) fn reader(&self) -> Reader {
+        lock(&self.reader).clone()
+    }
+
+    /// Makes the later reads of the session see what it has just written.
+    pub(super) fn note_write(&self) {
+        if let Some(timeline) = self.scripts.runner.timeline().if_open() {
+            self.reader().floor.raise(timeline.now());
+        }
+    }
+
+    /// Reads the managed relations of some scans, and warns if they may disagree. Returns `None` if
+    /// there are none.
+    async fn read_scans(
+        &self,
+        scans: Vec<SourceSpec>,
+        in_files: bool,
+        events: &Events,
+    ) -> Result<Option<(Arc<Timeline>, Read)>, Stop> {
+        let (mut relations, mut by_path, mut in_files) = (Vec::new(), Vec::new(), in_files);
+        for scan in scans {
+            match ManagedScan::of(&scan.options)? {
+                Some(ManagedScan { reads: Reads::Ticks(_), .. }) => {}
+                Some(ManagedScan { relation, reads, .. }) => {
+                    in_files |= reads == Reads::Files;
+                    relations.push(relation);
+                }
+                None => by_path.push(scan),
+            }
+        }
+        self.scripts.flush_paths(&by_path).await?;
+        if relations.is_empty() {
+            return Ok(None);
+        }
+        let timeline = self.scripts.timeline("this statement").await?;
+        let mut read = self.scripts.read(&timeline, &relations, &self.reader(), in_files).await?;
+        if let Some(warning) = read.warning.take() {
+            send(events, Event::Warning(warning)).await?;
+        }
+        Ok(Some((timeline, read)))
+    }
+
+    /// Prepares queries that the leader runs, all at one timestamp. Returns the context of their
+    /// sources.
+    pub(super) async fn prepare_queries(
+        &self,
+        queries: &mut [&mut Arc<BatchQuery>],
+        events: &Events,
+    ) -> Result<ConnectorContext, Stop> {
+        let scans: Vec<_> = queries.iter().flat_map(|query| tables_of(query)).collect();
+        let reads_files = |scan: &SourceSpec| {
+            ManagedScan::of(&scan.options).ok().flatten().is_some_and(|it| it.reads == Reads::Files)
+        };
+        let (needs_pins, mut context) =
+            (scans.iter().any(reads_files), self.scripts.node.connectors.clone());
+        let Some((timeline, read)) = self.read_scans(scans, false, events).await? else {
+            return Ok(context);
+        };
+        for query in queries.iter_mut().filter(|_| needs_pins) {
+            **query = pinned_query(query, &read)?;
+        }
+        let rows = read.snapshots.into_iter().map(|(url, rows)| (url, timeline.row_source(rows)));
+        context.storage = context.storage.with_extension(StatementRows(rows.collect()));
+        Ok(context)
+    }
+
+    /// Makes a job read its bounded managed inputs at one timestamp. Returns what the job must hold
+    /// while it follows the files of others.
+    pub(super) async fn prepare_job(
+        &self,
+        graph: &mut JobGraph,
+        is_restored: bool,
+        events: &Events,
+    ) -> Result<Vec<Arc<()>>, Stop> {
+        let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+        let tables =
+            |it: &SourceSpec| it.query.as_deref().map_or_else(|| vec![it.clone()], tables_of);
+        let scans: Vec<_> = sources.flat_map(tables).collect();
+        let timeline = self.scripts.runner.timeline();
+        let followed = scans.iter().filter(|scan| scan.options.contains_key(MONITOR_INTERVAL));
+        let followed = followed.filter(|scan| {
+            !ManagedScan::of(&scan.options)
+                .ok()
+                .flatten()
+                .is_some_and(|it| matches!(it.reads, Reads::Ticks(_)))
+        });
+        let tokens =
+            followed.filter_map(directory_of).map(|url| timeline.follow_files(url)).collect();
+        if is_restored {
+            // Its checkpoint names its files.
+            self.scripts.flush_paths(&scans).await?;
+            return Ok(tokens);
+        }
+        let Some((_, mut read)) = self.read_scans(scans, true, events).await? else {
+            return Ok(tokens);
+        };
+        for sink in graph.stages.iter().filter_map(|stage| stage.sink.as_ref()) {
+            // An overwrite must read exactly the files that it replaces, which it lists itself.
+            if let SinkTarget::Connector { options, overwrite: true, .. } = &sink.target {
+                read.snapshots.retain(|url, _| options.get("path") != Some(url));
+            }
+        }
+        for source in graph.stages.iter_mut().filter_map(|stage| stage.source.as_mut()) {
+            match &source.query {
+                Some(query) => source.query = Some(pinned_query(query, &read)?),
+                None => pin(source, &read)?,
+            }
+        }
+        Ok(tokens)
+    }
+
+    /// Runs FLUSH.
+    pub(super) async fn flush(&self, events: &Events) -> Result<(), Stop> {
+        let (scripts, mut reader) = (&self.scripts, self.reader());
+        let timeline = scripts.timeline("FLUSH").await?;
+        reader.floor.raise(timeline.confirmed_now().await?);
+        let fails_if_behind = std::mem::replace(&mut reader.settings.fails_if_behind, false);
+        (reader.settings.is_strict, reader.settings.timeout) = (false, FLUSH_INTERVAL);
+        let (floor, catalog) = (reader.floor.get(), scripts.planner.catalog.snapshot().await?);
+        let served = catalog.catalog.materialized_views().filter(|(_, it)| it.served.is_some());
+        let names: Vec<_> = served.map(|(view, _)| view.name.as_str()).collect();
+        let waits = names.iter().map(|name| scripts.await_view(&timeline, name, floor, &reader));
+        for warning in try_join_all(waits).await?.into_iter().flatten() {
+            if fails_if_behind {
+                return Err(
+                    Error::Invalid(format!("{warning}; 'read.on-timeout' is 'error'")).into()
+                );
+            }
+            send(events, Event::Warning(warning)).await?;
+        }
+        send(events, Event::Message("FLUSH".to_owned())).await
+    }
+}
+
+impl Scripts {
+    /// Waits until a view has reached a timestamp. Returns a warning if it cannot.
+    async fn await_view(
+        &self,
+        timeline: &Arc<Timeline>,
+        name: &str,
+        at: Timestamp,
+        reader: &Reader,
+    ) -> Result<Option<String>> {
+        // The views that finish first must not raise the floor of the others.
+        let reader = Reader { floor: Floor::default(), settings: reader.settings };
+        reader.floor.raise(at);
+        loop {
+            let catalog = &self.planner.catalog.snapshot().await?.catalog;
+            let view = catalog.exact_table(name).filter(|view| view.is_materialized_view());
+            let Some(view) = view.and_then(|view| view.managed()) else { return Ok(None) };
+            if self.read(timeline, &[view], &reader, false).await?.warning.is_none() {
+                return Ok(None);
+            }
+            if self.is_out_of_service(name, catalog) {
+                return Ok(Some(format!(
+                    "materialized view '{name}' lacks some writes, because it or one of its inputs \
+                     is not running"
+                )));
+            }
+        }
+    }
+}
+
+/// Returns the build of a view that is served now. Any other relation is returned as it is.
+fn as_served(relation: &Arc<Definition>, catalog: &Catalog) -> Arc<Definition> {
+    let view = catalog.exact_table(&relation.name).filter(|view| view.is_materialized_view());
+    let id = |url: &str| url.rsplit_once('-').map(|(id, _)| id.to_owned());
+    let served = view.and_then(|view| view.managed());
+    served.filter(|served| id(served.url()) == id(relation.url())).unwrap_or(Arc::clone(relation))
+}
+
+/// Says which views have not reached the statement's timestamp, if any.
+fn disagreement(
+    relations: &[Arc<Definition>],
+    behind: &[Behind],
+    timeout: Duration,
+) -> Option<String> {
+    let first = behind.iter().find(|view| view.is_blocked).or(behind.first())?;
+    let name = &relations.iter().find(|relation| relation.url() == first.url)?.name;
+    Some(if first.is_blocked {
+        format!(
+            "materialized view '{name}' is behind, because it or one of its inputs is not running"
+        )
+    } else {
+        format!("materialized view '{name}' is still behind after {timeout:?}")
+    })
+}
+
+/// Returns the directory of the managed relation in which a scan's path lies.
+fn directory_of(scan: &SourceSpec) -> Option<&str> {
+    let path = scan.options.get("path")?;
+    let name = path.strip_prefix(DIRECTORY)?.strip_prefix('/')?.split('/').next()?;
+    Some(&path[..DIRECTORY.len() + 1 + name.len()]).filter(|url| is_managed_directory(url))
+}
+
+/// Makes a scan read the files of its relation's snapshot.
+fn pin(scan: &mut SourceSpec, read: &Read) -> Result<()> {
+    if let Some(mut mark) = ManagedScan::of(&scan.options)?
+        && let Some(snapshot) = read.snapshots.get(mark.relation.url())
+    {
+        let json = serde_json::to_string(snapshot);
+        mark.files = Some(json.map_err(|error| Error::Internal(error.to_string()))?);
+        mark.add_to(&mut scan.options);
+    }
+    Ok(())
+}
+
+fn pinned_query(query: &BatchQuery, read: &Read) -> Result<Arc<BatchQuery>> {
+    with_tables(query, |scan| pin(scan, read)).map(Arc::new).map_err(Error::of_query)
+}

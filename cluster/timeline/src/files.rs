@@ -1,0 +1,225 @@
+//! Keeps a relation in step with its files: lists them, writes its changes to them, and absorbs the
+//! commits that others have made in them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::connector::filesystem::managed::{
+    Difference, Files, Part, Snapshot, StoredTable,
+};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_engine::{Error, Result};
+use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
+
+use crate::state::record::Entry;
+use crate::state::relation::{Handle, Relation};
+use crate::timeline::{Timeline, on_thread};
+
+/// How long a flush waits for the table's writers if it meets a foreign commit. Its own statement may
+/// be one of them.
+const WRITERS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a flush starts again because another leader has written the files.
+const FLUSHES_MAX: usize = 8;
+
+/// Both locks of a relation. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Alone {
+    pub(crate) handle: Arc<Handle>,
+    _guards: Arc<(OwnedRwLockWriteGuard<()>, OwnedMutexGuard<()>)>,
+}
+
+impl Alone {
+    pub(crate) async fn lock(handle: &Arc<Handle>) -> Self {
+        let writers = Arc::clone(&handle.writers).write_owned().await;
+        let guards = Arc::new((writers, Arc::clone(&handle.files).lock_owned().await));
+        Self { handle: Arc::clone(handle), _guards: guards }
+    }
+}
+
+impl Timeline {
+    /// Calls a function with a relation, unless that has been removed.
+    pub(crate) fn with<T>(&self, url: &str, call: impl FnOnce(&mut Relation) -> T) -> Result<T> {
+        self.shared().state.relations.get_mut(url).map(call).ok_or_else(|| dropped(url))
+    }
+
+    /// Registers a relation and lists its files, unless that has been done.
+    pub(crate) async fn load(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<Arc<Handle>> {
+        let (handle, is_loaded) = {
+            let mut shared = self.shared();
+            let known = shared.state.register(relation);
+            (Arc::clone(&known.handle), known.files().is_some())
+        };
+        if !is_loaded {
+            let alone = Alone::lock(&handle).await;
+            if self.with(&handle.url, |known| known.files().is_none())? {
+                Box::pin(self.absorb(&alone)).await?;
+            }
+        }
+        Ok(handle)
+    }
+
+    fn table(&self, url: &str) -> Result<StoredTable> {
+        self.with(url, |relation| StoredTable::new(&relation.stored.definition, &self.context))
+    }
+
+    /// Lists the files, and adopts them if they have no new foreign commit. Otherwise it returns them.
+    /// The caller holds the lock of the files.
+    pub(crate) async fn rebase(&self, url: &str) -> Result<Option<Arc<Files>>> {
+        let files = Arc::new(self.table(url)?.files().await?);
+        let mut shared = self.shared();
+        let is_followed =
+            shared.state.relations.get(url).is_some_and(|it| shared.state.is_followed(it));
+        let relation = shared.state.relations.get_mut(url).ok_or_else(|| dropped(url))?;
+        let is_unseen = relation.files().is_none() && !is_followed;
+        relation.is_suspect = files.foreign != relation.stored.foreign && !is_unseen;
+        if relation.is_suspect {
+            return Ok(Some(files));
+        }
+        relation.stored.foreign = files.foreign;
+        relation.rebase(files);
+        Ok(None)
+    }
+
+    /// Lists the files, and commits what foreign commits have changed in them.
+    pub(crate) async fn absorb(self: &Arc<Self>, alone: &Alone) -> Result<()> {
+        let url = &alone.handle.url;
+        let Some(files) = self.rebase(url).await? else { return Ok(()) };
+        let (timeline, handle, after) =
+            (Arc::clone(self), Arc::clone(&alone.handle), Arc::clone(&files));
+        let parts =
+            match on_thread(async move { timeline.difference(&handle.url, after).await }).await {
+                Err(error) if error.kind() != rainstorm_engine::ErrorKind::Retry => {
+                    tracing::warn!(url, %error, "the views of a table cannot follow a change");
+                    None
+                }
+                parts => parts?,
+            };
+        let mut entries = self.with(url, |relation| relation.definition_entries())?;
+        let foreign = files.foreign;
+        entries.push((url.clone(), Entry::Absorb { parts, foreign, files: Some(files) }));
+        self.commit(entries, alone.clone()).await?;
+        self.with(url, |relation| relation.is_suspect = false)
+    }
+
+    /// Returns how a relation changes with these files, or `None` if that is not known or not needed.
+    async fn difference(
+        self: &Arc<Self>,
+        url: &str,
+        after: Arc<Files>,
+    ) -> Result<Option<Vec<Part>>> {
+        let is_followed = {
+            let state = &self.shared().state;
+            state.relations.get(url).is_some_and(|relation| state.is_followed(relation))
+        };
+        if !is_followed {
+            return Ok(None);
+        }
+        let table = self.table(url)?;
+        let (known, foreign) = self.with(url, |it| (it.files().cloned(), it.stored.foreign))?;
+        let before = match known {
+            Some(files) if files.at == after.at => Some(files),
+            _ => table.files_before(foreign).await?.map(Arc::new),
+        };
+        let Some(before) = before.filter(|files| files.at == after.at) else { return Ok(None) };
+        let with = |files| self.with(url, |relation| relation.snapshot_with(files, Timestamp::MAX));
+        let (before, after) = (with(before)?, with(after)?);
+        Ok(Some(match table.difference(&before, &after).await? {
+            Difference::Changes(parts) => parts,
+            Difference::Upserts(parts) => self.resolve_upserts(&before, parts).await?,
+        }))
+    }
+
+    /// Writes the changes up to a timestamp to the files. Returns `false` if a foreign commit must be
+    /// absorbed first. The caller holds the lock of the files.
+    pub(crate) async fn store(&self, url: &str, at: Timestamp) -> Result<bool> {
+        let unstored = |relation: &mut Relation| {
+            let files = Arc::clone(relation.files()?);
+            Some(relation.snapshot_with(files, at)).filter(|it| !it.changes.is_empty())
+        };
+        let mut goal = None;
+        for _ in 0..FLUSHES_MAX {
+            let snapshot: Option<Snapshot> = self.with(url, unstored)?;
+            let Some(snapshot) = snapshot.filter(|it| goal.is_none_or(|goal| it.files.at < goal))
+            else {
+                return Ok(true);
+            };
+            goal = goal.or(snapshot.changes.last().map(|change| change.at));
+            let table = self.table(url)?;
+            on_thread(async move { table.store(&snapshot).await }).await?;
+            if self.rebase(url).await?.is_some() {
+                return Ok(false);
+            }
+            self.with(url, |relation| relation.needs_compaction = true)?;
+            self.maintenance.notify_one();
+        }
+        Err(busy(url))
+    }
+
+    /// Like [`store`](Self::store), for all changes, and for a caller that has both locks.
+    pub(crate) async fn store_alone(self: &Arc<Self>, alone: &Alone) -> Result<()> {
+        let url = &alone.handle.url;
+        self.absorb(alone).await?;
+        if self.store(url, Timestamp::MAX).await? { Ok(()) } else { Err(busy(url)) }
+    }
+
+    /// Writes all changes of a relation to its files.
+    pub(crate) async fn flush(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
+        let handle = self.load(relation).await?;
+        let files = handle.files.lock().await;
+        if self.store(&handle.url, Timestamp::MAX).await? {
+            return Ok(());
+        }
+        drop(files);
+        let alone = tokio::select! {
+            alone = Alone::lock(&handle) => alone,
+            () = self.context.clock.sleep(WRITERS_TIMEOUT) => return Err(busy(&handle.url)),
+        };
+        self.store_alone(&alone).await
+    }
+
+    /// Writes all acknowledged changes of the relations with these URLs to their files.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn flush_where(self: &Arc<Self>, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
+        let has_changes = |relation: &&Relation| {
+            !relation.stored.definition.is_log && relation.unstored().next().is_some()
+        };
+        let relations: Vec<_> = {
+            let shared = self.shared();
+            let relations = shared.state.relations.values().filter(has_changes);
+            relations.map(|relation| Arc::clone(&relation.stored.definition)).collect()
+        };
+        for relation in relations.iter().filter(|relation| is_wanted(relation.url())) {
+            Box::pin(self.flush(relation)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the definitions of the relations that it has.
+    pub fn relations(&self) -> Vec<Arc<Definition>> {
+        let shared = self.shared();
+        shared.state.relations.values().map(|it| Arc::clone(&it.stored.definition)).collect()
+    }
+
+    /// Removes a relation with its recent changes, before its directory is deleted.
+    ///
+    /// # Errors
+    /// If the record cannot be stored.
+    pub async fn remove(&self, url: &str) -> Result<()> {
+        let Ok(handle) = self.with(url, |relation| Arc::clone(&relation.handle)) else {
+            return Ok(());
+        };
+        let alone = Alone::lock(&handle).await;
+        self.commit(vec![(url.to_owned(), Entry::Drop)], alone).await.map(drop)
+    }
+}
+
+pub(crate) fn dropped(url: &str) -> Error {
+    Error::Invalid(format!("the table or view at '{url}' has been dropped or rebuilt"))
+}
+
+pub(crate) fn busy(url: &str) -> Error {
+    let message = format!("the files at '{url}' are being changed by another writer; try again");
+    Error::External { message, is_transient: true }
+}

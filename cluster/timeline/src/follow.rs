@@ -1,0 +1,100 @@
+//! Follows the changes of a relation in the leader's process.
+
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::managed::{Change, Snapshot};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use tokio::sync::watch;
+
+use crate::files::dropped;
+use crate::log::superseded;
+use crate::state::relation::Position;
+use crate::timeline::{Shared, Timeline};
+
+/// A subscriber or a cache. The timeline keeps the changes that it has yet to take.
+#[derive(Debug)]
+pub struct Follower {
+    timeline: Arc<Timeline>,
+    url: String,
+    number: u64,
+    changed: watch::Receiver<Timestamp>,
+}
+
+impl Timeline {
+    /// Returns the newest rows of a relation, and the follower of their changes. If it `is_eager`, a
+    /// view ticks as soon as one of its inputs changes.
+    ///
+    /// # Errors
+    /// `Storage` if the relation's files cannot be listed.
+    pub async fn follow(
+        self: &Arc<Self>,
+        relation: &Arc<Definition>,
+        is_eager: bool,
+    ) -> Result<(Snapshot, Follower)> {
+        let handle = self.load(relation).await?;
+        let url = handle.url.clone();
+        let followed = self.change(|shared| {
+            shared.last_number += 1;
+            let (number, relation) = (shared.last_number, shared.state.relations.get_mut(&url)?);
+            let snapshot = relation.snapshot(Timestamp::MAX)?;
+            relation.followers.insert(number, Position { changed: snapshot.changed, is_eager });
+            count_subscribers(shared, &url);
+            Some((snapshot, number))
+        });
+        let (snapshot, number) = followed.ok_or_else(|| dropped(&url))?;
+        let changed = handle.changed.subscribe();
+        Ok((snapshot, Follower { timeline: Arc::clone(self), url, number, changed }))
+    }
+}
+
+impl Follower {
+    /// Takes the changes up to a timestamp that it has not taken yet, oldest first. Returns `None` if
+    /// it cannot follow them any more.
+    ///
+    /// # Errors
+    /// `Invalid` if the relation has been dropped.
+    pub fn take(&mut self, until: Timestamp) -> Result<Option<Vec<Arc<Change>>>> {
+        self.timeline.with(&self.url, |relation| {
+            let (stored, position) = (&relation.stored, relation.followers.get_mut(&self.number)?);
+            let changes: Vec<_> = stored.between(position.changed, until).cloned().collect();
+            stored.can_follow(position.changed).then(|| {
+                position.changed = changes.last().map_or(position.changed, |change| change.at);
+                changes
+            })
+        })
+    }
+
+    /// Waits until there is a change to [take](Self::take), or the relation has been dropped. It is
+    /// cancel safe.
+    ///
+    /// # Errors
+    /// If the master no longer leads, or the relation has been dropped.
+    pub async fn changed(&mut self) -> Result<()> {
+        let position = |relation: &mut crate::state::relation::Relation| {
+            relation.followers.get(&self.number).map(|position| position.changed)
+        };
+        let taken = self.timeline.with(&self.url, position)?.unwrap_or_default();
+        tokio::select! {
+            _ = self.changed.wait_for(|changed| *changed > taken) => Ok(()),
+            () = self.timeline.stopped.cancelled() => Err(superseded()),
+        }
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let mut shared = self.timeline.shared();
+        if let Some(relation) = shared.state.relations.get_mut(&self.url) {
+            relation.followers.remove(&self.number);
+        }
+        count_subscribers(&mut shared, &self.url);
+    }
+}
+
+fn count_subscribers(shared: &mut Shared, url: &str) {
+    if let Some(relation) = shared.state.relations.get(url) {
+        let count = relation.followers.values().filter(|position| position.is_eager).count();
+        shared.state.schedule.set_subscribers(relation.id, count);
+    }
+}

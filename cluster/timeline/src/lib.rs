@@ -1,0 +1,38 @@
+//! The timeline of the leading master: tables and views at common timestamps.
+//! `docs/internals/timeline.md` has the design. This crate is not a public interface.
+//!
+//! Each module depends only on those listed after it:
+//!
+//! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
+//! - `read`, `write`, `views`, `follow`: the operations of statements, views and subscribers
+//! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
+//! - `timeline`: [`Timeline`], with its group commit and its ticker
+//! - `keyed`: the keyed store, a cache of rows
+//! - `log`: stores records and states
+//! - `state`: what the records add up to, without I/O
+//! - `schedule`: which relations are exact at which timestamps, and when views tick, without I/O
+#![doc(hidden)]
+
+mod files;
+mod follow;
+mod keyed;
+mod log;
+mod maintenance;
+mod opener;
+mod read;
+mod schedule;
+mod sink;
+mod state;
+mod timeline;
+mod views;
+mod write;
+
+pub use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+
+pub use self::follow::Follower;
+pub use self::opener::Opener;
+pub use self::read::{Behind, Moment};
+pub use self::state::record::{Checkpoint, Input, ViewSpec};
+pub use self::timeline::Timeline;
+pub use self::views::{ViewCommit, ViewJob};
+pub use self::write::{Access, Locks, Write};

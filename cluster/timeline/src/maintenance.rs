@@ -1,0 +1,384 @@
+//! Keeps the recent changes small: merges them, writes them to files, and drops the needless ones.
+//!
+//! One relation is handled at a time, so the rate of this work does not grow with their number.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::ObjectStoreExt as _;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::managed::{Change, Part, PartWriter, StoredTable};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use tokio::task::JoinSet;
+
+use crate::files::Alone;
+use crate::state::State;
+use crate::state::record::Entry;
+use crate::state::relation::{Handle, Relation};
+use crate::timeline::{Timeline, on_thread};
+
+/// The shortest time between two rounds, and that while something is waiting to become due.
+const PAUSE: Duration = Duration::from_millis(100);
+const WAIT: Duration = Duration::from_secs(1);
+/// Changes in memory are merged once there are this many more of them, or this many bytes. Tables keep
+/// more, so that they have a timestamp in common with their views.
+const MERGE_VIEW_PARTS: usize = 32;
+const MERGE_TABLE_PARTS: usize = 1024;
+const MERGE_BYTES: u64 = 4 << 20;
+/// Changes are written to the files once they have this many parts in files, or this many bytes.
+const FLUSH_FILES: usize = 16;
+const FLUSH_BYTES: u64 = 32 << 20;
+/// The same once all relations together have this many bytes of changes in memory.
+const MEMORY_BYTES: u64 = 64 << 20;
+/// The changes of a table are also written once it has been quiet or unwritten for this long.
+const QUIET: Duration = Duration::from_secs(2);
+const AGE: Duration = Duration::from_secs(30);
+/// How many bytes of changes are kept for a view that is stopped, and for one that is only slow.
+const STOPPED_BYTES: u64 = 1 << 30;
+const SLOW_BYTES: u64 = 16 << 30;
+/// When files get the round of compaction that deletes those that an earlier round has replaced.
+const SECOND_ROUND: Duration = Duration::from_mins(11);
+/// How long an unused table without changes stays in memory.
+const UNUSED: Duration = Duration::from_mins(10);
+
+/// What maintenance remembers about a relation.
+#[derive(Default)]
+struct Notes {
+    /// Its last change, and when that was first seen.
+    changed: (Timestamp, Duration),
+    /// Since when it has had changes that its files lack.
+    unstored_since: Option<Duration>,
+    /// The number of parts in memory and of spans that the last merge has left.
+    unmerged: usize,
+    /// When its files get another round of compaction.
+    second_round: Option<Duration>,
+    /// Whether a job follows its files.
+    is_followed: bool,
+    /// When it may be tried again after an error.
+    retry: Duration,
+}
+
+/// The work that a relation needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Absorb,
+    Flush,
+    Merge,
+    Lose(Timestamp),
+}
+
+/// The sizes of some changes.
+#[derive(Default)]
+struct Sizes {
+    inline_parts: usize,
+    inline_bytes: u64,
+    files: usize,
+    bytes: u64,
+}
+
+impl Sizes {
+    fn of<'a>(changes: impl Iterator<Item = &'a Arc<Change>>) -> Self {
+        let mut sizes = Self::default();
+        for part in changes.flat_map(|change| &change.parts) {
+            let (bytes, is_inline) = (part.bytes(), matches!(part, Part::Rows(_)));
+            sizes.bytes += bytes;
+            sizes.files += usize::from(!is_inline);
+            sizes.inline_parts += usize::from(is_inline);
+            sizes.inline_bytes += if is_inline { bytes } else { 0 };
+        }
+        sizes
+    }
+}
+
+impl Timeline {
+    /// Maintains the relations. It sleeps while none has changed.
+    pub(crate) async fn maintain(self: Arc<Self>) {
+        let (mut notes, mut compactions) = (BTreeMap::<String, Notes>::new(), JoinSet::new());
+        let clock = Arc::clone(&self.context.clock);
+        loop {
+            let (started, followed) = (self.elapsed(), self.file_followers.urls());
+            let plan = plan(&mut self.shared().state, &mut notes, &followed, started);
+            for (handle, relation, work) in plan.work {
+                let done = Box::pin(self.perform(&handle, &relation, work)).await;
+                let notes = notes.entry(handle.url.clone()).or_default();
+                notes.unmerged = self.unmerged(&handle.url);
+                if let Err(error) = done {
+                    let (table, cause) = (&relation.name, error.causes().join(": "));
+                    tracing::warn!(table, %error, cause, "cannot maintain a table; retrying");
+                    notes.retry = self.elapsed() + AGE;
+                }
+            }
+            self.delete_garbage().await;
+            while compactions.try_join_next().is_some() {}
+            let mut is_waiting = plan.is_waiting || !self.shared().state.garbage.is_empty();
+            if compactions.is_empty() {
+                let next = self.next_compaction(&mut notes);
+                next.into_iter()
+                    .for_each(|it| _ = compactions.spawn(Arc::clone(&self).compact(it)));
+            }
+            is_waiting |= !compactions.is_empty();
+            clock.sleep(PAUSE.max((self.elapsed().saturating_sub(started) / 4).min(WAIT))).await;
+            let pause = if is_waiting { WAIT } else { UNUSED };
+            tokio::select! {
+                () = self.maintenance.notified() => {}
+                () = clock.sleep(pause), if is_waiting || !notes.is_empty() => {}
+            }
+        }
+    }
+
+    fn unmerged(&self, url: &str) -> usize {
+        let state = &self.shared().state;
+        state.relations.get(url).map_or(0, |relation| history_length(state, relation))
+    }
+
+    async fn perform(
+        self: &Arc<Self>,
+        handle: &Arc<Handle>,
+        relation: &Arc<Definition>,
+        work: Work,
+    ) -> Result<()> {
+        // A relation that is in use waits for a later round.
+        if handle.files.try_lock().is_err() {
+            return Ok(());
+        }
+        match work {
+            Work::Absorb if handle.writers.try_write().is_err() => return Ok(()),
+            Work::Absorb => self.absorb(&Alone::lock(handle).await).await?,
+            Work::Flush => self.flush(relation).await?,
+            Work::Merge => self.merge(relation).await?,
+            Work::Lose(until) => {
+                let lost = |known: &mut Relation| {
+                    Vec::from_iter(known.stored.between(Timestamp::default(), until).cloned())
+                };
+                let lost = self.with(&handle.url, lost)?;
+                self.commit(vec![(handle.url.clone(), Entry::Lose { until })], ()).await?;
+                self.shared().state.garbage.extend(lost);
+            }
+        }
+        self.change(|shared| shared.state.trim(&handle.url));
+        Ok(())
+    }
+
+    /// Replaces each run of changes in memory that nobody reads apart by one change.
+    async fn merge(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
+        let handle = self.load(relation).await?;
+        let _files = handle.files.lock().await;
+        let runs = mergeable_runs(&mut self.shared().state, &handle.url);
+        for run in runs {
+            let (context, changes) = (self.context.clone(), run.clone());
+            let relation = self.with(&handle.url, |it| Arc::clone(&it.stored.definition))?;
+            let parts = on_thread(async move {
+                let mut writer = PartWriter::new(&relation, &context);
+                for part in changes.iter().flat_map(|change| &change.parts) {
+                    let mut rows = part.read(&relation.schema, &context);
+                    while let Some(batch) = rows.try_next().await? {
+                        writer.push(batch).await?;
+                    }
+                }
+                writer.finish().await
+            });
+            let parts = parts.await?;
+            self.with(&handle.url, |relation| relation.replace(&run, parts))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the files of the changes that no snapshot has any more.
+    async fn delete_garbage(&self) {
+        let is_unused = |change: &mut Arc<Change>| Arc::strong_count(change) == 1;
+        let unused: Vec<_> = self.shared().state.garbage.extract_if(.., is_unused).collect();
+        for part in unused.iter().flat_map(|change| &change.parts) {
+            if let Part::File(file) = part
+                && let Ok((store, path)) = self.context.storage.resolve(&file.url)
+            {
+                // The sweep of a later compaction deletes what is left.
+                let _ = store.delete(&path).await;
+            }
+        }
+    }
+
+    /// Returns the relation whose files have waited longest for a round of compaction.
+    fn next_compaction(&self, notes: &mut BTreeMap<String, Notes>) -> Option<Arc<Handle>> {
+        let (now, mut shared) = (self.elapsed(), self.shared());
+        let round = |url: &str| notes.get(url).and_then(|notes| notes.second_round);
+        let due = shared.state.relations.values_mut().filter(|relation| {
+            relation.needs_compaction || round(&relation.handle.url).is_some_and(|at| at <= now)
+        });
+        let relation = due.min_by_key(|relation| round(&relation.handle.url))?;
+        let is_first = std::mem::take(&mut relation.needs_compaction);
+        let notes = notes.entry(relation.handle.url.clone()).or_default();
+        notes.second_round = is_first.then_some(now + SECOND_ROUND);
+        Some(Arc::clone(&relation.handle))
+    }
+
+    async fn compact(self: Arc<Self>, handle: Arc<Handle>) {
+        let work = async {
+            let (relation, kept) = self.with(&handle.url, |relation| {
+                let parts = relation.stored.changes.iter().flat_map(|change| &change.parts);
+                let urls = parts.filter_map(|part| match part {
+                    Part::File(file) => Some(file.url.clone()),
+                    Part::Rows(_) => None,
+                });
+                (Arc::clone(&relation.stored.definition), urls.collect::<BTreeSet<_>>())
+            })?;
+            let table = StoredTable::new(&relation, &self.context);
+            on_thread(async move { table.maintain().await.and(table.sweep_changes(&kept).await) })
+                .await?;
+            self.refresh(&handle).await
+        };
+        let mut changed = handle.changed.subscribe();
+        tokio::select! {
+            done = Box::pin(work) => if let Err(error) = done {
+                tracing::warn!(url = handle.url, %error, "cannot compact a table");
+            },
+            // Its directory is being deleted.
+            _ = changed.wait_for(|changed| *changed == Timestamp::MAX) => {}
+        }
+    }
+
+    /// Lists the files of a relation after a round of compaction and retention.
+    pub(crate) async fn refresh(self: &Arc<Self>, handle: &Arc<Handle>) -> Result<()> {
+        let files = handle.files.lock().await;
+        if self.rebase(&handle.url).await?.is_some() {
+            drop(files);
+            self.absorb(&Alone::lock(handle).await).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The work of one round.
+#[derive(Default)]
+struct Plan {
+    work: Vec<(Arc<Handle>, Arc<Definition>, Work)>,
+    /// Whether work will become due without another change.
+    is_waiting: bool,
+}
+
+fn plan(
+    state: &mut State,
+    notes: &mut BTreeMap<String, Notes>,
+    followed: &BTreeSet<String>,
+    now: Duration,
+) -> Plan {
+    notes.retain(|url, _| state.relations.contains_key(url));
+    let (mut plan, mut unused, mut in_memory) = (Plan::default(), Vec::new(), Vec::new());
+    for (url, relation) in &state.relations {
+        let notes = notes.entry(url.clone()).or_default();
+        if notes.changed.0 != relation.stored.changed || notes.changed.1.is_zero() {
+            notes.changed = (relation.stored.changed, now);
+        }
+        let Relation { stored, handle, .. } = relation;
+        let is_table = stored.view.is_none() && !stored.definition.is_log;
+        let is_unused = Arc::strong_count(handle) == 1 && !state.is_followed(relation);
+        if is_table && is_unused && relation.unstored().next().is_none() {
+            unused.extend(
+                (now >= notes.changed.1 + UNUSED && notes.second_round.is_none())
+                    .then(|| url.clone()),
+            );
+        }
+        let unstored = Sizes::of(relation.unstored());
+        notes.is_followed = followed.contains(url);
+        let has_unstored = relation.unstored().next().is_some() && !stored.definition.is_log;
+        notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
+        let work = work_of(state, relation, &unstored, notes, now);
+        plan.is_waiting |= work.is_some() || has_unstored && is_table;
+        let target = |work| (Arc::clone(handle), Arc::clone(&stored.definition), work);
+        match work.filter(|_| now >= notes.retry) {
+            Some(work) => plan.work.push(target(work)),
+            None if has_unstored => in_memory.push((unstored.inline_bytes, target(Work::Flush))),
+            None => {}
+        }
+    }
+    if in_memory.iter().map(|(bytes, _)| bytes).sum::<u64>() > MEMORY_BYTES {
+        plan.work.extend(in_memory.into_iter().max_by_key(|(bytes, _)| *bytes).map(|(_, it)| it));
+        plan.is_waiting = true;
+    }
+    for url in unused {
+        state.trim(&url);
+        state.remove(&url);
+    }
+    plan
+}
+
+fn work_of(
+    state: &State,
+    relation: &Relation,
+    unstored: &Sizes,
+    notes: &Notes,
+    now: Duration,
+) -> Option<Work> {
+    let stored = &relation.stored;
+    let is_view = stored.view.is_some();
+    let parts_max = if is_view { MERGE_VIEW_PARTS } else { MERGE_TABLE_PARTS };
+    let length = history_length(state, relation);
+    let is_long = length >= notes.unmerged.min(length) + parts_max;
+    if stored.definition.is_log {
+        return is_long.then_some(Work::Merge);
+    }
+    if relation.is_suspect {
+        return Some(Work::Absorb);
+    }
+    if let Some(since) = notes.unstored_since {
+        // A deletion rewrites whole files of a table without a key.
+        let is_cheap =
+            !stored.definition.key.is_empty() || relation.unstored().all(|it| !it.is_update);
+        let is_quiet = is_cheap && now >= notes.changed.1 + QUIET;
+        let is_large = unstored.files >= FLUSH_FILES
+            || unstored.bytes >= FLUSH_BYTES
+            || notes.unmerged >= 8 * parts_max;
+        if notes.is_followed || is_large || !is_view && (is_quiet || now >= since + AGE) {
+            return Some(Work::Flush);
+        }
+    }
+    let all = Sizes::of(stored.changes.iter());
+    let is_heavy = all.inline_bytes >= MERGE_BYTES && length > notes.unmerged;
+    // Files of changes are deleted as soon as their readers have passed them.
+    let has_read_files = all.files > unstored.files
+        && stored
+            .changes
+            .front()
+            .is_some_and(|first| state.readers(relation.id).iter().all(|(_, at)| *at >= first.at));
+    if is_long || is_heavy || has_read_files {
+        return Some(Work::Merge);
+    }
+    lost_until(state, relation, all.bytes - unstored.bytes).map(Work::Lose)
+}
+
+/// Returns the timestamp up to which changes are dropped, if too many are kept for one view.
+fn lost_until(state: &State, relation: &Relation, kept_bytes: u64) -> Option<Timestamp> {
+    let readers = (kept_bytes > STOPPED_BYTES).then(|| state.readers(relation.id))?;
+    let (slowest, at) = readers.into_iter().min_by_key(|(_, at)| *at)?;
+    let first = relation.stored.changes.front().filter(|change| change.at > at)?;
+    let is_in_files = first.is_stored || first.at <= relation.bases.first()?.1.at;
+    let is_over = kept_bytes > SLOW_BYTES || !state.schedule.has_job(slowest);
+    (is_in_files && is_over).then_some(first.at)
+}
+
+/// Returns the number of a relation's changes or of its spans, whichever is greater.
+fn history_length(state: &State, relation: &Relation) -> usize {
+    relation.stored.changes.len().max(state.schedule.span_count(relation.id))
+}
+
+/// Trims a relation, and returns the runs of its changes in memory that nobody reads apart.
+fn mergeable_runs(state: &mut State, url: &str) -> Vec<Vec<Arc<Change>>> {
+    let (boundaries, opened) = (state.trim(url), state.opened);
+    let relation = state.relations.get(url).filter(|it| !it.stored.definition.is_log);
+    let changes: Vec<_> =
+        relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
+    let stored_until = relation.and_then(Relation::files).map(|files| files.at).unwrap_or_default();
+    // A former leader may yet store the changes up to any of its timestamps.
+    let is_free = |change: &Change| {
+        (change.at > opened || change.at <= stored_until)
+            && change.parts.iter().all(|part| matches!(part, Part::Rows(_)))
+    };
+    let runs = changes.chunk_by(|one, next| {
+        is_free(one)
+            && is_free(next)
+            && one.is_stored == next.is_stored
+            && boundaries.range(one.at..next.at).next().is_none()
+    });
+    runs.filter(|run| run.len() > 1).map(<[_]>::to_vec).collect()
+}

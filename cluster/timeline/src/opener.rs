@@ -1,0 +1,136 @@
+//! Opens the timeline when it is first needed, once every node supports it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use object_store::ObjectStore;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::timeline::{Definition, ManagedSink};
+use rainstorm_engine::connector::{self, ConnectorContext, SinkRef};
+use rainstorm_engine::graph::{SinkSpec, SinkTarget};
+use tokio::runtime::Handle;
+use tokio::sync::OnceCell;
+use tokio_util::sync::CancellationToken;
+
+use crate::log::{Log, superseded};
+use crate::sink::{Table, TimelineSink};
+use crate::timeline::{FileFollowers, Timeline};
+
+/// The timeline of one term of a leader, which may not be open yet.
+pub struct Opener {
+    store: Arc<dyn ObjectStore>,
+    context: ConnectorContext,
+    term: u64,
+    is_supported: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Whether an earlier leader has opened the timeline.
+    exists: OnceCell<bool>,
+    is_enabled: AtomicBool,
+    timeline: OnceCell<Arc<Timeline>>,
+    file_followers: Arc<FileFollowers>,
+    /// Runs the timeline's tasks, whichever thread opens it.
+    runtime: Handle,
+    stopped: CancellationToken,
+}
+
+impl std::fmt::Debug for Opener {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Opener").field("term", &self.term).finish_non_exhaustive()
+    }
+}
+
+impl Opener {
+    /// Creates the opener of a term. `is_supported` says whether every node is known to support the
+    /// timeline.
+    pub fn new(
+        store: &Arc<dyn ObjectStore>,
+        context: &ConnectorContext,
+        term: u64,
+        is_supported: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            store: Arc::clone(store),
+            context: context.clone(),
+            term,
+            is_supported: Box::new(is_supported),
+            exists: OnceCell::new(),
+            is_enabled: AtomicBool::new(false),
+            timeline: OnceCell::new(),
+            file_followers: Arc::default(),
+            runtime: Handle::current(),
+            stopped: CancellationToken::new(),
+        })
+    }
+
+    /// Returns whether tables and views use the timeline. Once they do, they always will.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn is_enabled(&self) -> Result<bool> {
+        if self.is_enabled.load(Ordering::Acquire) {
+            return Ok(true);
+        }
+        let exists = || async { Log::new(&self.store, &self.context.clock).exists().await };
+        let is_enabled = (self.is_supported)() || *self.exists.get_or_try_init(exists).await?;
+        Ok(self.is_enabled.fetch_or(is_enabled, Ordering::AcqRel) || is_enabled)
+    }
+
+    /// Returns the timeline, or `None` while a node of release 0.2 may be a member.
+    ///
+    /// # Errors
+    /// If its log cannot be read, or this master no longer leads.
+    pub async fn timeline(self: &Arc<Self>) -> Result<Option<Arc<Timeline>>> {
+        if let Some(timeline) = self.if_open() {
+            return Ok(Some(timeline));
+        }
+        if !self.is_enabled().await? {
+            return Ok(None);
+        }
+        let this = Arc::clone(self);
+        let open = async move {
+            let open = || {
+                Timeline::open(
+                    &this.store,
+                    &this.context,
+                    this.term,
+                    &this.file_followers,
+                    &this.stopped,
+                )
+            };
+            this.timeline.get_or_try_init(open).await.cloned()
+        };
+        let open = self.runtime.spawn(self.stopped.clone().run_until_cancelled_owned(open));
+        open.await.ok().flatten().ok_or_else(superseded)?.map(Some)
+    }
+
+    /// Returns the timeline if it has been opened.
+    pub fn if_open(&self) -> Option<Arc<Timeline>> {
+        self.timeline.get().cloned()
+    }
+
+    /// Creates the sink with which the leader commits to a table or maintains it.
+    ///
+    /// # Errors
+    /// As [`connector::sink`].
+    pub fn sink(self: &Arc<Self>, spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
+        let sink = connector::sink(spec, context)?;
+        let SinkTarget::Connector { options, .. } = &spec.target else { return Ok(sink) };
+        Ok(match Definition::of_sink(spec) {
+            Some(definition) if ManagedSink::of(options)?.is_none() => {
+                let table = Table { opener: Arc::clone(self), definition: Arc::new(definition) };
+                Arc::new(TimelineSink::new(sink, table))
+            }
+            _ => sink,
+        })
+    }
+
+    /// Has the changes of a relation written to its files at once, for as long as the result is kept.
+    /// A job that follows the files needs that.
+    pub fn follow_files(&self, url: &str) -> Arc<()> {
+        self.file_followers.add(url)
+    }
+
+    /// Stops the timeline, because the master no longer leads.
+    pub fn stop(&self) {
+        self.stopped.cancel();
+    }
+}

@@ -1,0 +1,242 @@
+//! Reads relations at a timestamp that they have in common.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rainstorm_engine::connector::filesystem::managed::{
+    Part, Reply, Request, Snapshot, TimelineClient,
+};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_engine::{Error, Result};
+use tokio::sync::oneshot;
+
+use crate::files::{busy, dropped};
+use crate::log::superseded;
+use crate::schedule::{Common, DemandId};
+use crate::state::State;
+use crate::timeline::Timeline;
+
+/// How long a request for the new rows of an `http` table waits for one.
+const TAIL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The rows that a statement reads.
+#[derive(Debug, Clone, Default)]
+pub struct Moment {
+    /// The session's later reads must not be before this timestamp.
+    pub floor: Timestamp,
+    /// The relations, by their URLs.
+    pub snapshots: BTreeMap<String, Snapshot>,
+    /// The views that did not reach the timestamp. If there are any, each relation has its newest
+    /// rows, and they may disagree.
+    pub behind: Vec<Behind>,
+}
+
+/// A view that a statement has not waited for any longer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Behind {
+    /// Its URL.
+    pub url: String,
+    /// Whether it or one of its inputs is down. Otherwise the time has run out.
+    pub is_blocked: bool,
+}
+
+/// Ends a demand when its reader stops waiting.
+struct Waiting<'a>(&'a Timeline, DemandId);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut shared = self.0.shared();
+        shared.state.schedule.cancel(self.1);
+        shared.readers.remove(&self.1);
+    }
+}
+
+impl Timeline {
+    /// Returns the rows of relations at their newest common timestamp from `floor` on. If there is none,
+    /// it asks for a tick and waits for at most `timeout`.
+    ///
+    /// # Errors
+    /// `Invalid` if `floor` is in the future or a relation has been dropped; `Storage`.
+    pub async fn read(
+        self: &Arc<Self>,
+        relations: &[Arc<Definition>],
+        floor: Timestamp,
+        timeout: Duration,
+    ) -> Result<Moment> {
+        let mut handles = Vec::with_capacity(relations.len());
+        for relation in relations {
+            handles.push(self.load(relation).await?);
+        }
+        let urls: Vec<String> = handles.iter().map(|handle| handle.url.clone()).collect();
+        let (reply, answer) = oneshot::channel();
+        let demand = {
+            let mut shared = self.shared();
+            let state = &mut shared.state;
+            if self.stopped.is_cancelled() {
+                return Err(superseded());
+            }
+            if floor > state.schedule.issued() {
+                return Err(Error::Invalid(format!("no write has had the timestamp {floor} yet")));
+            }
+            let id = |url: &String| Ok(state.relations.get(url).ok_or_else(|| dropped(url))?.id);
+            let ids = urls.iter().map(id).collect::<Result<Vec<_>>>()?;
+            if let Some(common) = state.schedule.common(&ids, floor) {
+                return moment(state, &urls, Some(common));
+            }
+            let (demand, urls) = (state.schedule.demand(ids, floor), urls.clone());
+            let answer =
+                move |state: &State, common| drop(reply.send(moment(state, &urls, common)));
+            shared.readers.insert(demand, Box::new(answer));
+            demand
+        };
+        let _waiting = self.change(|_| Waiting(self, demand));
+        tokio::select! {
+            biased;
+            answer = answer => answer.unwrap_or_else(|_| Err(superseded())),
+            () = self.stopped.cancelled() => Err(superseded()),
+            () = self.context.clock.sleep(timeout) => moment(&self.shared().state, &urls, None),
+        }
+    }
+
+    /// Like [`read`](Self::read), and writes the changes of each snapshot to its files. A job can then
+    /// read these, which stay for their grace period.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    pub async fn read_files(
+        self: &Arc<Self>,
+        relations: &[Arc<Definition>],
+        floor: Timestamp,
+        timeout: Duration,
+    ) -> Result<Moment> {
+        let mut handles = BTreeMap::new();
+        for relation in relations.iter().filter(|relation| !relation.is_log) {
+            // This absorbs any foreign commit, and leaves little to write under the locks.
+            Box::pin(self.flush(relation)).await?;
+            handles.insert(relation.url(), self.load(relation).await?);
+        }
+        // Nobody else may write later changes to the files.
+        let mut guards = Vec::with_capacity(handles.len());
+        for handle in handles.values() {
+            guards.push(handle.files.lock().await);
+        }
+        let floor = floor.max(self.now());
+        let mut moment = self.read(relations, floor, timeout).await?;
+        for (url, snapshot) in moment.snapshots.iter_mut().filter(|(_, it)| !it.relation.is_log) {
+            if !self.store(url, snapshot.changed).await? {
+                return Err(busy(url));
+            }
+            let files = self.with(url, |relation| relation.files().cloned())?;
+            (snapshot.files, snapshot.changes) = (files.ok_or_else(|| busy(url))?, Vec::new());
+        }
+        Ok(moment)
+    }
+
+    /// Returns a timestamp that no write is later than, whichever leader has acknowledged it.
+    ///
+    /// # Errors
+    /// If this master no longer leads.
+    pub async fn confirmed_now(&self) -> Result<Timestamp> {
+        // If that record is this leader's own, it is committed after this call began.
+        let next_record = self.shared().state.next_record();
+        if self.log.is_fenced(next_record, self.term).await? {
+            self.stopped.cancel();
+        }
+        if self.stopped.is_cancelled() { Err(superseded()) } else { Ok(self.now()) }
+    }
+
+    /// Answers the source of a job.
+    ///
+    /// # Errors
+    /// `External` if the job must restart from its last checkpoint.
+    pub async fn answer(self: &Arc<Self>, request: Request) -> Result<Reply> {
+        let (Request::Snapshot { url, .. }
+        | Request::Changes { url, .. }
+        | Request::Tail { url, .. }) = &request;
+        let relation = self.with(url, |relation| Arc::clone(&relation.stored.definition))?;
+        let handle = self.load(&relation).await?;
+        if let Request::Tail { next_row, until: None, .. } = request {
+            let mut changed = handle.changed.subscribe();
+            if self.with(url, |relation| relation.stored.rows <= next_row)? {
+                tokio::select! {
+                    _ = changed.changed() => {}
+                    () = self.context.clock.sleep(TAIL_TIMEOUT) => {}
+                }
+            }
+        }
+        let mut reply = reply(&self.shared().state, &request).ok_or_else(|| Error::External {
+            message: format!("the leader no longer has the changes of '{}'", relation.name),
+            is_transient: true,
+        })?;
+        if let Reply::Changes { parts, .. } = &mut reply {
+            *parts = Part::coalesce(std::mem::take(parts));
+        }
+        Ok(reply)
+    }
+}
+
+/// A client in the leader's own process.
+#[derive(Debug)]
+pub(crate) struct LocalClient(pub(crate) Arc<Timeline>);
+
+#[async_trait]
+impl TimelineClient for LocalClient {
+    async fn call(&self, request: Request) -> Result<Reply> {
+        self.0.answer(request).await
+    }
+}
+
+impl Timeline {
+    /// Returns a client for the sources that run in this process.
+    pub fn client(self: &Arc<Self>) -> Arc<dyn TimelineClient> {
+        Arc::new(LocalClient(Arc::clone(self)))
+    }
+}
+
+/// Returns `None` if the relation is not exact at the tick, or lacks changes that the reader needs.
+pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
+    let exact = |url: &str, at: Timestamp| {
+        let relation = state.relations.get(url)?;
+        state.schedule.span(relation.id, at).map(|_| relation)
+    };
+    Some(match request {
+        Request::Snapshot { url, at } => Reply::Snapshot(exact(url, *at)?.snapshot(*at)?),
+        Request::Changes { url, after, until } => {
+            let stored = &exact(url, *until)?.stored;
+            let changes = stored.between(*after, *until);
+            let parts = changes.flat_map(|change| change.parts.iter().cloned()).collect();
+            let changed = stored.between(*after, *until).last().map_or(*after, |change| change.at);
+            (stored.can_follow(*after) && after <= until)
+                .then_some(Reply::Changes { parts, changed })?
+        }
+        Request::Tail { url, next_row, until } => {
+            let relation = until.map_or_else(|| state.relations.get(url), |at| exact(url, at))?;
+            let end_row = relation.snapshot(until.unwrap_or(Timestamp::MAX))?.end_row;
+            let changes = &relation.stored.changes;
+            let start = changes.partition_point(|change| change.first_row <= *next_row);
+            let later = changes.range(start.saturating_sub(1)..);
+            let later =
+                later.take_while(|change| change.first_row < end_row && *next_row < end_row);
+            Reply::Tail { changes: later.cloned().collect(), end_row }
+        }
+    })
+}
+
+/// Returns the relations at a common timestamp, or else with their newest rows.
+pub(crate) fn moment(state: &State, urls: &[String], common: Option<Common>) -> Result<Moment> {
+    let (schedule, mut moment) = (&state.schedule, Moment::default());
+    let at = common.map_or(Timestamp::MAX, |common| common.at);
+    for url in urls {
+        let relation = state.relations.get(url).ok_or_else(|| dropped(url))?;
+        let snapshot = relation.snapshot(at).ok_or_else(|| dropped(url))?;
+        moment.floor = moment.floor.max(common.map_or(snapshot.changed, |common| common.from));
+        moment.snapshots.insert(url.clone(), snapshot);
+        if common.is_none() && !schedule.is_open(relation.id) {
+            let is_blocked = schedule.is_blocked(&[relation.id]);
+            moment.behind.push(Behind { url: url.clone(), is_blocked });
+        }
+    }
+    Ok(moment)
+}

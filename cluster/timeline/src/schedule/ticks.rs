@@ -1,0 +1,256 @@
+//! Issues ticks, and moves each view through its queue of them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rainstorm_engine::connector::timeline::Timestamp;
+
+use super::{Effect, Now, Outcome, RelationId, Schedule, Span};
+
+/// What a view can do about the first tick of its queue.
+enum Step {
+    Wait,
+    /// Forget it: the view is exact there already, or can never be.
+    Drop,
+    /// Complete it without a checkpoint, because no input has changed.
+    Skip,
+    Run,
+}
+
+impl Schedule {
+    /// Does everything that is possible now, and returns the time of the next call. It must also be
+    /// called after every other change.
+    pub(crate) fn poll(&mut self, now: Now, effects: &mut Vec<Effect>) -> Option<Duration> {
+        self.advance_all(now, effects);
+        self.answer_demands(effects);
+        if self.issue_ticks(now) {
+            self.advance_all(now, effects);
+            self.answer_demands(effects);
+        }
+        self.set_due_times(now);
+        let views = self.relations.values().filter_map(|relation| relation.view.as_ref());
+        // A view that is overdue waits for an event, and not for the time.
+        views.filter_map(|view| view.due).filter(|due| *due > now.elapsed).min()
+    }
+
+    /// Completes the tick that a view is running. Its checkpoint is committed, or equals the last one.
+    pub(crate) fn complete(&mut self, id: RelationId, at: Timestamp, outcome: Outcome) {
+        let Some(view) = self.view(id) else { return };
+        let ends = view.shape.inputs.iter().map(|input| Some(self.span(*input, at)?.until));
+        let until = ends.min().flatten().filter(|_| !view.shape.uses_clock).unwrap_or(at);
+        let Some(relation) = self.relations.get_mut(&id) else { return };
+        if outcome.has_output {
+            relation.changed = at;
+        }
+        relation.spans.push(Span { from: at, until, changed: relation.changed });
+        let Some(view) = &mut relation.view else { return };
+        view.queue.retain(|tick| *tick > at);
+        view.forced.take_if(|tick| *tick <= at);
+        (view.at, view.is_restless) = (Some(at), outcome.is_restless);
+        if let Some(started) = view.running.take() {
+            // What it lacks has happened since the tick began.
+            view.due = Some(next_multiple(started, view.shape.period));
+        }
+    }
+
+    /// Gives up the tick that a view is running. Its job continues.
+    pub(crate) fn abandon(&mut self, id: RelationId) {
+        let Some(view) = self.view_mut(id) else { return };
+        if view.running.take().is_some() {
+            view.queue.pop_front();
+            (view.forced, view.due) = (None, None);
+        }
+    }
+
+    fn advance_all(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let is_waiting = |id: &RelationId| {
+            self.view(*id).is_some_and(|view| view.running.is_none() && !view.queue.is_empty())
+        };
+        let waiting: Vec<_> = self.relations.keys().copied().filter(is_waiting).collect();
+        // Inputs usually come before their views, so the second pass finds nothing to do.
+        while waiting.iter().fold(false, |moved, id| self.advance(*id, now, effects) || moved) {}
+    }
+
+    /// Handles the first tick of a view's queue. Returns whether that has left the queue.
+    fn advance(&mut self, id: RelationId, now: Now, effects: &mut Vec<Effect>) -> bool {
+        let first = self.view(id).filter(|view| view.running.is_none());
+        let Some(&at) = first.and_then(|view| view.queue.front()) else { return false };
+        let step = self.step(id, at).unwrap_or(Step::Drop);
+        let Some(view) = self.view_mut(id) else { return false };
+        match step {
+            Step::Wait => return false,
+            Step::Drop => {
+                view.queue.pop_front();
+                view.forced.take_if(|tick| *tick == at);
+            }
+            Step::Skip => {
+                let outcome = Outcome { has_output: false, is_restless: view.is_restless };
+                self.complete(id, at, outcome);
+            }
+            Step::Run => {
+                (view.running, view.begun) = (Some(now.elapsed), at);
+                view.wants_checkpoint = false;
+                effects.push(Effect::Run(id, at));
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns `None` if the view can never be exact at the tick.
+    fn step(&self, id: RelationId, at: Timestamp) -> Option<Step> {
+        let view = self.view(id)?;
+        if at > self.now() {
+            return Some(Step::Wait);
+        }
+        if self.span(id, at).is_some() || Some(at) <= view.at || at < view.begun {
+            return Some(Step::Drop);
+        }
+        let (mut is_ready, mut has_changes) = (true, false);
+        for input in &view.shape.inputs {
+            if let Some(span) = self.span(*input, at) {
+                has_changes |= Some(span.changed) > view.at;
+            } else {
+                self.view(*input).filter(|input| input.queue.contains(&at))?;
+                is_ready = false;
+            }
+        }
+        if !is_ready {
+            Some(Step::Wait)
+        } else if has_changes || view.shape.uses_clock || view.forced == Some(at) {
+            view.has_job.then_some(Step::Run)
+        } else {
+            Some(Step::Skip)
+        }
+    }
+
+    /// Returns the views among these relations and their ancestors, or `None` if a relation is gone.
+    fn ancestry(&self, relations: &[RelationId]) -> Option<BTreeSet<RelationId>> {
+        let (mut views, mut next) = (BTreeSet::new(), relations.to_vec());
+        while let Some(id) = next.pop() {
+            if let Some(view) = &self.relations.get(&id)?.view
+                && views.insert(id)
+            {
+                next.extend(&view.shape.inputs);
+            }
+        }
+        Some(views)
+    }
+
+    /// Returns whether each of these views can become exact at a new tick.
+    fn can_tick(&self, views: &BTreeSet<RelationId>) -> bool {
+        views.iter().all(|id| self.is_open(*id) || self.has_job(*id))
+    }
+
+    /// Returns whether a new tick of these relations would wait for a view that is down or gone.
+    pub(crate) fn is_blocked(&self, relations: &[RelationId]) -> bool {
+        let is_down = |id| !self.is_open(id) && self.view(id).is_some_and(|view| view.is_down);
+        self.ancestry(relations).is_none_or(|views| views.into_iter().any(is_down))
+    }
+
+    fn answer_demands(&mut self, effects: &mut Vec<Effect>) {
+        let mut demands = std::mem::take(&mut self.demands);
+        demands.retain(|id, demand| {
+            let ready =
+                self.common(&demand.relations, demand.floor).map(|it| Effect::Ready(*id, it));
+            let refused = || self.is_blocked(&demand.relations).then_some(Effect::Refused(*id));
+            ready.or_else(refused).map(|effect| effects.push(effect)).is_none()
+        });
+        self.demands = demands;
+    }
+
+    /// Issues one tick for all readers and views that need one. Returns whether any view has a new
+    /// tick in its queue.
+    fn issue_ticks(&mut self, now: Now) -> bool {
+        let (mut members, mut served, mut forced) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (id, demand) in self.demands.iter().filter(|(_, it)| it.after <= self.now()) {
+            let is_busy = |view: &RelationId| {
+                let first = self.view(*view).and_then(|view| view.queue.front());
+                first.is_some_and(|tick| *tick <= demand.after)
+            };
+            if let Some(views) = self.ancestry(&demand.relations)
+                && self.can_tick(&views)
+                && !views.iter().any(is_busy)
+            {
+                members.extend(views);
+                served.push(*id);
+            }
+        }
+        let mut has_fallbacks = false;
+        for (id, is_forced) in self.due_views(now) {
+            match self.ancestry(&[id]).filter(|views| self.can_tick(views)) {
+                Some(views) => {
+                    members.extend(views);
+                    forced.extend(is_forced.then_some(id));
+                }
+                None => has_fallbacks |= self.fall_back(id),
+            }
+        }
+        if members.is_empty() {
+            return has_fallbacks;
+        }
+        let at = self.issue(now.wall_ms);
+        for id in served {
+            self.demands.entry(id).and_modify(|demand| demand.after = at);
+        }
+        for id in forced {
+            self.close(id, at);
+            self.view_mut(id).into_iter().for_each(|view| view.forced = Some(at));
+        }
+        for id in members {
+            self.view_mut(id).into_iter().for_each(|view| view.queue.push_back(at));
+        }
+        true
+    }
+
+    /// Returns the idle views that need a tick, and whether each needs it without a changed input.
+    fn due_views(&self, now: Now) -> Vec<(RelationId, bool)> {
+        let due = self.relations.iter().filter_map(|(id, relation)| {
+            let view = relation.view.as_ref().filter(|it| it.has_job && it.queue.is_empty())?;
+            let (is_time, is_behind) =
+                (view.due.is_some_and(|due| due <= now.elapsed), !relation.spans.is_open());
+            let is_forced = view.wants_checkpoint || view.is_restless && is_time;
+            let is_awaited = view.subscribers > 0 && self.has_news(*id);
+            (is_forced || is_behind && (is_time || is_awaited)).then_some((*id, is_forced))
+        });
+        due.collect()
+    }
+
+    /// Returns whether an input of a view or of its ancestors has changed since their last ticks.
+    fn has_news(&self, id: RelationId) -> bool {
+        let views = self.ancestry(&[id]).unwrap_or_default();
+        views.into_iter().filter_map(|id| self.view(id)).any(|view| {
+            let mut inputs = view.shape.inputs.iter().filter_map(|id| self.relations.get(id));
+            inputs.any(|input| Some(input.changed) > view.at.max(Some(view.begun)))
+        })
+    }
+
+    /// Lets a view follow an input that cannot tick as far as that input has come.
+    fn fall_back(&mut self, id: RelationId) -> bool {
+        let Some(view) = self.view(id) else { return false };
+        let known = self.frontier(id).max(Some(view.begun)).unwrap_or_default();
+        let Some(common) = self.common(&view.shape.inputs, Timestamp(known.0 + 1)) else {
+            return false;
+        };
+        self.view_mut(id).map(|view| view.queue.push_back(common.at)).is_some()
+    }
+
+    /// Gives each view that is behind or restless the time of its next tick. The times are multiples
+    /// of its period, so that views share their ticks.
+    fn set_due_times(&mut self, now: Now) {
+        for relation in self.relations.values_mut() {
+            let Some(view) = &mut relation.view else { continue };
+            if !view.has_job || relation.spans.is_open() && !view.is_restless {
+                view.due = None;
+            } else if view.due.is_none() {
+                view.due = Some(next_multiple(now.elapsed, view.shape.period));
+            }
+        }
+    }
+}
+
+/// Returns the first multiple of a period after a time.
+fn next_multiple(time: Duration, period: Duration) -> Duration {
+    let period = period.as_micros().max(1);
+    Duration::from_micros(((time.as_micros() / period + 1) * period) as u64)
+}

@@ -1,0 +1,173 @@
+//! Passes what jobs and maintenance statements commit to the files of a table through the timeline.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rainstorm_base::sync::lock;
+use rainstorm_engine::connector::maintenance::{
+    BackgroundMaintenance, Maintenance, Outcome, RetainedCheckpoints,
+};
+use rainstorm_engine::connector::timeline::Definition;
+use rainstorm_engine::connector::{
+    CommitId, Committable, Sink, SinkRef, SinkWriter, TableSnapshot, outbox,
+};
+use rainstorm_engine::{Epoch, Error, Generation, JobId, Result};
+
+use crate::files::Alone;
+use crate::opener::Opener;
+
+/// A table that a sink writes.
+#[derive(Debug, Clone)]
+pub(crate) struct Table {
+    pub(crate) opener: Arc<Opener>,
+    pub(crate) definition: Arc<Definition>,
+}
+
+impl Table {
+    /// Writes the table's recent changes to its files.
+    async fn flush(&self) -> Result<()> {
+        match self.opener.timeline().await? {
+            Some(timeline) => Box::pin(timeline.flush(&self.definition)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Lists the table's files after work that other writers need not wait for.
+    async fn refresh(&self) -> Result<()> {
+        let Some(timeline) = self.opener.timeline().await? else { return Ok(()) };
+        Box::pin(timeline.refresh(&timeline.load(&self.definition).await?)).await
+    }
+
+    /// Changes the table's files after its recent changes, and commits the difference at one timestamp.
+    async fn change<T>(&self, change: impl Future<Output = Result<T>>) -> Result<T> {
+        let Some(timeline) = self.opener.timeline().await? else {
+            let result = change.await?;
+            // The timeline may have been opened meanwhile.
+            return self.refresh().await.map(|()| result);
+        };
+        let (handle, name) = (timeline.load(&self.definition).await?, &self.definition.name);
+        if timeline.is_view(&handle.url) {
+            return Err(Error::Invalid(format!(
+                "cannot write '{name}': its files belong to a view"
+            )));
+        }
+        let alone = Alone::lock(&handle).await;
+        Box::pin(timeline.store_alone(&alone)).await?;
+        // If this future is dropped, maintenance looks at the files.
+        timeline.with(&handle.url, |relation| relation.is_suspect = true)?;
+        timeline.maintenance.notify_one();
+        let result = change.await;
+        let absorbed = Box::pin(timeline.absorb(&alone)).await;
+        result.and_then(|result| absorbed.map(|()| result))
+    }
+}
+
+/// The sink of a table without a connector, on the leader.
+#[derive(Debug)]
+pub(crate) struct TimelineSink {
+    files: SinkRef,
+    table: Table,
+    /// Held from the start of an INSERT OVERWRITE until its commit.
+    overwriting: Mutex<Option<Arc<()>>>,
+}
+
+impl TimelineSink {
+    pub(crate) fn new(files: SinkRef, table: Table) -> Self {
+        Self { files, table, overwriting: Mutex::default() }
+    }
+}
+
+#[async_trait]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the wrapped sink's method")]
+impl Sink for TimelineSink {
+    async fn snapshot(&self) -> Result<Option<TableSnapshot>> {
+        let Some(timeline) = self.table.opener.timeline().await? else {
+            return self.files.snapshot().await;
+        };
+        let handle = timeline.load(&self.table.definition).await?;
+        let alone = Alone::lock(&handle).await;
+        Box::pin(timeline.store_alone(&alone)).await?;
+        let snapshot = self.files.snapshot().await?;
+        *lock(&self.overwriting) = snapshot.as_ref().map(|_| Arc::clone(&handle.overwriters));
+        Ok(snapshot)
+    }
+
+    async fn start(
+        &self,
+        job: &JobId,
+        generation: Generation,
+        snapshot: TableSnapshot,
+        is_exact: bool,
+    ) -> Result<()> {
+        self.files.start(job, generation, snapshot, is_exact).await
+    }
+
+    fn outbox(&self) -> Option<&outbox::Outbox> {
+        self.files.outbox()
+    }
+
+    async fn check_target(&self) -> Result<()> {
+        self.files.check_target().await
+    }
+
+    fn upkeep(&self) -> Option<Arc<dyn BackgroundMaintenance>> {
+        Some(Arc::new(Rounds { files: self.files.upkeep()?, table: self.table.clone() }))
+    }
+
+    async fn maintain(&self, operation: &Maintenance) -> Result<Outcome> {
+        if !matches!(operation, Maintenance::Compact | Maintenance::ShowPartitions(_)) {
+            return self.table.change(self.files.maintain(operation)).await;
+        }
+        self.table.flush().await?;
+        let outcome = self.files.maintain(operation).await?;
+        self.table.refresh().await.map(|()| outcome)
+    }
+
+    async fn take_warnings(&self) -> Vec<String> {
+        self.files.take_warnings().await
+    }
+
+    async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {
+        self.files.writer(subtask, attempt).await
+    }
+
+    async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
+        self.table.change(self.files.commit(id, committables)).await?;
+        lock(&self.overwriting).take_if(|_| id.last);
+        Ok(())
+    }
+
+    async fn roll_back(&self, id: &CommitId) -> Result<()> {
+        self.table.change(self.files.roll_back(id)).await
+    }
+}
+
+/// The background maintenance of such a table.
+#[derive(Debug)]
+struct Rounds {
+    files: Arc<dyn BackgroundMaintenance>,
+    table: Table,
+}
+
+#[async_trait]
+impl BackgroundMaintenance for Rounds {
+    fn idle_interval(&self) -> Duration {
+        self.files.idle_interval()
+    }
+
+    async fn record(&self, retained: &RetainedCheckpoints) -> Result<()> {
+        self.files.record(retained).await
+    }
+
+    async fn run(&self) -> Result<()> {
+        let ran = self.files.run().await;
+        ran.and(self.table.refresh().await)
+    }
+
+    async fn check_restore(&self, job: &JobId, checkpoint: Epoch) -> Result<()> {
+        // The log of the files then knows of every UPDATE and DELETE.
+        self.table.flush().await?;
+        self.files.check_restore(job, checkpoint).await
+    }
+}

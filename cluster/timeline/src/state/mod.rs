@@ -1,0 +1,242 @@
+//! What the records of the timeline add up to, in the leader's memory. It does no I/O.
+//!
+//! - `record`: the records, and the durable state of a relation
+//! - `relation`: a relation with its files and its readers
+
+pub(crate) mod record;
+pub(crate) mod relation;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::connector::filesystem::managed::Change;
+use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+
+use self::record::{Entry, Record, Stored, Summary};
+use self::relation::Relation;
+use crate::schedule::{Outcome, RelationId, Schedule, ViewShape};
+
+/// All relations of the timeline.
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) schedule: Schedule,
+    pub(crate) relations: BTreeMap<String, Relation>,
+    urls: BTreeMap<RelationId, String>,
+    /// The summary of the applied records, without its relations.
+    log: Summary,
+    /// The timestamp of this leader's first record.
+    pub(crate) opened: Timestamp,
+    /// Changes that nobody needs any more, and whose files have yet to be deleted.
+    pub(crate) garbage: Vec<Arc<Change>>,
+}
+
+impl State {
+    /// Creates the state of a leader whose fence is the last record of the summary.
+    pub(crate) fn new(mut log: Summary) -> Self {
+        let stored = std::mem::take(&mut log.relations);
+        let mut state = Self {
+            schedule: Schedule::new(log.at),
+            relations: BTreeMap::new(),
+            urls: BTreeMap::new(),
+            opened: log.at,
+            garbage: Vec::new(),
+            log,
+        };
+        let mut views: BTreeSet<String> = stored.keys().cloned().collect();
+        for stored in stored.into_values() {
+            state.insert(stored, true);
+        }
+        while let Some(url) = views.first().cloned() {
+            state.restore_view(&url, &mut views);
+        }
+        state
+    }
+
+    /// Tells the schedule of a view, after the views that it reads.
+    fn restore_view(&mut self, url: &str, remaining: &mut BTreeSet<String>) {
+        if !remaining.remove(url) {
+            return;
+        }
+        let view = self.relations.get(url).and_then(|relation| relation.stored.view.clone());
+        for input in view.iter().flat_map(|view| &view.inputs) {
+            self.restore_view(input.relation.url(), remaining);
+        }
+        self.schedule_view(url);
+    }
+
+    fn schedule_view(&mut self, url: &str) {
+        let Some(Relation { id, stored, .. }) = self.relations.get(url) else { return };
+        let Some(view) = stored.view.as_ref().filter(|view| !view.inputs.is_empty()) else {
+            return;
+        };
+        let inputs = view.inputs.iter().map(|input| self.relations.get(input.relation.url()));
+        let inputs: Option<Vec<_>> = inputs.map(|input| Some(input?.id)).collect();
+        let (id, at) = (*id, stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at));
+        let (period, uses_clock) = (Duration::from_millis(view.period_ms), view.uses_clock);
+        let inputs = inputs.unwrap_or_else(|| vec![self.missing_input()]);
+        self.schedule.make_view(id, ViewShape { inputs, period, uses_clock }, at);
+        self.check_inputs(id);
+    }
+
+    /// Returns an id that no relation has.
+    fn missing_input(&mut self) -> RelationId {
+        let id = self.schedule.add_table(Timestamp::default());
+        self.schedule.remove(id);
+        id
+    }
+
+    fn insert(&mut self, stored: Stored, is_recorded: bool) {
+        let (url, id) =
+            (stored.definition.url().to_owned(), self.schedule.add_table(stored.changed));
+        self.urls.insert(id, url.clone());
+        self.relations.insert(url, Relation::new(id, stored, is_recorded));
+    }
+
+    /// Returns a relation, which is added as a table if it is new.
+    pub(crate) fn register(&mut self, definition: &Arc<Definition>) -> &mut Relation {
+        if !self.relations.contains_key(definition.url()) {
+            self.insert(Stored::new(Arc::clone(definition)), false);
+        }
+        self.relations.get_mut(definition.url()).expect("it has been inserted")
+    }
+
+    /// Removes a relation from memory.
+    pub(crate) fn remove(&mut self, url: &str) {
+        let Some(relation) = self.relations.remove(url) else { return };
+        let dependents: Vec<_> = self.schedule.dependents(relation.id).collect();
+        self.schedule.remove(relation.id);
+        self.urls.remove(&relation.id);
+        relation.handle.changed.send_replace(Timestamp::MAX);
+        for dependent in dependents {
+            self.check_inputs(dependent);
+        }
+    }
+
+    pub(crate) fn by_id(&self, id: RelationId) -> Option<&Relation> {
+        self.relations.get(self.urls.get(&id)?)
+    }
+
+    /// Returns the number of the record that follows the applied ones.
+    pub(crate) fn next_record(&self) -> u64 {
+        self.log.next_record
+    }
+
+    /// Returns the durable state.
+    pub(crate) fn summary(&self) -> Summary {
+        let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
+        let relations = recorded.map(|(url, relation)| (url.clone(), relation.stored.clone()));
+        Summary { relations: relations.collect(), ..self.log.clone() }
+    }
+
+    /// Applies the record that the schedule has begun, once it is durable.
+    pub(crate) fn apply(&mut self, mut record: Record) {
+        for (url, entry) in std::mem::take(&mut record.entries) {
+            self.apply_entry(&url, entry, record.at);
+        }
+        self.log.apply(record);
+        self.schedule.end_record();
+    }
+
+    fn apply_entry(&mut self, url: &str, entry: Entry, at: Timestamp) {
+        match &entry {
+            Entry::Define { definition, .. } => self.register(definition).is_recorded = true,
+            Entry::Drop => return self.remove(url),
+            _ => {}
+        }
+        let Some(relation) = self.relations.get_mut(url) else { return };
+        let (id, stored) = (relation.id, &mut relation.stored);
+        let had_inputs = stored.view.as_ref().is_some_and(|view| !view.inputs.is_empty());
+        let before = (stored.retracted, stored.lost_until);
+        stored.apply(entry.clone(), at);
+        let may_break_views = before != (stored.retracted, stored.lost_until);
+        let changed = stored.changed;
+        if relation.ends.last().is_some_and(|(_, end)| *end != stored.rows) {
+            let is_write = matches!(entry, Entry::Write { .. });
+            relation.ends.retain(|(from, _)| is_write && *from < at);
+            relation.ends.push((if is_write { at } else { Timestamp::default() }, stored.rows));
+        }
+        relation
+            .handle
+            .changed
+            .send_if_modified(|last| std::mem::replace(last, changed) != changed);
+        match entry {
+            Entry::Write { .. } => self.schedule.change_table(id, at),
+            Entry::Absorb { files, .. } => {
+                files.into_iter().for_each(|files| relation.rebase(files));
+                self.schedule.change_table(id, at);
+            }
+            Entry::View { .. } => self.schedule_view(url),
+            Entry::Checkpoint { tick: Some(tick), parts, is_restless, .. } => {
+                self.schedule.complete(
+                    id,
+                    tick,
+                    Outcome { has_output: !parts.is_empty(), is_restless },
+                );
+                self.check_inputs(id);
+            }
+            Entry::Checkpoint { tick: None, parts, .. } => {
+                if had_inputs {
+                    self.schedule.make_table(id, at);
+                }
+                if !parts.is_empty() {
+                    self.schedule.change_table(id, at);
+                }
+            }
+            Entry::Define { .. } | Entry::Lose { .. } | Entry::Drop => {}
+        }
+        if may_break_views {
+            let dependents: Vec<_> = self.schedule.dependents(id).collect();
+            dependents.into_iter().for_each(|dependent| self.check_inputs(dependent));
+        }
+    }
+
+    /// Marks a view as broken if it cannot follow an input from its checkpoint.
+    fn check_inputs(&mut self, id: RelationId) {
+        let Some(Relation { stored, handle, .. }) = self.by_id(id) else { return };
+        let at = stored.checkpoint.as_ref().map_or(Timestamp::MAX, |checkpoint| checkpoint.at);
+        let mut inputs = stored.view.iter().flat_map(|view| &view.inputs);
+        let lost = inputs.find(|input| {
+            let known = self.relations.get(input.relation.url()).map(|relation| &relation.stored);
+            known.is_none_or(|known| match input.following {
+                Following::Offsets => false,
+                Following::Insertions => known.lost_until.max(known.retracted) > at,
+                _ => known.lost_until > at,
+            })
+        });
+        if let Some(input) = lost {
+            let cause = format!("the changes of '{}' cannot be followed", input.relation.name);
+            handle.broken.send_replace(Some(cause));
+            self.schedule.set_down(id, true);
+        }
+    }
+
+    /// Returns the views that need the changes of a relation, each with its checkpoint's timestamp.
+    pub(crate) fn readers(&self, id: RelationId) -> Vec<(RelationId, Timestamp)> {
+        let views = self.schedule.dependents(id).filter_map(|dependent| self.by_id(dependent));
+        let views = views.filter(|view| view.handle.broken.borrow().is_none());
+        views.filter_map(|view| Some((view.id, view.stored.checkpoint.as_ref()?.at))).collect()
+    }
+
+    /// Returns whether a view, a subscriber or a cache follows a relation.
+    pub(crate) fn is_followed(&self, relation: &Relation) -> bool {
+        !relation.followers.is_empty() || self.schedule.dependents(relation.id).next().is_some()
+    }
+
+    /// Drops the history of a relation that nobody needs. Returns the timestamps at which it is still
+    /// read or followed. The changes between two of them may be merged.
+    pub(crate) fn trim(&mut self, url: &str) -> BTreeSet<Timestamp> {
+        let Some(id) = self.relations.get(url).map(|relation| relation.id) else {
+            return BTreeSet::new();
+        };
+        let mut positions: BTreeSet<_> = self.readers(id).into_iter().map(|(_, at)| at).collect();
+        let held = self.schedule.trim(id);
+        if let Some(relation) = self.relations.get_mut(url) {
+            self.garbage.extend(relation.trim(&held, &positions));
+            positions.extend(relation.followers.values().map(|position| position.changed));
+            positions.extend(relation.bases.iter().flat_map(|(from, files)| [*from, files.at]));
+        }
+        positions.extend(held);
+        positions
+    }
+}

@@ -1,0 +1,246 @@
+//! The records of the timeline, and what they add up to for one relation.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use rainstorm_engine::connector::filesystem::managed::{Change, Files, Part};
+use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// One group commit.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Record {
+    pub(crate) version: u32,
+    /// The term of the leader that wrote it.
+    pub(crate) term: u64,
+    /// The timestamp of its changes to tables.
+    pub(crate) at: Timestamp,
+    /// Whether it is a leader's first record, which has no entries and fences the leader before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_fence: bool,
+    /// Each entry with the URL of its relation.
+    pub(crate) entries: Vec<(String, Entry)>,
+}
+
+/// What a record does to one relation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum Entry {
+    /// Creates the relation, or gives it another definition.
+    Define {
+        definition: Arc<Definition>,
+        /// The values of [`Stored::foreign`] and [`Stored::rows`], if it is created.
+        foreign: u64,
+        rows: u64,
+    },
+    /// Changes a table.
+    Write {
+        parts: Vec<Part>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_update: bool,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        notes: Vec<String>,
+    },
+    /// Enters what foreign commits have changed in the files of a table.
+    Absorb {
+        /// `None` if the changes are not known, so that no reader can follow them.
+        parts: Option<Vec<Part>>,
+        foreign: u64,
+        /// The files after those commits. The next leader lists them itself.
+        #[serde(skip)]
+        files: Option<Arc<Files>>,
+    },
+    /// Makes the relation a view. It has a checkpoint if an earlier release has built it.
+    View { spec: ViewSpec, checkpoint: Option<Checkpoint> },
+    /// Commits a checkpoint of a view, with its output.
+    Checkpoint {
+        /// `None` for the record's timestamp: the view has no managed inputs, or has finished.
+        tick: Option<Timestamp>,
+        number: u64,
+        manifest: Arc<str>,
+        parts: Vec<Part>,
+        is_restless: bool,
+    },
+    /// Drops the changes up to a timestamp, although a view has yet to read them.
+    Lose { until: Timestamp },
+    /// Removes the relation.
+    Drop,
+}
+
+/// A managed input of a view.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Input {
+    /// The relation.
+    pub relation: Arc<Definition>,
+    /// What the view accepts from it.
+    pub following: Following,
+}
+
+/// What the timeline knows of a view's query.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ViewSpec {
+    /// Its managed inputs. Without any, its job chooses when to take checkpoints.
+    pub inputs: Vec<Input>,
+    /// How long a change of an input may wait for a tick.
+    pub period_ms: u64,
+    /// Whether it has a time predicate.
+    pub uses_clock: bool,
+}
+
+/// The last committed checkpoint of a view.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Checkpoint {
+    /// It has the changes of the managed inputs up to this timestamp.
+    pub at: Timestamp,
+    /// The checkpoint's number.
+    pub number: u64,
+    /// Its manifest, which the timeline does not read.
+    pub manifest: Arc<str>,
+}
+
+/// The durable state of a relation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Stored {
+    pub(crate) definition: Arc<Definition>,
+    /// The changes that its files lack or that a reader needs, oldest first.
+    pub(crate) changes: VecDeque<Arc<Change>>,
+    /// The timestamp of its last change.
+    pub(crate) changed: Timestamp,
+    /// The timestamp of its last change with a retraction.
+    pub(crate) retracted: Timestamp,
+    /// A reader that lacks the changes up to this timestamp cannot get them.
+    pub(crate) lost_until: Timestamp,
+    /// The [`Files::foreign`] that it has absorbed.
+    pub(crate) foreign: u64,
+    /// For an `http` table, the offset after its last row.
+    pub(crate) rows: u64,
+    pub(crate) view: Option<ViewSpec>,
+    pub(crate) checkpoint: Option<Checkpoint>,
+}
+
+impl Stored {
+    pub(crate) fn new(definition: Arc<Definition>) -> Self {
+        Self {
+            definition,
+            changes: VecDeque::new(),
+            changed: Timestamp::default(),
+            retracted: Timestamp::default(),
+            lost_until: Timestamp::default(),
+            foreign: 0,
+            rows: 0,
+            view: None,
+            checkpoint: None,
+        }
+    }
+
+    /// Applies an entry of the record with this timestamp. The caller creates and removes relations.
+    pub(super) fn apply(&mut self, entry: Entry, at: Timestamp) {
+        let change = Change { first_at: at, at, ..Change::default() };
+        match entry {
+            Entry::Define { definition, foreign, rows } => {
+                self.definition = definition;
+                (self.foreign, self.rows) = (self.foreign.max(foreign), self.rows.max(rows));
+            }
+            Entry::Write { parts, is_update, notes } => {
+                self.push(Change { parts, is_update, notes, ..change });
+            }
+            Entry::Absorb { parts, foreign, .. } => {
+                if parts.is_none() {
+                    self.lost_until = at;
+                }
+                (self.foreign, self.changed) = (foreign, at);
+                self.push(Change { parts: parts.unwrap_or_default(), is_stored: true, ..change });
+            }
+            Entry::View { spec, checkpoint } => {
+                (self.view, self.checkpoint) = (Some(spec), checkpoint)
+            }
+            Entry::Checkpoint { tick, number, manifest, parts, .. } => {
+                if let Some(view) = self.view.as_mut().filter(|_| tick.is_none()) {
+                    view.inputs.clear();
+                }
+                let at = tick.unwrap_or(at);
+                self.checkpoint = Some(Checkpoint { at, number, manifest });
+                if !parts.is_empty() {
+                    self.push(Change { first_at: at, at, parts, ..change });
+                }
+            }
+            Entry::Lose { until } => {
+                self.changes.retain(|change| change.at > until);
+                self.lost_until = self.lost_until.max(until);
+            }
+            Entry::Drop => {}
+        }
+    }
+
+    fn push(&mut self, change: Change) {
+        self.changed = change.at;
+        if change.parts.iter().any(Part::has_retractions) {
+            self.retracted = change.at;
+        }
+        let first_row = self.rows;
+        if self.definition.is_log {
+            self.rows += change.parts.iter().map(Part::rows).sum::<u64>();
+        }
+        self.changes.push_back(Arc::new(Change { first_row, ..change }));
+    }
+
+    /// Returns the changes with timestamps after the first one, up to the second.
+    pub(crate) fn between(
+        &self,
+        after: Timestamp,
+        until: Timestamp,
+    ) -> impl Iterator<Item = &Arc<Change>> {
+        let start = self.changes.partition_point(|change| change.at <= after);
+        self.changes.range(start..).take_while(move |change| change.at <= until)
+    }
+
+    /// Returns whether it has exactly the changes after a timestamp.
+    pub(crate) fn can_follow(&self, after: Timestamp) -> bool {
+        let next = self.between(after, Timestamp::MAX).next();
+        after >= self.lost_until && next.is_none_or(|change| change.first_at > after)
+    }
+}
+
+/// The sum of the records before `next_record`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Summary {
+    pub(crate) version: u32,
+    pub(crate) next_record: u64,
+    /// The term and the timestamp of the last record.
+    pub(crate) term: u64,
+    pub(crate) at: Timestamp,
+    /// The numbers of the records that fence earlier leaders, which are not deleted.
+    pub(crate) fences: VecDeque<u64>,
+    pub(crate) relations: BTreeMap<String, Stored>,
+}
+
+impl Summary {
+    /// How many fences are kept. A leader is not paused through that many elections.
+    const FENCES_MAX: usize = 256;
+
+    /// Adds the next record.
+    pub(crate) fn apply(&mut self, record: Record) {
+        if record.is_fence {
+            self.fences.push_back(self.next_record);
+            self.fences.drain(..self.fences.len().saturating_sub(Self::FENCES_MAX));
+        }
+        (self.next_record, self.term, self.at) = (self.next_record + 1, record.term, record.at);
+        for (url, entry) in record.entries {
+            if let Entry::Define { definition, .. } = &entry {
+                let new = || Stored::new(Arc::clone(definition));
+                self.relations.entry(url.clone()).or_insert_with(new);
+            }
+            if matches!(entry, Entry::Drop) {
+                self.relations.remove(&url);
+            } else if let Some(relation) = self.relations.get_mut(&url) {
+                relation.apply(entry, record.at);
+            }
+        }
+    }
+}

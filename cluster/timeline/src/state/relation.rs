@@ -1,0 +1,185 @@
+//! A relation in the leader's memory: its recent changes, its files and its readers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rainstorm_engine::connector::filesystem::managed::{Change, Files, Part, Snapshot};
+use rainstorm_engine::connector::timeline::Timestamp;
+use tokio::sync::{Mutex, RwLock, watch};
+
+use super::record::{Entry, Stored};
+use crate::schedule::RelationId;
+
+/// What the users of a relation share. `writers` is locked before `files`.
+#[derive(Debug)]
+pub(crate) struct Handle {
+    pub(crate) url: String,
+    /// Shared by writers that need no other row to stay as it is, and held alone by the others.
+    pub(crate) writers: Arc<RwLock<()>>,
+    /// Held while changes are merged or written to the files, and while the files are listed.
+    pub(crate) files: Arc<Mutex<()>>,
+    /// The timestamp of its last change, or [`Timestamp::MAX`] once it has been removed.
+    pub(crate) changed: watch::Sender<Timestamp>,
+    /// For a view, why it cannot follow its inputs any more.
+    pub(crate) broken: watch::Sender<Option<String>>,
+    /// Cloned by each job that overwrites the table.
+    pub(crate) overwriters: Arc<()>,
+}
+
+/// The position of a subscriber or a cache.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Position {
+    /// The timestamp of the last change that it has.
+    pub(crate) changed: Timestamp,
+    /// Whether it waits for changes, so that views tick at once.
+    pub(crate) is_eager: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Relation {
+    pub(crate) id: RelationId,
+    pub(crate) stored: Stored,
+    pub(crate) handle: Arc<Handle>,
+    /// Whether the log has its definition.
+    pub(crate) is_recorded: bool,
+    /// Its files from each timestamp on, oldest first. Empty until they have been listed.
+    pub(crate) bases: Vec<(Timestamp, Arc<Files>)>,
+    /// For an `http` table, the offset after its last row from each timestamp on.
+    pub(crate) ends: Vec<(Timestamp, u64)>,
+    pub(crate) followers: BTreeMap<u64, Position>,
+    /// Whether its files may have a commit that it has not seen.
+    pub(crate) is_suspect: bool,
+    /// Whether changes have been written to its files since their last compaction.
+    pub(crate) needs_compaction: bool,
+}
+
+impl Relation {
+    pub(super) fn new(id: RelationId, stored: Stored, is_recorded: bool) -> Self {
+        let handle = Arc::new(Handle {
+            url: stored.definition.url().to_owned(),
+            writers: Arc::default(),
+            files: Arc::default(),
+            changed: watch::Sender::new(stored.changed),
+            broken: watch::Sender::new(None),
+            overwriters: Arc::default(),
+        });
+        let (ends, followers) = (vec![(Timestamp::default(), stored.rows)], BTreeMap::new());
+        let is_log = stored.definition.is_log;
+        let bases = Vec::from_iter(is_log.then(|| (Timestamp::default(), Arc::default())));
+        Self {
+            id,
+            stored,
+            handle,
+            is_recorded,
+            bases,
+            ends,
+            followers,
+            is_suspect: false,
+            needs_compaction: false,
+        }
+    }
+
+    /// Returns its present files, once they have been listed.
+    pub(crate) fn files(&self) -> Option<&Arc<Files>> {
+        self.bases.last().map(|(_, files)| files)
+    }
+
+    /// Notes files that have no foreign commit that it has not absorbed.
+    pub(crate) fn rebase(&mut self, files: Arc<Files>) {
+        let mut absorbed = self.stored.changes.iter().filter(|change| change.is_stored);
+        let from = absorbed.next_back().map_or(files.at, |change| change.at.max(files.at));
+        // The files have every change that has been dropped.
+        let from =
+            self.bases.last().map_or(from, |(last, _)| from.max(*last)).max(self.stored.lost_until);
+        self.bases.retain(|(earlier, _)| *earlier < from);
+        self.bases.push((from, files));
+        // The timeline may have forgotten the relation since those changes.
+        self.stored.changed = self.stored.changed.max(from);
+    }
+
+    /// Returns the changes that its files lack, or may lack if they have not been listed.
+    pub(crate) fn unstored(&self) -> impl Iterator<Item = &Arc<Change>> {
+        let stored = self.files().map(|files| files.at).unwrap_or_default();
+        self.stored.between(stored, Timestamp::MAX).filter(|change| !change.is_stored)
+    }
+
+    /// Replaces a run of its changes by one with these parts, unless the run has been dropped.
+    pub(crate) fn replace(&mut self, run: &[Arc<Change>], parts: Vec<Part>) {
+        let (Some(first), Some(last)) = (run.first(), run.last()) else { return };
+        let changes = &mut self.stored.changes;
+        let Some(start) = changes.iter().position(|change| Arc::ptr_eq(change, first)) else {
+            return;
+        };
+        let is_update = run.iter().any(|change| change.is_update);
+        let merged = Change { first_at: first.first_at, parts, is_update, ..Change::clone(last) };
+        changes.drain(start + 1..start + run.len());
+        changes[start] = Arc::new(merged);
+    }
+
+    /// Returns the entry that records its definition.
+    pub(crate) fn definition_entry(&self) -> (String, Entry) {
+        let Stored { definition, foreign, rows, .. } = &self.stored;
+        let (definition, foreign, rows) = (Arc::clone(definition), *foreign, *rows);
+        (self.handle.url.clone(), Entry::Define { definition, foreign, rows })
+    }
+
+    /// Returns the entries that must precede its first one.
+    pub(crate) fn definition_entries(&self) -> Vec<(String, Entry)> {
+        Vec::from_iter((!self.is_recorded).then(|| self.definition_entry()))
+    }
+
+    /// Returns its rows with the changes up to a timestamp.
+    pub(crate) fn snapshot(&self, at: Timestamp) -> Option<Snapshot> {
+        let (from, files) = self.bases.iter().rfind(|(from, _)| *from <= at)?;
+        let changed = self.stored.between(*from, at).last().map_or(*from, |change| change.at);
+        Some(Snapshot {
+            changed: if at >= self.stored.changed { self.stored.changed } else { changed },
+            ..self.snapshot_with(Arc::clone(files), at)
+        })
+    }
+
+    /// Returns the rows of these files, with the changes up to a timestamp that they lack.
+    pub(crate) fn snapshot_with(&self, files: Arc<Files>, at: Timestamp) -> Snapshot {
+        let changes = self.stored.between(files.at, at).filter(|change| !change.is_stored);
+        Snapshot {
+            relation: Arc::clone(&self.stored.definition),
+            changed: self.stored.changed.min(at),
+            changes: changes.cloned().collect(),
+            end_row: self.ends.iter().rfind(|(from, _)| *from <= at).map_or(0, |(_, end)| *end),
+            files,
+        }
+    }
+
+    /// Drops the files and changes that nobody needs, and returns those changes. The relation is read
+    /// with all its changes or at the `held` timestamps, and views have read it up to `positions`.
+    pub(super) fn trim(
+        &mut self,
+        held: &BTreeSet<Timestamp>,
+        positions: &BTreeSet<Timestamp>,
+    ) -> Vec<Arc<Change>> {
+        retain_needed(&mut self.bases, held);
+        retain_needed(&mut self.ends, held);
+        let Some((from, files)) = self.bases.first() else { return Vec::new() };
+        let followers = self.followers.values().map(|position| position.changed);
+        // The views of an `http` table read its files if they have to.
+        let views = positions.first().into_iter().chain(held.first()).copied();
+        let views = views.filter(|_| !self.stored.definition.is_log);
+        let read = followers.chain(views).min().unwrap_or(Timestamp::MAX);
+        let is_needless = |change: &&Arc<Change>| {
+            change.at <= read.min(if change.is_stored { *from } else { files.at })
+        };
+        let count = self.stored.changes.iter().take_while(is_needless).count();
+        let dropped: Vec<_> = self.stored.changes.drain(..count).collect();
+        let last = dropped.last().map(|change| change.at).unwrap_or_default();
+        self.stored.lost_until = self.stored.lost_until.max(last);
+        dropped
+    }
+}
+
+/// Keeps the last value of a history, and those that are in effect at the `held` timestamps.
+fn retain_needed<T>(history: &mut Vec<(Timestamp, T)>, held: &BTreeSet<Timestamp>) {
+    let ends: Vec<_> = history.iter().skip(1).map(|(from, _)| *from).collect();
+    let mut ends = ends.into_iter();
+    history
+        .retain(|(from, _)| ends.next().is_none_or(|end| held.range(*from..end).next().is_some()));
+}

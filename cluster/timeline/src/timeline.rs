@@ -1,0 +1,368 @@
+//! The handle of the timeline, and the tasks that commit its records and issue its ticks.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
+
+use object_store::ObjectStore;
+use rainstorm_base::sync::lock;
+use rainstorm_base::threads::spawn_blocking;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::filesystem::managed::Part;
+use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_engine::time::Instant;
+use rainstorm_engine::{Error, Result};
+use rainstorm_sdfs::using_reserve;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::keyed::KeyedStore;
+use crate::log::{FORMAT, Log, Refusal, encode, superseded};
+use crate::schedule::{Common, DemandId, Effect, Now, RelationId};
+use crate::state::State;
+use crate::state::record::{Entry, Record};
+
+/// A record takes no more writes once it has this many bytes of rows.
+const RECORD_BYTES: u64 = 4 << 20;
+/// The log is summarized after this many records, or after this many bytes if the summary is smaller.
+const SUMMARY_RECORDS: u64 = 2000;
+const SUMMARY_BYTES: usize = 16 << 20;
+
+/// Tables and views at common timestamps, for one term of a leader.
+pub struct Timeline {
+    pub(crate) context: ConnectorContext,
+    pub(crate) log: Log,
+    pub(crate) term: u64,
+    pub(crate) keyed: KeyedStore,
+    pub(crate) file_followers: Arc<FileFollowers>,
+    started: Instant,
+    shared: Mutex<Shared>,
+    /// Holds at most one commit for each statement and each view, because they wait for it.
+    commits: mpsc::UnboundedSender<Commit>,
+    ticker: Notify,
+    /// Notified when there may be changes to merge or to store.
+    pub(crate) maintenance: Notify,
+    /// Cancelled when the master no longer leads.
+    pub(crate) stopped: CancellationToken,
+}
+
+impl std::fmt::Debug for Timeline {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Timeline").field("term", &self.term).finish_non_exhaustive()
+    }
+}
+
+/// The directories whose files running jobs follow, each with a token that those jobs hold.
+#[derive(Debug, Default)]
+pub(crate) struct FileFollowers(Mutex<BTreeMap<String, Weak<()>>>);
+
+impl FileFollowers {
+    pub(crate) fn add(&self, url: &str) -> Arc<()> {
+        let mut tokens = lock(&self.0);
+        let token = tokens.get(url).and_then(Weak::upgrade).unwrap_or_default();
+        tokens.insert(url.to_owned(), Arc::downgrade(&token));
+        token
+    }
+
+    pub(crate) fn urls(&self) -> BTreeSet<String> {
+        let mut tokens = lock(&self.0);
+        tokens.retain(|_, token| token.strong_count() > 0);
+        tokens.keys().cloned().collect()
+    }
+}
+
+/// Runs when a demand has ended, with the common timestamp if there is one.
+pub(crate) type Answer = Box<dyn FnOnce(&State, Option<Common>) + Send>;
+
+/// The state, and those who wait for its effects.
+pub(crate) struct Shared {
+    pub(crate) state: State,
+    pub(crate) readers: BTreeMap<DemandId, Answer>,
+    /// The jobs of views, each with a number that no earlier job has.
+    pub(crate) jobs: BTreeMap<RelationId, (u64, mpsc::UnboundedSender<Timestamp>)>,
+    /// The last number of a job or a follower.
+    pub(crate) last_number: u64,
+}
+
+/// Entries that wait for a record.
+struct Commit {
+    entries: Vec<(String, Entry)>,
+    /// Dropped after the entries are applied, even if their writer has stopped waiting.
+    guard: Box<dyn Any + Send>,
+    reply: oneshot::Sender<Result<Timestamp>>,
+}
+
+impl Timeline {
+    /// Reads the timeline and fences the earlier leaders. Its tasks run until `stopped` is cancelled.
+    pub(crate) async fn open(
+        store: &Arc<dyn ObjectStore>,
+        context: &ConnectorContext,
+        term: u64,
+        file_followers: &Arc<FileFollowers>,
+        stopped: &CancellationToken,
+    ) -> Result<Arc<Self>> {
+        let log = Log::new(store, &context.clock);
+        let (summary, unsummarized) = log.open(term).await?;
+        let (next_record, (commits, queue)) = (summary.next_record, mpsc::unbounded_channel());
+        let (readers, jobs) = (BTreeMap::new(), BTreeMap::new());
+        let timeline = Arc::new(Self {
+            context: context.clone(),
+            log,
+            term,
+            keyed: KeyedStore::default(),
+            file_followers: Arc::clone(file_followers),
+            started: context.clock.instant(),
+            shared: Mutex::new(Shared {
+                state: State::new(summary),
+                readers,
+                jobs,
+                last_number: 0,
+            }),
+            commits,
+            ticker: Notify::new(),
+            maintenance: Notify::new(),
+            stopped: stopped.child_token(),
+        });
+        timeline.spawn(Arc::clone(&timeline).commit_all(queue, next_record, unsummarized));
+        timeline.spawn(Arc::clone(&timeline).tick());
+        timeline.spawn(Arc::clone(&timeline).maintain());
+        Ok(timeline)
+    }
+
+    /// Runs a task until it ends or the timeline stops.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(self.stopped.clone().run_until_cancelled_owned(Box::pin(task)));
+    }
+
+    /// Locks the state.
+    pub(crate) fn shared(&self) -> MutexGuard<'_, Shared> {
+        lock(&self.shared)
+    }
+
+    /// Locks the state for a change that the schedule may have to act on.
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut Shared) -> T) -> T {
+        let result = change(&mut self.shared());
+        self.ticker.notify_one();
+        result
+    }
+
+    /// Returns the timestamp up to which all tables are complete. No acknowledged write is later.
+    pub fn now(&self) -> Timestamp {
+        self.shared().state.schedule.now()
+    }
+
+    /// Returns a timestamp that is later than every write and read under earlier leaders.
+    pub fn opened(&self) -> Timestamp {
+        self.shared().state.opened
+    }
+
+    /// Returns the time since it was opened.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.context.clock.instant().since(self.started)
+    }
+
+    /// Stores entries in one record, applies them, and returns the record's timestamp.
+    pub(crate) async fn commit(
+        &self,
+        entries: Vec<(String, Entry)>,
+        guard: impl Any + Send,
+    ) -> Result<Timestamp> {
+        let (reply, outcome) = oneshot::channel();
+        let commit = Commit { entries, guard: Box::new(guard), reply };
+        self.commits.send(commit).map_err(|_| superseded())?;
+        outcome.await.unwrap_or_else(|_| Err(in_doubt()))
+    }
+
+    /// Writes one record at a time, with everything that has become ready during the one before.
+    async fn commit_all(
+        self: Arc<Self>,
+        mut queue: mpsc::UnboundedReceiver<Commit>,
+        mut number: u64,
+        mut records: u64,
+    ) {
+        let (mut bytes, mut summary_bytes, mut summaries) = (0, 0, JoinSet::new());
+        while let Some(first) = queue.recv().await {
+            let (mut size, mut group) = (inline_bytes(&first), vec![first]);
+            while size < RECORD_BYTES
+                && let Ok(commit) = queue.try_recv()
+            {
+                size += inline_bytes(&commit);
+                group.push(commit);
+            }
+            let entries = group.iter_mut().flat_map(|commit| commit.entries.drain(..));
+            let outcome = match self.write_record(number, joined(entries)).await {
+                Ok((at, size)) => {
+                    (number, records, bytes) = (number + 1, records + 1, bytes + size);
+                    Ok(at)
+                }
+                Err(Refusal::Full(error)) => Err(error),
+                Err(Refusal::Fenced) => {
+                    self.stopped.cancel();
+                    Err(superseded())
+                }
+            };
+            for Commit { guard, reply, .. } in group {
+                drop(guard);
+                // The writer may have stopped waiting.
+                let _ = reply.send(outcome.clone());
+            }
+            if let Some(Ok(size)) = summaries.try_join_next() {
+                summary_bytes = size;
+            }
+            let is_due = records >= SUMMARY_RECORDS || bytes >= SUMMARY_BYTES.max(summary_bytes);
+            if is_due && summaries.is_empty() {
+                (records, bytes) = (0, 0);
+                summaries.spawn(Arc::clone(&self).summarize());
+            }
+            if self.stopped.is_cancelled() {
+                return;
+            }
+        }
+    }
+
+    /// Returns the timestamp and the size of the record.
+    async fn write_record(
+        &self,
+        number: u64,
+        entries: Vec<(String, Entry)>,
+    ) -> Result<(Timestamp, usize), Refusal> {
+        let at = self.shared().state.schedule.begin_record(self.context.clock.now_ms());
+        let record =
+            Record { version: FORMAT.version(), term: self.term, at, is_fence: false, entries };
+        let append = async {
+            let body = encode(&record).map_err(Refusal::Full)?;
+            let (size, append) = (body.len(), self.log.append(number, body));
+            let frees_space = record.entries.iter().all(|(_, entry)| frees_space(entry));
+            if frees_space { using_reserve(append).await } else { append.await }.map(|()| size)
+        };
+        let outcome = append.await;
+        self.change(|shared| match outcome {
+            Ok(_) => shared.state.apply(record),
+            Err(Refusal::Full(_)) => shared.state.schedule.end_record(),
+            // The tables are not complete beyond the last record of this leader.
+            Err(Refusal::Fenced) => {}
+        });
+        self.maintenance.notify_one();
+        outcome.map(|size| (at, size))
+    }
+
+    /// Stores a summary, and returns its size.
+    async fn summarize(self: Arc<Self>) -> usize {
+        let summary = Arc::new(self.shared().state.summary());
+        let encoded = Arc::clone(&summary);
+        let stored = async {
+            let body = on_thread(async move { encode(&*encoded) }).await?;
+            self.log.summarize(&summary, body).await
+        };
+        stored.await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "the timeline keeps its records until the next summary");
+            0
+        })
+    }
+
+    /// Polls the schedule after each change and when a view is due, and performs its effects.
+    async fn tick(self: Arc<Self>) {
+        let (clock, mut effects) = (&self.context.clock, Vec::new());
+        loop {
+            let now = Now { wall_ms: clock.now_ms(), elapsed: self.elapsed() };
+            let due = {
+                let mut shared = self.shared();
+                let due = shared.state.schedule.poll(now, &mut effects);
+                effects.drain(..).for_each(|effect| shared.perform(effect));
+                due
+            };
+            tokio::select! {
+                () = self.ticker.notified() => {}
+                () = clock.sleep_until(self.started + due.unwrap_or_default()), if due.is_some() => {}
+            }
+        }
+    }
+}
+
+impl Shared {
+    fn perform(&mut self, effect: Effect) {
+        let (demand, common) = match effect {
+            Effect::Run(view, at) => {
+                // A job that has stopped listening is about to detach.
+                self.jobs.get(&view).into_iter().for_each(|(_, job)| _ = job.send(at));
+                return;
+            }
+            Effect::Ready(demand, common) => (demand, Some(common)),
+            Effect::Refused(demand) => (demand, None),
+        };
+        if let Some(answer) = self.readers.remove(&demand) {
+            answer(&self.state, common);
+        }
+    }
+}
+
+fn inline_bytes(commit: &Commit) -> u64 {
+    let size = |(_, entry): &(String, Entry)| match entry {
+        Entry::Write { parts, .. }
+        | Entry::Absorb { parts: Some(parts), .. }
+        | Entry::Checkpoint { parts, .. } => {
+            parts.iter().filter(|part| matches!(part, Part::Rows(_))).map(Part::bytes).sum()
+        }
+        _ => 0,
+    };
+    commit.entries.iter().map(size).sum()
+}
+
+fn frees_space(entry: &Entry) -> bool {
+    matches!(
+        entry,
+        Entry::Define { .. } | Entry::Absorb { parts: None, .. } | Entry::Lose { .. } | Entry::Drop
+    )
+}
+
+/// Joins the consecutive writes of each relation, so that it has one change at the timestamp.
+fn joined(entries: impl Iterator<Item = (String, Entry)>) -> Vec<(String, Entry)> {
+    let (mut joined, mut last) = (Vec::<(String, Entry)>::new(), BTreeMap::<String, usize>::new());
+    for (url, entry) in entries {
+        let earlier = last.get(&url).map(|index| &mut joined[*index].1);
+        match (earlier, entry) {
+            (
+                Some(Entry::Write { parts, is_update, notes }),
+                Entry::Write { parts: more, is_update: is_also_update, notes: more_notes },
+            ) => {
+                parts.extend(more);
+                notes.extend(more_notes);
+                *is_update |= is_also_update;
+            }
+            (_, entry) => {
+                last.insert(url.clone(), joined.len());
+                joined.push((url, entry));
+            }
+        }
+    }
+    for (_, entry) in &mut joined {
+        if let Entry::Write { parts, .. } = entry {
+            *parts = Part::coalesce(std::mem::take(parts));
+        }
+    }
+    joined
+}
+
+fn in_doubt() -> Error {
+    let message = "the master is no longer the leader; the changes may or may not have been stored";
+    Error::External { message: message.to_owned(), is_transient: true }
+}
+
+/// Runs work on rows outside the threads that serve Raft and RPC. Dropping the future cancels it.
+pub(crate) async fn on_thread<T: Send + 'static>(
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    let (runtime, cancelled) = (Handle::current(), CancellationToken::new());
+    let _cancels = cancelled.clone().drop_guard();
+    let run = move || runtime.block_on(cancelled.run_until_cancelled(Box::pin(work)));
+    match spawn_blocking(&Handle::current(), run).await {
+        Ok(Some(result)) => result,
+        Err(error) if error.is_panic() => {
+            Err(Error::of_panic("the timeline", &*error.into_panic()))
+        }
+        Ok(None) | Err(_) => Err(superseded()),
+    }
+}

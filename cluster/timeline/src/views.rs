@@ -1,0 +1,219 @@
+//! Defines views, and connects their jobs with the ticks.
+
+use std::sync::Arc;
+
+use futures::future::select_all;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::filesystem::managed::Part;
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use tokio::sync::mpsc;
+
+use crate::files::{Alone, dropped};
+use crate::schedule::{Outcome, RelationId};
+use crate::state::record::{Checkpoint, Entry, ViewSpec};
+use crate::timeline::Timeline;
+
+/// A checkpoint of a view, with its output.
+#[derive(Debug, Clone)]
+pub struct ViewCommit {
+    /// The tick at which it was taken. `None` if the view has no managed inputs, or if its job has
+    /// finished. It then has no managed inputs from now on.
+    pub tick: Option<Timestamp>,
+    /// The checkpoint's number.
+    pub number: u64,
+    /// Its manifest, without the output.
+    pub manifest: Arc<str>,
+    /// The changes of the view's rows since its last commit.
+    pub parts: Vec<Part>,
+    /// Whether the view may change without its managed inputs, and so needs a tick in every period.
+    pub is_restless: bool,
+}
+
+/// The running job of a view. It gets one tick at a time, and answers each with
+/// [`commit`](Self::commit), [`unchanged`](Self::unchanged) or [`abandon`](Self::abandon). Dropping
+/// it gives up its ticks.
+#[derive(Debug)]
+pub struct ViewJob {
+    attachment: Arc<Attachment>,
+    ticks: mpsc::UnboundedReceiver<Timestamp>,
+}
+
+/// Lasts as long as the job or one of its commits.
+#[derive(Debug)]
+struct Attachment {
+    timeline: Arc<Timeline>,
+    url: String,
+    id: RelationId,
+    number: u64,
+}
+
+impl Drop for Attachment {
+    fn drop(&mut self) {
+        self.timeline.change(|shared| {
+            if shared.jobs.get(&self.id).is_some_and(|(number, _)| *number == self.number) {
+                shared.jobs.remove(&self.id);
+                shared.state.schedule.set_job(self.id, false, false);
+            }
+        });
+    }
+}
+
+impl ViewJob {
+    /// Waits for the next tick. It is cancel safe.
+    pub async fn next_tick(&mut self) -> Timestamp {
+        match self.ticks.recv().await {
+            Some(tick) => tick,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Asks for a tick although no input has changed, as for a move to other workers.
+    pub fn request_tick(&self) {
+        let Attachment { timeline, id, .. } = &*self.attachment;
+        timeline.change(|shared| shared.state.schedule.request_checkpoint(*id));
+    }
+
+    /// Gives up the present tick, whose checkpoint has failed.
+    pub fn abandon(&self) {
+        let Attachment { timeline, id, .. } = &*self.attachment;
+        timeline.change(|shared| shared.state.schedule.abandon(*id));
+    }
+
+    /// Completes a tick whose checkpoint equals the last committed one.
+    pub fn unchanged(&self, tick: Timestamp, is_restless: bool) {
+        let Attachment { timeline, id, .. } = &*self.attachment;
+        let outcome = Outcome { has_output: false, is_restless };
+        timeline.change(|shared| shared.state.schedule.complete(*id, tick, outcome));
+    }
+
+    /// Commits a checkpoint. The view's next job must not start before the future has ended.
+    ///
+    /// # Errors
+    /// `Storage` if the disks are full; nothing is committed, and the tick must be abandoned. Any other
+    /// error means that this master no longer leads, or that the view has been dropped.
+    pub fn commit(&self, commit: ViewCommit) -> impl Future<Output = Result<()>> + Send + use<> {
+        let attachment = Arc::clone(&self.attachment);
+        async move {
+            let ViewCommit { tick, number, manifest, parts, is_restless } = commit;
+            let (timeline, url) = (Arc::clone(&attachment.timeline), attachment.url.clone());
+            let current = timeline.shared().jobs.get(&attachment.id).map(|(number, _)| *number);
+            if current != Some(attachment.number) {
+                return Err(dropped(&url));
+            }
+            let entry = Entry::Checkpoint { tick, number, manifest, parts, is_restless };
+            timeline.commit(vec![(url, entry)], attachment).await.map(drop)
+        }
+    }
+}
+
+impl Timeline {
+    /// Makes a relation a view, unless it is one. A view that an earlier release has built brings its
+    /// `checkpoint`, and its files have the rows of that checkpoint.
+    ///
+    /// # Errors
+    /// `Storage` if the files of an input cannot be listed, or the record cannot be stored.
+    pub async fn define_view(
+        self: &Arc<Self>,
+        view: &Arc<Definition>,
+        spec: ViewSpec,
+        checkpoint: Option<Checkpoint>,
+    ) -> Result<()> {
+        let mut inputs = Vec::with_capacity(spec.inputs.len());
+        for input in &spec.inputs {
+            let handle = self.load(&input.relation).await?;
+            let is_table = self.with(&handle.url, |input| input.stored.view.is_none())?;
+            if is_table && !self.is_view(view.url()) {
+                // Jobs' commits are absorbed with the columns of the table's definition.
+                self.redefine(&handle, &input.relation).await?;
+            }
+            inputs.push(handle);
+        }
+        let alone = Alone::lock(&self.load(view).await?).await;
+        if self.is_view(view.url()) {
+            return Ok(());
+        }
+        let define = |url: &str| self.with(url, |relation| relation.definition_entry());
+        let mut entries = inputs.iter().map(|it| define(&it.url)).collect::<Result<Vec<_>>>()?;
+        let foreign = self.with(view.url(), |relation| relation.stored.foreign)?;
+        let own = [
+            Entry::Define { definition: Arc::clone(view), foreign, rows: 0 },
+            Entry::View { spec, checkpoint },
+        ];
+        entries.extend(own.map(|entry| (view.url().to_owned(), entry)));
+        self.commit(entries, (alone, inputs)).await.map(drop)
+    }
+
+    /// Returns whether a relation has been defined as a view.
+    pub fn is_view(&self, url: &str) -> bool {
+        self.with(url, |relation| relation.stored.view.is_some()).unwrap_or(false)
+    }
+
+    /// Returns the last committed checkpoint of a view.
+    pub fn checkpoint(&self, url: &str) -> Option<Checkpoint> {
+        self.with(url, |relation| relation.stored.checkpoint.clone()).ok()?
+    }
+
+    /// Connects the running job of a view, and disconnects any earlier one.
+    ///
+    /// # Errors
+    /// `Invalid` if the view has been dropped.
+    pub fn attach(self: &Arc<Self>, url: &str, is_restless: bool) -> Result<ViewJob> {
+        let (id, (sender, ticks)) = (self.with(url, |view| view.id)?, mpsc::unbounded_channel());
+        let number = self.change(|shared| {
+            shared.last_number += 1;
+            shared.jobs.insert(id, (shared.last_number, sender));
+            shared.state.schedule.set_job(id, true, is_restless);
+            shared.last_number
+        });
+        let attachment = Attachment { timeline: Arc::clone(self), url: url.to_owned(), id, number };
+        Ok(ViewJob { attachment: Arc::new(attachment), ticks })
+    }
+
+    /// Sets whether a view has failed or is suspended, so that readers do not wait for it.
+    pub fn set_down(&self, url: &str, is_down: bool) {
+        let is_down = is_down || self.why_broken(url).is_some();
+        if let Ok(id) = self.with(url, |view| view.id) {
+            self.change(|shared| shared.state.schedule.set_down(id, is_down));
+        }
+    }
+
+    /// Returns why a view cannot follow its inputs any more, and must be rebuilt.
+    pub fn why_broken(&self, url: &str) -> Option<String> {
+        self.with(url, |view| view.handle.broken.borrow().clone()).ok()?
+    }
+
+    /// Waits until a view is [broken](Self::why_broken), and forever if there is no such view.
+    pub async fn broken(&self, url: &str) {
+        if let Ok(mut broken) = self.with(url, |view| view.handle.broken.subscribe())
+            && broken.wait_for(Option::is_some).await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+
+    /// Waits until a managed input of a view has changed after a timestamp, and forever if it has none.
+    pub async fn input_changed(&self, url: &str, after: Timestamp) {
+        let spec = self.with(url, |view| view.stored.view.clone()).ok().flatten();
+        let inputs = spec.iter().flat_map(|spec| &spec.inputs).filter_map(|input| {
+            let mut changed =
+                self.with(input.relation.url(), |it| it.handle.changed.subscribe()).ok()?;
+            Some(Box::pin(async move { _ = changed.wait_for(|at| *at > after).await }))
+        });
+        let inputs: Vec<_> = inputs.collect();
+        if inputs.is_empty() {
+            return std::future::pending().await;
+        }
+        select_all(inputs).await;
+    }
+
+    /// Returns the timestamp after which a view lacks changes of its managed inputs, or `None` if it
+    /// has all of them.
+    pub fn behind_since(&self, url: &str) -> Option<Timestamp> {
+        let shared = self.shared();
+        let (view, schedule) = (shared.state.relations.get(url)?, &shared.state.schedule);
+        let checkpoint = view.stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at);
+        let frontier = schedule.frontier(view.id).or(checkpoint).unwrap_or_default();
+        (!schedule.is_open(view.id)).then_some(frontier)
+    }
+}

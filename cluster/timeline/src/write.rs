@@ -1,0 +1,169 @@
+//! Changes tables.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::filesystem::managed::{Files, Part, Snapshot};
+use rainstorm_engine::connector::timeline::{Definition, Timestamp};
+use rainstorm_engine::{Error, Result};
+
+use crate::files::{Alone, dropped};
+use crate::state::record::Entry;
+use crate::state::relation::Handle;
+use crate::timeline::Timeline;
+
+/// How a statement uses a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// It reads the table, which must not change until the statement has committed.
+    Read,
+    /// It writes rows beside other such statements.
+    Insert,
+    /// It writes the table, which nobody else may change until the statement has committed.
+    Update,
+}
+
+/// The locks of a statement's tables.
+pub struct Locks {
+    _guards: Vec<(Arc<Handle>, Box<dyn Any + Send + Sync>)>,
+}
+
+impl std::fmt::Debug for Locks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Locks")
+    }
+}
+
+/// The changes of one statement to one table.
+#[derive(Debug, Clone, Default)]
+pub struct Write {
+    /// The rows. A retraction equals a row of the table in every column.
+    pub parts: Vec<Part>,
+    /// Whether the statement is an UPDATE or a DELETE.
+    pub is_update: bool,
+    /// For an `http` table, text that is committed with the rows.
+    pub notes: Vec<String>,
+}
+
+impl Timeline {
+    /// Locks tables, in an order that excludes deadlocks. A table that is written gets the statement's
+    /// definition. No other lock of the timeline may be held.
+    ///
+    /// # Errors
+    /// `Storage` if a table's files cannot be listed, or written for another definition.
+    pub async fn lock(self: &Arc<Self>, tables: &[(Arc<Definition>, Access)]) -> Result<Locks> {
+        let mut wanted = BTreeMap::new();
+        for (table, access) in tables {
+            let handle = self.load(table).await?;
+            if *access != Access::Read {
+                self.redefine(&handle, table).await?;
+            }
+            let (_, is_shared) = wanted.entry(table.url()).or_insert((handle, true));
+            *is_shared &= *access == Access::Insert;
+        }
+        let mut guards = Vec::with_capacity(wanted.len());
+        for (handle, is_shared) in wanted.into_values() {
+            let writers = Arc::clone(&handle.writers);
+            let guard: Box<dyn Any + Send + Sync> = if is_shared {
+                Box::new(writers.read_owned().await)
+            } else {
+                Box::new(writers.write_owned().await)
+            };
+            guards.push((handle, guard));
+        }
+        Ok(Locks { _guards: guards })
+    }
+
+    /// Gives a relation another definition. Its recent changes are first stored with the old one.
+    pub(crate) async fn redefine(
+        self: &Arc<Self>,
+        handle: &Arc<Handle>,
+        new: &Arc<Definition>,
+    ) -> Result<()> {
+        let (old, is_view) = self.with(&handle.url, |it| {
+            (Arc::clone(&it.stored.definition), it.stored.view.is_some())
+        })?;
+        if is_view {
+            let message = format!("cannot write '{}': its files belong to a view", new.name);
+            return Err(Error::Invalid(message));
+        }
+        if old == *new {
+            return Ok(());
+        }
+        let alone = Alone::lock(handle).await;
+        if !old.is_log {
+            Box::pin(self.store_alone(&alone)).await?;
+        }
+        let (foreign, rows) = self.with(&handle.url, |it| (it.stored.foreign, it.stored.rows))?;
+        let mut entries = vec![Entry::Define { definition: Arc::clone(new), foreign, rows }];
+        if old.key_names() != new.key_names() {
+            // Its rows are not those that its readers know.
+            let files = self.with(&handle.url, |relation| relation.files().cloned())?;
+            entries.push(Entry::Absorb { parts: None, foreign, files });
+        }
+        let entries = entries.into_iter().map(|entry| (handle.url.clone(), entry)).collect();
+        self.commit(entries, alone).await.map(drop)
+    }
+
+    /// Returns a relation with all its committed changes. It must have been locked or read.
+    ///
+    /// # Errors
+    /// `Invalid` if it has been dropped.
+    pub fn latest(&self, url: &str) -> Result<Snapshot> {
+        self.with(url, |relation| relation.snapshot(Timestamp::MAX))?.ok_or_else(|| dropped(url))
+    }
+
+    /// Commits the changes of a statement, and returns their timestamp. `guard` must include the
+    /// table's [locks](Self::lock). It is dropped after the commit, even if this future is dropped
+    /// before.
+    ///
+    /// # Errors
+    /// `Storage` if the disks are full. `External` if the master no longer leads; the message says
+    /// whether the changes may have been stored.
+    pub async fn write(
+        &self,
+        url: &str,
+        write: Write,
+        guard: impl Any + Send,
+    ) -> Result<Timestamp> {
+        let Write { parts, is_update, notes } = write;
+        if parts.is_empty() && notes.is_empty() {
+            return Ok(self.now());
+        }
+        let mut entries = self.with(url, |relation| relation.definition_entries())?;
+        entries.push((url.to_owned(), Entry::Write { parts, is_update, notes }));
+        self.commit(entries, guard).await
+    }
+
+    /// Returns whether a job is replacing the rows of a table.
+    pub fn is_being_overwritten(&self, url: &str) -> bool {
+        self.with(url, |it| Arc::strong_count(&it.handle.overwriters) > 1).unwrap_or(false)
+    }
+
+    /// Adds an `http` table whose files have the rows before an offset, unless it has the table.
+    ///
+    /// # Errors
+    /// If the record cannot be stored.
+    pub async fn define_log(&self, log: &Arc<Definition>, end_row: u64) -> Result<()> {
+        if self.with(log.url(), |relation| relation.is_recorded).unwrap_or(false) {
+            return Ok(());
+        }
+        let entry = Entry::Define { definition: Arc::clone(log), foreign: 0, rows: end_row };
+        self.commit(vec![(log.url().to_owned(), entry)], ()).await.map(drop)
+    }
+
+    /// Notes that the files of an `http` table have its changes up to a timestamp.
+    ///
+    /// # Errors
+    /// `Invalid` if it has been dropped.
+    pub fn note_stored(&self, url: &str, at: Timestamp) -> Result<()> {
+        self.with(url, |relation| {
+            // Its rows are found by their offsets, so the same files serve every timestamp.
+            relation.bases = vec![(Timestamp::default(), Arc::new(Files::empty_at(at)))];
+        })?;
+        self.shared().state.trim(url);
+        self.maintenance.notify_one();
+        Ok(())
+    }
+}

@@ -1,0 +1,18 @@
+//! The rows of managed relations: files in the table format, and the recent changes.
+//!
+//! - `part`, `change`: weighted rows, inline or in a file, and those of one timestamp
+//! - `stored`: a relation's files, and how changes get into them
+//! - `snapshot`: the rows at one timestamp
+//! - `client`: what workers ask the leader
+
+mod change;
+mod client;
+mod part;
+mod snapshot;
+mod stored;
+
+pub use self::change::{Change, net};
+pub use self::client::{Reply, Request, TimelineClient, TimelineLink};
+pub use self::part::{ChangeFile, Part, PartWriter};
+pub use self::snapshot::{RowSource, Snapshot, StatementRows};
+pub use self::stored::{Difference, Files, StoredTable};

@@ -1,0 +1,65 @@
+//! The rows of a relation at one timestamp.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use futures::stream::BoxStream;
+use rainstorm_core::Result;
+use rainstorm_core::connector::timeline::{Definition, Timestamp};
+use rainstorm_core::connector::{ConnectorContext, SourceRef};
+use rainstorm_core::graph::SourceSpec;
+use serde::{Deserialize, Serialize};
+
+use super::change::Change;
+use super::stored::Files;
+
+/// The rows of a relation at one timestamp: those of its files, plus later changes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Snapshot {
+    /// The relation, as it was last written. A reader may declare other columns.
+    pub relation: Arc<Definition>,
+    /// The timestamp of the last change that it has. Snapshots of a relation that agree in this
+    /// have the same rows.
+    pub changed: Timestamp,
+    /// The files.
+    pub files: Arc<Files>,
+    /// The changes that the files lack, oldest first.
+    pub changes: Vec<Arc<Change>>,
+    /// For an `http` table, the offset after its last row.
+    pub end_row: u64,
+}
+
+impl Snapshot {
+    /// Reads the rows with these columns, in bounded memory. Without a key, the rows are in the order
+    /// of their insertion.
+    pub fn read(
+        &self,
+        _columns: &SchemaRef,
+        _context: &ConnectorContext,
+    ) -> BoxStream<'static, Result<RecordBatch>> {
+        todo!()
+    }
+}
+
+/// Serves the scans of one relation in one statement.
+pub trait RowSource: Debug + Send + Sync {
+    /// Creates the bounded source of a scan. It applies the scan's filters exactly.
+    ///
+    /// # Errors
+    /// `Invalid` if the scan's options are.
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef>;
+}
+
+impl RowSource for Snapshot {
+    fn source(&self, _spec: &SourceSpec, _context: &ConnectorContext) -> Result<SourceRef> {
+        todo!()
+    }
+}
+
+/// The relations of a statement that the leader runs, by their URLs. It is an extension of the
+/// statement's storage.
+#[derive(Debug, Clone, Default)]
+pub struct StatementRows(pub BTreeMap<String, Arc<dyn RowSource>>);
