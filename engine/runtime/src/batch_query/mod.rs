@@ -88,7 +88,7 @@ pub fn tables_of(query: &BatchQuery) -> Vec<SourceSpec> {
 /// # Errors
 /// The first error of `change`.
 #[doc(hidden)]
-pub fn with_tables(
+pub fn map_tables(
     query: &BatchQuery,
     mut change: impl FnMut(&mut SourceSpec) -> rainstorm_core::Result<()>,
 ) -> Result<BatchQuery> {

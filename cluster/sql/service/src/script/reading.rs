@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use rainstorm_base::sync::lock;
-use rainstorm_engine::batch_query::{tables_of, with_tables};
+use rainstorm_engine::batch_query::{map_tables, tables_of};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::managed::{Snapshot, StatementRows};
 use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
@@ -336,5 +336,5 @@ fn pin(scan: &mut SourceSpec, read: &Read) -> Result<()> {
 }
 
 fn pinned_query(query: &BatchQuery, read: &Read) -> Result<Arc<BatchQuery>> {
-    with_tables(query, |scan| pin(scan, read)).map(Arc::new).map_err(Error::of_query)
+    map_tables(query, |scan| pin(scan, read)).map(Arc::new).map_err(Error::of_query)
 }
