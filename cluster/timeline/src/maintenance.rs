@@ -58,6 +58,20 @@ struct Notes {
     is_followed: bool,
     /// When it may be tried again after an error.
     retry: Duration,
+    /// The sizes of all its changes and of the unstored ones, and what they were computed from.
+    sizes: (Sizes, Sizes),
+    measured: (Timestamp, usize, Option<Timestamp>),
+}
+
+impl Notes {
+    fn sizes_of(&mut self, relation: &Relation) -> (Sizes, Sizes) {
+        let (stored, files) = (&relation.stored, relation.files().map(|files| files.at));
+        let now = (stored.changed, stored.changes.len(), files);
+        if std::mem::replace(&mut self.measured, now) != now {
+            self.sizes = (Sizes::of(stored.changes.iter()), Sizes::of(relation.unstored()));
+        }
+        self.sizes
+    }
 }
 
 /// The work that a relation needs.
@@ -70,9 +84,8 @@ enum Work {
 }
 
 /// The sizes of some changes.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Sizes {
-    inline_parts: usize,
     inline_bytes: u64,
     files: usize,
     bytes: u64,
@@ -85,7 +98,6 @@ impl Sizes {
             let (bytes, is_inline) = (part.bytes(), matches!(part, Part::Rows(_)));
             sizes.bytes += bytes;
             sizes.files += usize::from(!is_inline);
-            sizes.inline_parts += usize::from(is_inline);
             sizes.inline_bytes += if is_inline { bytes } else { 0 };
         }
         sizes
@@ -113,10 +125,10 @@ impl Timeline {
             self.delete_garbage().await;
             while compactions.try_join_next().is_some() {}
             let mut is_waiting = plan.is_waiting || !self.shared().state.garbage.is_empty();
-            if compactions.is_empty() {
-                let next = self.next_compaction(&mut notes);
-                next.into_iter()
-                    .for_each(|it| _ = compactions.spawn(Arc::clone(&self).compact(it)));
+            if compactions.is_empty()
+                && let Some(handle) = self.next_compaction(&mut notes)
+            {
+                compactions.spawn(Arc::clone(&self).compact(handle));
             }
             is_waiting |= !compactions.is_empty();
             clock.sleep(PAUSE.max((self.elapsed().saturating_sub(started) / 4).min(WAIT))).await;
@@ -150,7 +162,7 @@ impl Timeline {
             Work::Merge => self.merge(relation).await?,
             Work::Lose(until) => {
                 let lost = |known: &mut Relation| {
-                    Vec::from_iter(known.stored.between(Timestamp::default(), until).cloned())
+                    known.stored.between(Timestamp::default(), until).cloned().collect::<Vec<_>>()
                 };
                 let lost = self.with(&handle.url, lost)?;
                 self.commit(vec![(handle.url.clone(), Entry::Lose { until })], ()).await?;
@@ -279,16 +291,16 @@ fn plan(
                     .then(|| url.clone()),
             );
         }
-        let unstored = Sizes::of(relation.unstored());
+        let sizes = notes.sizes_of(relation);
         notes.is_followed = followed.contains(url);
         let has_unstored = relation.unstored().next().is_some() && !stored.definition.is_log;
         notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
-        let work = work_of(state, relation, &unstored, notes, now);
+        let work = work_of(state, relation, sizes, notes, now);
         plan.is_waiting |= work.is_some() || has_unstored && is_table;
         let target = |work| (Arc::clone(handle), Arc::clone(&stored.definition), work);
         match work.filter(|_| now >= notes.retry) {
             Some(work) => plan.work.push(target(work)),
-            None if has_unstored => in_memory.push((unstored.inline_bytes, target(Work::Flush))),
+            None if has_unstored => in_memory.push((sizes.1.inline_bytes, target(Work::Flush))),
             None => {}
         }
     }
@@ -306,7 +318,7 @@ fn plan(
 fn work_of(
     state: &State,
     relation: &Relation,
-    unstored: &Sizes,
+    (all, unstored): (Sizes, Sizes),
     notes: &Notes,
     now: Duration,
 ) -> Option<Work> {
@@ -333,7 +345,6 @@ fn work_of(
             return Some(Work::Flush);
         }
     }
-    let all = Sizes::of(stored.changes.iter());
     let is_heavy = all.inline_bytes >= MERGE_BYTES && length > notes.unmerged;
     // Files of changes are deleted as soon as their readers have passed them.
     let has_read_files = all.files > unstored.files

@@ -189,7 +189,7 @@ impl Timeline {
         {
             return;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 
     /// Waits until a managed input of a view has changed after a timestamp, and forever if it has none.

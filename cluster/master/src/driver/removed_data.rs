@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_engine::batch_query::source_of;
-use rainstorm_engine::connector::{self, SourceRef, Split};
+use rainstorm_engine::connector::{SourceRef, Split};
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::{Epoch, JobId, Result};

@@ -68,7 +68,7 @@ impl Schedule {
         };
         let waiting: Vec<_> = self.relations.keys().copied().filter(is_waiting).collect();
         // Inputs usually come before their views, so the second pass finds nothing to do.
-        while waiting.iter().fold(false, |moved, id| self.advance(*id, now, effects) || moved) {}
+        while waiting.iter().filter(|id| self.advance(**id, now, effects)).count() > 0 {}
     }
 
     /// Handles the first tick of a view's queue. Returns whether that has left the queue.

@@ -163,7 +163,9 @@ impl State {
         match entry {
             Entry::Write { .. } => self.schedule.change_table(id, at),
             Entry::Absorb { files, .. } => {
-                files.into_iter().for_each(|files| relation.rebase(files));
+                if let Some(files) = files {
+                    relation.rebase(files);
+                }
                 self.schedule.change_table(id, at);
             }
             Entry::View { .. } => self.schedule_view(url),
@@ -187,7 +189,9 @@ impl State {
         }
         if may_break_views {
             let dependents: Vec<_> = self.schedule.dependents(id).collect();
-            dependents.into_iter().for_each(|dependent| self.check_inputs(dependent));
+            for dependent in dependents {
+                self.check_inputs(dependent);
+            }
         }
     }
 

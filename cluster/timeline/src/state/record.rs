@@ -157,7 +157,7 @@ impl Stored {
                 self.push(Change { parts: parts.unwrap_or_default(), is_stored: true, ..change });
             }
             Entry::View { spec, checkpoint } => {
-                (self.view, self.checkpoint) = (Some(spec), checkpoint)
+                (self.view, self.checkpoint) = (Some(spec), checkpoint);
             }
             Entry::Checkpoint { tick, number, manifest, parts, .. } => {
                 if let Some(view) = self.view.as_mut().filter(|_| tick.is_none()) {
