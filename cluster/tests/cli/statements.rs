@@ -38,7 +38,7 @@ fn counting() -> Vec<Event> {
         Event::RowsStarted(started),
         rows(&changes, Some(vec![1, 1, -1, 1])),
         Event::RowsFinished(proto::RowsFinished {}),
-        Event::Finished(proto::Finished {}),
+        Event::Finished(proto::Finished::default()),
     ]
 }
 
@@ -251,7 +251,7 @@ async fn a_second_interrupt_ends_the_program_at_once() {
 #[tokio::test]
 async fn jobs_are_submitted_listed_and_cancelled() {
     let directory = script();
-    let events = vec![job_started(), Event::Finished(proto::Finished {})];
+    let events = vec![job_started(), Event::Finished(proto::Finished::default())];
     let (address, seen) = start(events, Then::End, false).await;
     let here = directory.path();
     let ran = run(here, &["submit", "flights.sql", "--master", &address]).await;

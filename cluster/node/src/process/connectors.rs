@@ -8,13 +8,14 @@ use rainstorm_engine::Result;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::storage::{LocalStore, Storage};
 use rainstorm_jobs::location::CheckpointFiles;
+use rainstorm_sql_service::timeline_link;
 
 use crate::context::Context;
 use crate::monitor::ClusterTables;
 
 impl Context {
-    /// Returns the context of connectors: the stores for `sdfs://` and `file://`, the system tables
-    /// and the clock.
+    /// Returns the context of connectors: the stores for `sdfs://` and `file://`, the system tables,
+    /// the link to the timeline and the clock.
     ///
     /// # Errors
     /// `Io` if this machine's root directory cannot be opened.
@@ -24,6 +25,8 @@ impl Context {
         let storage = Storage::new([("sdfs".to_owned(), files), ("file".to_owned(), local)]);
         let storage = if self.standard_input { storage.with_standard_input() } else { storage };
         let storage = storage.with_system(Arc::new(ClusterTables(self.clone())));
+        let timeline = timeline_link(self.leader.clone(), Arc::clone(&self.clock));
+        let storage = storage.with_extension(timeline);
         Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
     }
 

@@ -18,7 +18,7 @@ use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
 use rainstorm_sql_service::{
     alignment_service, client_service, ingest_service, session_service, statement_service,
-    user_service, worker_service,
+    timeline_service, user_service, worker_service,
 };
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
@@ -198,6 +198,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(ingest_service))
         .add_optional_service(parts.current.clone().map(worker_service))
         .add_optional_service(parts.current.clone().map(alignment_service))
+        .add_optional_service(parts.current.clone().map(timeline_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service))
         .add_optional_service(parts.worker.as_ref().map(Worker::notices_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::outbox_service));

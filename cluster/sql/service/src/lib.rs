@@ -12,6 +12,7 @@
 //! - `batch`, [`show`], `rescale`, `subscription`: steps that need no new job
 //! - `ingest`: stores the rows that are posted to `http` tables
 //! - `index`: the rows of materialized views by key, for lookups
+//! - `upgrade`: what only a cluster with nodes or data of release 0.2 needs
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
 //! - `users`: users, their passwords, tokens and roles
@@ -54,6 +55,7 @@ mod statements;
 mod subscription;
 #[cfg(test)]
 mod testing;
+mod upgrade;
 #[doc(hidden)]
 pub mod users;
 
@@ -62,7 +64,7 @@ pub use self::answer::consolidate::Consolidator;
 pub use self::compat::Fold;
 pub use self::grpc::{
     Current, alignment_service, client_service, ingest_service, session_service, statement_service,
-    user_service, worker_service,
+    timeline_link, timeline_service, user_service, worker_service,
 };
 pub use self::inference::FileInference;
 #[doc(hidden)]

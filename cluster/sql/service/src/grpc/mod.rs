@@ -5,6 +5,7 @@ mod final_rows;
 mod ingest;
 mod sessions;
 mod statements;
+mod timeline;
 mod users;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::alignment_server::AlignmentServer;
 use rainstorm_proto::master::master_server::MasterServer;
+use rainstorm_proto::master::timeline_server::TimelineServer;
 use rainstorm_proto::session::ingest_server::IngestServer;
 use rainstorm_proto::session::sessions_server::SessionsServer;
 use rainstorm_proto::session::statements_server::StatementsServer;
@@ -25,6 +27,8 @@ use self::client::ClientApi;
 use self::ingest::IngestApi;
 use self::sessions::SessionApi;
 use self::statements::StatementApi;
+use self::timeline::TimelineApi;
+pub use self::timeline::timeline_link;
 use self::users::UserApi;
 use crate::master::Master;
 
@@ -72,6 +76,12 @@ pub fn worker_service(current: Current) -> MasterServer<WorkerService> {
 /// Returns the service through which workers align the watermarks of their sources.
 pub fn alignment_service(current: Current) -> AlignmentServer<WorkerService> {
     AlignmentServer::new(WorkerService::new(move || Ok(leader(&current)?.coordinator.clone())))
+}
+
+/// Returns the service from which sources get the rows of tables and views.
+#[doc(hidden)]
+pub fn timeline_service(current: Current) -> TimelineServer<TimelineApi> {
+    TimelineServer::new(TimelineApi(current))
 }
 
 /// Returns this node's master, or `UNAVAILABLE` if it is not the leader.

@@ -123,7 +123,7 @@ impl Scripts {
             answered => answered.map(drop),
         };
         let last = match ended {
-            Ok(()) => Event::Finished(Finished {}),
+            Ok(()) => Event::Finished(Finished::default()),
             Err(Stop::Failed(failed)) => {
                 self.planner.users.log.statement_failed(identity.as_deref(), &failed);
                 Event::Failed(failed)

@@ -16,6 +16,7 @@ use rainstorm_membership::MembershipRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::{Catalog, Change};
 use rainstorm_sdfs::{Sdfs, using_reserve};
+use tokio::sync::watch;
 
 use super::dropped::{Dropped, names_in};
 use crate::planning_threads;
@@ -57,6 +58,7 @@ pub(crate) struct SharedCatalog {
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
+    changes: watch::Sender<()>,
 }
 
 impl SharedCatalog {
@@ -68,6 +70,7 @@ impl SharedCatalog {
             masters: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
+            changes: watch::Sender::default(),
         }
     }
 
@@ -103,6 +106,11 @@ impl SharedCatalog {
         Ok(snapshot)
     }
 
+    /// Returns a receiver that is notified after each later commit, also if its outcome is unknown.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
     /// Replaces `base` with `catalog`. Returns `false`, and changes nothing, if `base` is outdated.
     ///
     /// # Errors
@@ -131,6 +139,7 @@ impl SharedCatalog {
                 dropped,
             })
         });
+        self.changes.send_replace(());
         written.map(|_| true).map_err(|error| Error::storage("write the catalog", error))
     }
 

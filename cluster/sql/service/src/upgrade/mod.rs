@@ -1,0 +1,5 @@
+//! What is needed only while a node of release 0.2 is a member, or for the data that it has left.
+//!
+//! - `views`: the builds of views whose jobs write files and poll their inputs
+
+pub(crate) mod views;
