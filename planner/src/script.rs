@@ -141,6 +141,10 @@ pub struct ViewStep {
     pub action: ViewAction,
     /// Whether a build may start although the inputs have lost rows that the view has read.
     pub is_forced: bool,
+    /// Whether the catalog already asks for the build, because the previous step is the first UPDATE or
+    /// DELETE of an input. This step only waits for it.
+    #[doc(hidden)]
+    pub is_implied: bool,
 }
 
 /// What a [`ViewStep`] does.

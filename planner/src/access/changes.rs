@@ -113,7 +113,9 @@ pub(crate) fn record_owners(
 ) {
     let alters = match statement {
         Statement::Table(it) => matches!(**it, TableCommand::Alter(..)),
-        Statement::Materialized(it) => matches!(**it, ViewCommand::Alter(..)),
+        Statement::Materialized(it) => {
+            matches!(**it, ViewCommand::Alter(..) | ViewCommand::Index(_))
+        }
         _ => false,
     };
     let changes = after.changes_since(before);

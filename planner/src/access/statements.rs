@@ -12,8 +12,8 @@ use crate::catalog::{Catalog, Namespace, Relation};
 use crate::error::SqlError;
 use crate::settings::Settings;
 use crate::statement::{
-    Alteration, CreateTable, Insert, LikeFeature, LikeStrategy, MaintenanceClause, Show, Statement,
-    TableCommand, ViewCommand,
+    Alteration, CreateTable, IndexCommand, Insert, LikeFeature, LikeStrategy, MaintenanceClause,
+    Show, Statement, TableCommand, ViewCommand,
 };
 use crate::user::{Role, UserCommand};
 
@@ -160,7 +160,11 @@ impl Rights<'_> {
             ViewCommand::Alter(view, _) => self.check_owns(&view.name),
             // The changes to the catalog are checked afterwards.
             ViewCommand::Drop { .. } | ViewCommand::DropWithDependents(_) => Ok(()),
-            ViewCommand::Show | ViewCommand::Subscribe(_) => Ok(()),
+            ViewCommand::Index(IndexCommand::Create { relation, .. }) => self.check_owns(relation),
+            ViewCommand::Index(IndexCommand::Drop { .. } | IndexCommand::Show(_))
+            | ViewCommand::Show
+            | ViewCommand::Subscribe(_)
+            | ViewCommand::Flush => Ok(()),
         }
     }
 

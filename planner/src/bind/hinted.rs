@@ -17,17 +17,35 @@ use crate::catalog::CatalogTable;
 use crate::hint;
 use crate::statement::TableOption;
 
+/// The hint of the table that is being planned. It may decide the form of the table's scan.
+#[derive(Debug, Default)]
+pub(super) struct CurrentHint(Mutex<Vec<TableOption>>);
+
+impl CurrentHint {
+    pub(super) fn options(&self) -> Vec<TableOption> {
+        lock(&self.0).clone()
+    }
+
+    fn during<T>(&self, options: &[TableOption], plan: impl FnOnce() -> T) -> T {
+        *lock(&self.0) = options.to_vec();
+        let planned = plan();
+        lock(&self.0).clear();
+        planned
+    }
+}
+
 /// Plans tables with OPTIONS hints, which name resolution has already validated.
 #[derive(Debug)]
 pub(super) struct HintedTablePlanner {
     version: SemanticsVersion,
+    current: Arc<CurrentHint>,
     /// The distinct hints of the query so far, as keys and values.
     known: Mutex<Vec<Vec<(String, String)>>>,
 }
 
 impl HintedTablePlanner {
-    pub(super) fn new(version: SemanticsVersion) -> Self {
-        Self { version, known: Mutex::default() }
+    pub(super) fn new(version: SemanticsVersion, current: Arc<CurrentHint>) -> Self {
+        Self { version, current, known: Mutex::default() }
     }
 
     /// Makes a plan unequal to those that read the table with other options.
@@ -64,8 +82,8 @@ impl RelationPlanner for HintedTablePlanner {
         }
         let options = hint::options(&std::mem::take(with_hints));
         let alias = alias.take();
-        let plan =
-            self.distinguished(with_options(context.plan(relation)?, &options)?, &options)?;
+        let plan = self.current.during(&options, || context.plan(relation))?;
+        let plan = self.distinguished(with_options(plan, &options)?, &options)?;
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias))))
     }
 }

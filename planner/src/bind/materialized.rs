@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use datafusion::common::TableReference;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
 use sqlparser::tokenizer::Span;
@@ -21,11 +22,17 @@ impl Binder<'_> {
             let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
             return Err(fail(error.with_help("rainstorm.materialized_views shows its state")));
         }
-        let stored = Arc::new(view.stored());
+        let stored = self.marked(view);
         let source = self.table_in_dialect(&stored)?;
-        let plan = source.get_logical_plan().map(Cow::into_owned);
-        let Some(plan) = plan.filter(|_| stored.columns.len() > view.columns.len()) else {
+        if stored.columns.len() == view.columns.len() {
             return Ok(source);
+        }
+        let plan = match source.get_logical_plan().map(Cow::into_owned) {
+            Some(plan) => plan,
+            None => {
+                let name = TableReference::bare(view.name.as_str());
+                LogicalPlanBuilder::scan(name, source, None)?.build()?
+            }
         };
         let columns = view.columns.iter().map(|column| physical(&column.name));
         let plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;

@@ -14,6 +14,7 @@ mod explicit;
 mod flink_types;
 mod group_window;
 mod hinted;
+mod managed;
 mod materialized;
 mod metadata;
 mod pattern;
@@ -56,6 +57,8 @@ use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
 pub(crate) use self::dates::{corrected_call, name_of};
+use self::hinted::{CurrentHint, HintedTablePlanner};
+pub(crate) use self::managed::Scans;
 pub(crate) use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
 pub(crate) use self::probe::Probes;
@@ -80,15 +83,21 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    finish(context, Binder::new(context).with_versions(|binder| binder.query(query))?)
+    bind_scanning(context, query, Scans::Rows, false)
 }
 
-/// Like [`bind_query`], but reads `rainstorm.logs` as an unbounded stream.
+/// Like [`bind_query`], for a query that runs. With `follows`, it reads `rainstorm.logs` as an
+/// unbounded stream.
 ///
 /// # Errors
 /// As [`bind_query`].
-pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    let binder = Binder { follows: true, ..Binder::new(context) };
+pub(crate) fn bind_scanning(
+    context: QueryContext<'_>,
+    query: &Query,
+    scans: Scans,
+    follows: bool,
+) -> Result<LogicalPlan> {
+    let binder = Binder { follows, scans, ..Binder::new(context) };
     finish(context, binder.with_versions(|binder| binder.query(query))?)
 }
 
@@ -161,6 +170,8 @@ struct Binder<'a> {
     open_views: RefCell<Vec<String>>,
     /// Whether `rainstorm.logs` is read as an unbounded stream.
     follows: bool,
+    scans: Scans,
+    hint: Arc<CurrentHint>,
     /// The tables of which a join must see every version.
     versioned: BTreeSet<String>,
     staged: StagedFunctions,
@@ -176,12 +187,13 @@ impl<'a> Binder<'a> {
     fn with_probes(context: QueryContext<'a>, probes: Arc<Probes>) -> Self {
         let mut expr_planners = expr_planners(context.functions, context.semantics());
         expr_planners.insert(0, Arc::clone(&probes) as _);
+        let hint = Arc::<CurrentHint>::default();
         Self {
             context,
             options: options(),
             expr_planners,
             relation_planners: vec![
-                Arc::new(hinted::HintedTablePlanner::new(context.semantics().version)),
+                Arc::new(HintedTablePlanner::new(context.semantics().version, Arc::clone(&hint))),
                 Arc::new(state_ttl::StateTtlPlanner),
                 Arc::new(window_table::WindowTablePlanner(context.semantics())),
                 Arc::new(temporal::TemporalTablePlanner {
@@ -195,6 +207,8 @@ impl<'a> Binder<'a> {
             ],
             open_views: RefCell::default(),
             follows: false,
+            scans: Scans::Rows,
+            hint,
             versioned: BTreeSet::new(),
             staged: StagedFunctions::default(),
             pinned: PinnedFunctions::default(),
@@ -278,6 +292,7 @@ impl<'a> Binder<'a> {
         let binder = Binder {
             open_views: self.open_views.clone(),
             follows: self.follows,
+            scans: self.scans,
             versioned: self.versioned.clone(),
             ..binder
         };
@@ -349,9 +364,10 @@ impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.context.session.relation(name.table()).map(Relation::kind) {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
-            Some(RelationKind::Table(table)) => self.table_in_dialect(
-                followed(table).filter(|_| self.follows).as_ref().unwrap_or(table),
-            ),
+            Some(RelationKind::Table(table)) => {
+                let logs = followed(table).filter(|_| self.follows);
+                self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))
+            }
             Some(RelationKind::View(view)) => self.view(view),
             None => {
                 let Some(table) = crate::infer::registered(name.table()) else {

@@ -69,12 +69,7 @@ impl Catalog {
     pub fn inherited_in_use(&self) -> Self {
         let Some(shared) = &self.inherited.0 else { return Self::default() };
         let used = lock(&shared.used);
-        let mut catalog = shared.catalog.clone();
-        catalog.relations.retain(|name, _| used.relations.contains(name));
-        catalog.functions.retain(|name, _| used.functions.contains(name));
-        catalog.unreadable.clear();
-        catalog.owners = Arc::default();
-        catalog
+        shared.catalog.only(&used.relations, &used.functions)
     }
 
     pub(crate) fn inherited(&self) -> &Inherited {

@@ -13,7 +13,8 @@ use rainstorm_core::connector::{CHANGELOG_MODE, TableOptions};
 use rainstorm_core::graph::ScanRequest;
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Relation, TableDefinition, Unreadable, undeclared};
+use super::attributes::VIEW_OUTPUT;
+use super::{Catalog, Namespace, Relation, TableDefinition, Unreadable, undeclared};
 use crate::statement::CreateTable;
 use crate::types::{identifier_sql, text_sql};
 
@@ -42,7 +43,19 @@ impl MaterializedView {
         Self { table: Arc::new(table.with_materialization(&record)), query, record }
     }
 
-    pub(super) fn of(table: &Arc<TableDefinition>) -> Option<Self> {
+    /// Returns the view with another record.
+    pub(crate) fn with_record(&self, record: &Materialization) -> Self {
+        let table = Arc::new(self.table.with_materialization(record));
+        let record = table.materialization().unwrap_or_else(|| record.clone());
+        Self { table, query: self.query.clone(), record }
+    }
+
+    /// Returns the view as it is once a build is served.
+    pub(crate) fn serving(&self, build: u64) -> Self {
+        self.with_record(&Materialization { build, served: Some(build), ..self.record.clone() })
+    }
+
+    pub(crate) fn of(table: &Arc<TableDefinition>) -> Option<Self> {
         let record = table.materialization()?;
         let query = table.materialized_query().unwrap_or_default().to_owned();
         Some(Self { table: Arc::clone(table), query, record })
@@ -118,17 +131,42 @@ impl Materialization {
         catalog: &Catalog,
         removals: &BTreeMap<String, u64>,
     ) -> (Catalog, String) {
-        let mut used = catalog.clone();
-        used.relations.retain(|name, _| self.relations.contains(name));
-        used.functions.retain(|name, _| self.functions.contains(name));
-        used.unreadable.clear();
-        used.owners = Arc::default();
+        self.job_with(view, catalog, removals, |_| ())
+    }
+
+    /// Like [`job`](Self::job), for a build on the timeline. The job must be planned as that of a
+    /// view, with the timeline. `removals` is needed only for tables that are not
+    /// [ticked](TableDefinition::is_ticked).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ticked_job(
+        &self,
+        view: &TableDefinition,
+        catalog: &Catalog,
+        removals: &BTreeMap<String, u64>,
+    ) -> (Catalog, String) {
+        self.job_with(view, catalog, removals, |target| {
+            target.set_attribute(VIEW_OUTPUT, Some(&view.name));
+        })
+    }
+
+    fn job_with(
+        &self,
+        view: &TableDefinition,
+        catalog: &Catalog,
+        removals: &BTreeMap<String, u64>,
+        adapt_target: impl FnOnce(&mut TableDefinition),
+    ) -> (Catalog, String) {
+        let mut used = catalog.only(&self.relations, &self.functions);
         self.follow(&mut used, removals);
+        let newest = view.with_materialization(&Self { served: Some(self.build), ..self.clone() });
+        let select = newest.materialization().map_or_else(|| self.select.clone(), |it| it.select);
         // The name cannot be confused with one in the query.
         let name = format!("materialized view {}", view.name);
-        let insert = format!("INSERT INTO {} {}", identifier_sql(&name), self.select);
-        let mut target = TableDefinition { name, ..view.stored() };
-        target.options.insert("path".to_owned(), Self::directory_of(&self.build_name(self.build)));
+        let insert = format!("INSERT INTO {} {select}", identifier_sql(&name));
+        let stored = newest.stored();
+        let mut target = TableDefinition { name, options: stored.plain_options(), ..stored };
+        adapt_target(&mut target);
         used.put_relation(Relation::Table(Arc::new(target)));
         (used, insert)
     }
@@ -137,7 +175,8 @@ impl Materialization {
     pub(crate) fn follow(&self, catalog: &mut Catalog, removals: &BTreeMap<String, u64>) {
         let interval = (self.freshness_ms / 20).clamp(POLL_MS.0, POLL_MS.1);
         for name in &self.followed {
-            let Some((_, Relation::Table(table))) = catalog.relations.get_mut(name) else {
+            let relations = Arc::make_mut(&mut catalog.relations);
+            let Some((_, Relation::Table(table))) = relations.get_mut(name) else {
                 continue;
             };
             let options = &mut Arc::make_mut(table).options;
@@ -169,11 +208,27 @@ impl TableDefinition {
         serde_json::from_str(self.options.get(RECORD)?).ok()
     }
 
+    /// Returns its [id](Materialization::id), if it is a materialized view. Unlike
+    /// [`materialization`](Self::materialization), this parses nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn view_id(&self) -> Option<&str> {
+        let path = self.options.get("path").filter(|_| self.is_materialized_view())?;
+        Some(path.rsplit_once('/')?.1.rsplit_once('-')?.0)
+    }
+
+    /// Returns the name of the view, if this is the table into which its job on the timeline inserts.
+    pub(crate) fn output_of(&self) -> Option<String> {
+        self.attribute(VIEW_OUTPUT)
+    }
+
     /// Returns a copy with another record, and with the path of the build that this one serves.
     #[must_use]
     pub fn with_materialization(&self, record: &Materialization) -> Self {
-        let mut table = self.clone();
-        let served = record.build_name(record.served.unwrap_or(record.build));
+        let (mut table, mut record) = (self.clone(), record.clone());
+        let build = record.served.unwrap_or(record.build);
+        table.adopt_layout(&mut record, build);
+        let served = record.build_name(build);
         table.options.insert("path".to_owned(), Materialization::directory_of(&served));
         table.options.insert(RECORD.to_owned(), serde_json::json!(record).to_string());
         table
@@ -241,6 +296,24 @@ impl Catalog {
             Relation::Table(table) => Some((table, table.materialization()?)),
             Relation::View(_) => None,
         })
+    }
+
+    /// Returns the materialized views that use the table, view or function with exactly this name,
+    /// also through plain views. It parses only the records that have the name.
+    pub(crate) fn views_using(&self, namespace: Namespace, name: &str) -> Vec<MaterializedView> {
+        let quoted = serde_json::json!(name).to_string();
+        let candidates = self.relations().filter_map(|relation| match relation {
+            Relation::Table(table) if table.options.get(RECORD)?.contains(&quoted) => {
+                MaterializedView::of(table)
+            }
+            _ => None,
+        });
+        let uses = |view: &MaterializedView| {
+            let Materialization { relations, functions, .. } = &view.record;
+            let names = if namespace == Namespace::Relation { relations } else { functions };
+            names.iter().any(|used| used == name)
+        };
+        candidates.filter(uses).collect()
     }
 
     /// Finds a table by its exact name.

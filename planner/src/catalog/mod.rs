@@ -1,7 +1,9 @@
 //! The catalog: definitions of tables, views and SQL functions.
 
+mod attributes;
 mod directories;
 mod inherited;
+mod layout;
 mod materialized;
 mod metadata;
 mod objects;
@@ -14,6 +16,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_core::Opaque;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::connector::{
     CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, DEAD_LETTER_TABLE, ErrorPolicy, ORDER_COLUMNS,
     SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
@@ -24,6 +27,10 @@ use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
+#[doc(hidden)]
+pub use self::attributes::Index;
+pub(crate) use self::attributes::is_attribute;
+pub(crate) use self::layout::Layout;
 pub use self::materialized::Materialization;
 pub(crate) use self::materialized::{MaterializedView, ROW_ID, check_record};
 pub use self::objects::{Catalog, Unreadable};
@@ -91,7 +98,7 @@ pub(crate) fn has_upserts(options: &BTreeMap<String, String>) -> bool {
 }
 
 /// Creates an internal column that changelog lines have in addition to the row.
-fn undeclared(name: &str, data_type: DataType) -> Column {
+pub(crate) fn undeclared(name: &str, data_type: DataType) -> Column {
     Column {
         name: name.to_owned(),
         declared: crate::types::type_sql(&data_type),
@@ -149,7 +156,7 @@ impl TableDefinition {
     pub fn connector_options(&self) -> TableOptions {
         TableOptions {
             table: self.name.clone(),
-            options: self.options.clone(),
+            options: self.plain_options(),
             table_schema: self.physical_schema(),
             partition_by: self.physical_indices(&self.partitioned_by),
             primary_key: self.physical_indices(&self.primary_key),
@@ -203,13 +210,32 @@ impl TableDefinition {
         }
     }
 
+    /// Returns the mark of its scan, if it is scanned as a managed relation.
+    pub(crate) fn scan_mark(&self) -> Option<ManagedScan> {
+        ManagedScan::of(&self.options).ok().flatten()
+    }
+
+    /// Returns whether it is scanned as the rows of a managed relation with a key.
+    pub(crate) fn has_keyed_rows(&self) -> bool {
+        self.scan_mark().is_some_and(|it| it.reads == Reads::Rows && !it.relation.key.is_empty())
+    }
+
+    /// Returns whether its scan follows the ticks of a view.
+    pub(crate) fn follows_ticks(&self) -> bool {
+        self.scan_mark().is_some_and(|mark| matches!(mark.reads, Reads::Ticks(_)))
+    }
+
     /// Returns the table with the columns that order its rows, if its connector supplies them.
     pub(crate) fn with_positions(&self) -> Option<Self> {
-        let is_plain = !self.options.contains_key(CHANGELOG_MODE);
+        let is_plain = !self.options.contains_key(CHANGELOG_MODE) && !self.has_keyed_rows();
         if !is_plain || !supplies_positions(&self.connector) || self.emits_changes() {
             return None;
         }
         let mut table = self.clone();
+        if let Some(mark) = self.scan_mark().filter(|mark| mark.reads == Reads::Rows) {
+            // Only a row in a file has a position.
+            ManagedScan { reads: Reads::Files, ..mark }.add_to(&mut table.options);
+        }
         if !ScanRequest::of(&table.options).wants_positions {
             ScanRequest::update(&mut table.options, |scan| scan.wants_positions = true);
             table.append_order_columns();

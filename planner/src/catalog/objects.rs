@@ -37,9 +37,9 @@ impl Unreadable {
 /// order of creation, and are not used again.
 ///
 /// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    pub(super) relations: BTreeMap<String, (u64, Relation)>,
+    pub(super) relations: Arc<BTreeMap<String, (u64, Relation)>>,
     pub(super) functions: BTreeMap<String, (u64, Arc<FunctionDefinition>)>,
     pub(super) unreadable: Vec<(u64, Unreadable)>,
     next: u64,
@@ -47,7 +47,31 @@ pub struct Catalog {
     pub(super) owners: owners::Owners,
 }
 
+impl PartialEq for Catalog {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { relations, functions, unreadable, next, inherited, owners } = self;
+        (next, functions, unreadable) == (&other.next, &other.functions, &other.unreadable)
+            && (Arc::ptr_eq(relations, &other.relations) || *relations == other.relations)
+            && (inherited, owners) == (&other.inherited, &other.owners)
+    }
+}
+
 impl Catalog {
+    /// Returns the objects with exactly these names, without their owners.
+    pub(super) fn only<'a>(
+        &self,
+        relations: impl IntoIterator<Item = &'a String>,
+        functions: impl IntoIterator<Item = &'a String>,
+    ) -> Self {
+        Self {
+            relations: Arc::new(pick(&self.relations, relations)),
+            functions: pick(&self.functions, functions),
+            next: self.next,
+            inherited: self.inherited.clone(),
+            ..Self::default()
+        }
+    }
+
     /// Finds a table or view.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
         find(&self.relations, name).map(|(_, relation)| relation)
@@ -124,13 +148,15 @@ impl Catalog {
     /// Adds a table or view, replacing any that has exactly the same name.
     pub fn put_relation(&mut self, relation: Relation) {
         self.remove_unreadable(ObjectKind::Table, relation.name());
-        put(&mut self.relations, &mut self.next, relation.name().to_owned(), relation);
+        let relations = Arc::make_mut(&mut self.relations);
+        put(relations, &mut self.next, relation.name().to_owned(), relation);
     }
 
     /// Replaces the table or view that has exactly this name with one that may have another.
     pub(crate) fn replace_relation(&mut self, name: &str, relation: Relation) {
-        if let Some(entry) = self.relations.remove(name) {
-            self.relations.insert(relation.name().to_owned(), entry);
+        let relations = Arc::make_mut(&mut self.relations);
+        if let Some(entry) = relations.remove(name) {
+            relations.insert(relation.name().to_owned(), entry);
         }
         self.put_relation(relation);
     }
@@ -143,7 +169,7 @@ impl Catalog {
 
     /// Removes the table or view with exactly this name.
     pub(crate) fn remove_exact_relation(&mut self, name: &str) {
-        self.relations.remove(name);
+        Arc::make_mut(&mut self.relations).remove(name);
     }
 
     /// Removes the function with exactly this name.
@@ -154,7 +180,7 @@ impl Catalog {
     /// Removes the table or view that [`relation`](Self::relation) finds for `name`.
     pub fn remove_relation(&mut self, name: &str) -> Option<Relation> {
         let name = self.relation(name)?.name().to_owned();
-        self.relations.remove(&name).map(|(_, relation)| relation)
+        Arc::make_mut(&mut self.relations).remove(&name).map(|(_, relation)| relation)
     }
 
     /// Removes the function that [`function`](Self::function) finds for `name`.
@@ -169,6 +195,13 @@ fn put<T>(map: &mut BTreeMap<String, (u64, T)>, next: &mut u64, name: String, va
     let id = map.get(&name).map_or(*next, |(id, _)| *id);
     *next += 1;
     map.insert(name, (id, value));
+}
+
+fn pick<'a, T: Clone>(
+    map: &BTreeMap<String, T>,
+    names: impl IntoIterator<Item = &'a String>,
+) -> BTreeMap<String, T> {
+    names.into_iter().filter_map(|name| Some((name.clone(), map.get(name)?.clone()))).collect()
 }
 
 fn find<'a, T>(map: &'a BTreeMap<String, T>, name: &str) -> Option<&'a T> {

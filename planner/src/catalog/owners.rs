@@ -44,6 +44,15 @@ impl Catalog {
     /// Returns the objects that differ from those of an earlier clone of this catalog.
     #[must_use]
     pub fn changes_since(&self, before: &Self) -> Vec<(Namespace, String, Change)> {
+        let has_same_functions = || {
+            let definitions = |catalog: &Self| -> Vec<_> {
+                catalog.functions().map(|function| Arc::as_ptr(function).addr()).collect()
+            };
+            definitions(self) == definitions(before)
+        };
+        if Arc::ptr_eq(&self.relations, &before.relations) && has_same_functions() {
+            return Vec::new();
+        }
         let changed = self.names().filter_map(|(space, name)| {
             let change = match before.definition(space, name) {
                 None => Change::Created,

@@ -1,12 +1,14 @@
 //! Keeps the definitions that materialized views use from being dropped or changed.
 
+use std::sync::Arc;
+
 use rainstorm_core::connector::{Connector, connectors};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use crate::catalog::{
-    Catalog, Materialization, Relation, RelationKind, TableDefinition, Unreadable,
+    Catalog, Change, MaterializedView, Namespace, Relation, TableDefinition, Unreadable,
 };
 use crate::error::{SqlError, SqlErrorCode};
 use crate::query;
@@ -21,10 +23,10 @@ pub(crate) enum Dependency<'a> {
 }
 
 impl Dependency<'_> {
-    fn is_of(self, record: &Materialization) -> bool {
+    fn materialized_views(self, catalog: &Catalog) -> Vec<MaterializedView> {
         match self {
-            Self::Relation(name) => record.relations.iter().any(|it| it == name),
-            Self::Function(name) => record.functions.iter().any(|it| it == name),
+            Self::Relation(name) => catalog.views_using(Namespace::Relation, name),
+            Self::Function(name) => catalog.views_using(Namespace::Function, name),
         }
     }
 
@@ -41,10 +43,10 @@ impl Definer<'_> {
     /// through plain views.
     pub(crate) fn dependents(&self, session: &Session, object: Dependency<'_>) -> Vec<Relation> {
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
-        let depends = |relation: &&Relation| match relation.kind() {
-            RelationKind::Table(_) => false,
-            RelationKind::MaterializedView(view) => object.is_of(&view.record),
-            RelationKind::View(view) => {
+        let materialized = object.materialized_views(&session.catalog);
+        let depends = |relation: &&Relation| match relation {
+            Relation::Table(table) => materialized.iter().any(|it| Arc::ptr_eq(&it.table, table)),
+            Relation::View(view) => {
                 let recording = shared.recording();
                 // A view that no longer binds has still looked up some names.
                 let _ = query::view_schema(self.context(&recording), view, Span::empty());
@@ -73,34 +75,39 @@ pub(crate) fn check_views_intact(before: &Catalog, after: &Catalog) -> Result<()
     let refused = |message: String, help: &str| {
         Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).with_help(help))
     };
-    for (view, record) in before.materialized_views() {
-        let name = &view.name;
-        if after.exact_table(name) != Some(view) {
-            return refused(
-                format!("'{name}' is a materialized view"),
-                "use DROP MATERIALIZED VIEW",
-            );
+    let mut changes = after.changes_since(before);
+    changes.retain(|(space, name, change)| match (space, change) {
+        (_, Change::Created) => false,
+        (Namespace::Relation, _) => !reads_alike(before.relation(name), after.relation(name)),
+        (Namespace::Function, _) => before.function(name) != after.function(name),
+    });
+    for (space, name, _) in changes {
+        let table = before.exact_table(&name).filter(|_| space == Namespace::Relation);
+        if table.is_some_and(|table| table.is_materialized_view()) {
+            let message = format!("'{name}' is a materialized view");
+            return refused(message, "use DROP MATERIALIZED VIEW");
         }
-        let is_changed = |name: &&String| !reads_alike(before.relation(name), after.relation(name));
-        let relation = record.relations.iter().find(is_changed);
-        let function = record.functions.iter().find(|it| before.function(it) != after.function(it));
-        if let Some(used) = relation.or(function) {
+        if let Some(view) = before.views_using(space, &name).first() {
+            let view = &view.table.name;
             let message =
-                format!("cannot drop or change '{used}': materialized view '{name}' depends on it");
+                format!("cannot drop or change '{name}': materialized view '{view}' depends on it");
             return refused(message, "drop the view first, or use DROP … CASCADE");
         }
     }
     Ok(())
 }
 
-/// Returns whether two definitions differ at most in options that no reader uses.
+/// Returns whether two definitions are of one view, or differ at most in attributes and in options
+/// that no reader uses.
 fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
-    let for_readers = |table: &TableDefinition| {
-        let (mut table, connector) = (table.clone(), table.implementation());
-        table.options.retain(|key, _| !connector.is_some_and(|it| it.is_for_writers(key)));
-        table
+    let (Some(Relation::Table(before)), Some(Relation::Table(after))) = (before, after) else {
+        return before == after;
     };
-    before == after
-        || matches!((before, after), (Some(Relation::Table(before)), Some(Relation::Table(after)))
-            if for_readers(before) == for_readers(after))
+    let for_readers = |table: &TableDefinition| {
+        let (mut options, connector) = (table.plain_options(), table.implementation());
+        options.retain(|key, _| !connector.is_some_and(|it| it.is_for_writers(key)));
+        TableDefinition { options, ..table.clone() }
+    };
+    before.view_id().is_some_and(|id| after.view_id() == Some(id))
+        || for_readers(before) == for_readers(after)
 }

@@ -10,18 +10,20 @@ use rainstorm_core::connector::SINK_PARALLELISM;
 use rainstorm_core::connector::files::ALLOW_EMPTY;
 use rainstorm_core::graph::{ChangelogMode, ScanRequest};
 use rainstorm_functions::holds_floats;
-use sqlparser::ast::Query;
+use sqlparser::ast::{Ident, Query};
+use sqlparser::tokenizer::Span;
 
 use super::Definer;
 use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
-use crate::catalog::{Catalog, Materialization, MaterializedView, ROW_ID, Relation};
+use crate::catalog::{Catalog, Layout, Materialization, MaterializedView, ROW_ID, Relation};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, unsupported};
 use crate::inspect::describe;
+use crate::parse::parse_script;
 use crate::resolve::resolve_query;
 use crate::script::Step;
 use crate::session::Session;
-use crate::settings::Settings;
-use crate::statement::{CreateTable, CreateView};
+use crate::settings::{Settings, TimelineUse};
+use crate::statement::{CreateMode, CreateTable, CreateView, Statement};
 use crate::{infer, query};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
@@ -51,10 +53,8 @@ impl Definer<'_> {
     ) -> Result<MaterializedView, SqlErrors> {
         let create = &infer::with_absolute_paths(session, create, Some(self.base_directory));
         let mut record = new_record(create, freshness, &session.settings);
-        let mut session = Session { settings: Settings::default(), ..session.clone() };
-        for (key, value) in &record.settings {
-            session.settings.set(key, value).map_err(SqlError::from)?;
-        }
+        let settings = Settings::of_view(&record.settings, session.settings.timeline());
+        let session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
         let mut query = (*create.query).clone();
         if query.order_by.is_some() && query.limit_clause.is_none() && query.fetch.is_none() {
             // The rows of a table have no order.
@@ -64,7 +64,7 @@ impl Definer<'_> {
         let recording = session.recording();
         let context = self.context(&recording);
         let schema = query::query_schema(context, &resolve_query(context, &query)?)?;
-        record.followed = followed(&recording.catalog.inherited_in_use())?;
+        record.followed = followed(&recording.catalog.inherited_in_use(), &session.settings)?;
 
         let mut definitions = session.recording().catalog.inherited().catalog().cloned();
         let following = definitions.get_or_insert_default();
@@ -83,6 +83,30 @@ impl Definer<'_> {
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
         Ok(MaterializedView::new(table, create.query_sql.clone(), record))
+    }
+
+    /// Returns the layout that a view would get if it were created now.
+    pub(crate) fn layout_of(
+        &self,
+        session: &Session,
+        view: &MaterializedView,
+    ) -> Result<Layout, SqlErrors> {
+        let MaterializedView { table, query: text, record } = view;
+        let Some(Statement::Query(query)) = parse_script(text)?.pop().map(|it| it.statement) else {
+            let message = "the text of a view is not a query";
+            return Err(SqlError::at(SqlErrorCode::Internal, Span::empty(), message).into());
+        };
+        let create = CreateView {
+            name: Ident::new(&table.name),
+            mode: CreateMode::default(),
+            columns: table.columns.iter().map(|column| Ident::new(&column.name)).collect(),
+            query,
+            query_sql: text.clone(),
+            comment: None,
+        };
+        let settings = Settings::of_view(&record.settings, session.settings.timeline());
+        let session = Session { settings: settings.map_err(SqlError::from)?, ..session.clone() };
+        Ok(self.define_materialized(&session, &create, Some(record.freshness()))?.layout())
     }
 
     fn key_of(&self, session: &Session, query: &Query, schema: &Schema) -> Result<Key, SqlErrors> {
@@ -110,7 +134,8 @@ impl Definer<'_> {
 fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -> Materialization {
     let freshness_ms = freshness.unwrap_or(DEFAULT_FRESHNESS).as_millis() as u64;
     // The rest of the freshness is for taking the checkpoint and publishing it.
-    let settings = of.for_view((freshness_ms / 4 * 3).min(CHECKPOINT_INTERVAL_MAX_MS));
+    let settings =
+        of.for_view((freshness_ms.saturating_mul(3) / 4).min(CHECKPOINT_INTERVAL_MAX_MS));
     let unique = unique_id().simple().to_string();
     Materialization {
         id: format!("view-{}-{}", plain_name(&create.name.value), &unique[..ID_DIGITS]),
@@ -127,13 +152,17 @@ fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -
     }
 }
 
-/// Returns the names of the bounded tables whose commits can be followed.
-fn followed(used: &Catalog) -> Result<Vec<String>, SqlError> {
+/// Returns the names of the managed relations and other bounded tables whose files can be followed.
+fn followed(used: &Catalog, settings: &Settings) -> Result<Vec<String>, SqlError> {
     let mut names = Vec::new();
     for relation in used.relations() {
         let Relation::Table(table) = relation else { continue };
-        let has_files = infer::can_infer(table) && describe(table).is_ok_and(|it| it.bounded);
-        if table.is_materialized_view() || (has_files && infer::is_written_by_jobs(&table.options)?)
+        let is_managed = settings.timeline() != TimelineUse::None
+            && table.managed().is_some_and(|relation| !relation.is_log);
+        let has_files = || infer::can_infer(table) && describe(table).is_ok_and(|it| it.bounded);
+        if is_managed
+            || table.is_materialized_view()
+            || (has_files() && infer::is_written_by_jobs(&table.options)?)
         {
             names.push(table.name.clone());
         }

@@ -90,6 +90,7 @@ pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
         field.is_ok_and(|field| metadata_key(field).is_some())
     };
     !condition.column_refs().into_iter().any(is_metadata)
+        && !table.follows_ticks()
         && connector::enforces(&table.connector, &options, condition)
 }
 
@@ -110,7 +111,7 @@ pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
 /// Returns the options for reading a table, with its request and with those that follow from declared
 /// column lengths.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
-    let mut options = table.options.clone();
+    let mut options = table.plain_options();
     ScanRequest::update(&mut options, |scan| {
         scan.data_identity = connector::data_identity(&table.connector, &table.options);
         if table.emits_changes() {

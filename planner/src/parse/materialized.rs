@@ -12,7 +12,7 @@ use crate::error::{SqlError, SqlErrorCode};
 use crate::statement::{CreateMode, CreateView, Statement, TableName, ViewAlteration, ViewCommand};
 
 /// The smallest FRESHNESS.
-const FRESHNESS_MIN_MS: i64 = 100;
+const FRESHNESS_MIN_MS: i64 = 10;
 
 fn statement(command: ViewCommand) -> Statement {
     Statement::Materialized(Box::new(command))
@@ -78,7 +78,7 @@ impl StatementParser<'_> {
             _ => None,
         };
         let length = length.filter(|length| *length >= FRESHNESS_MIN_MS).ok_or_else(|| {
-            let message = "FRESHNESS must be an interval of at least 0.1 seconds, without months";
+            let message = "FRESHNESS must be an interval of at least 0.01 seconds, without months";
             SqlError::at(SqlErrorCode::InvalidStatement, span, message)
                 .with_help("write FRESHNESS = INTERVAL '5' SECOND")
         })?;
@@ -133,6 +133,10 @@ impl StatementParser<'_> {
             self.expect("VIEWS")?;
         }
         self.parse_name_filter(statement(ViewCommand::Show))
+    }
+
+    pub(super) fn flush() -> Statement {
+        statement(ViewCommand::Flush)
     }
 
     pub(super) fn parse_subscribe(&mut self) -> Result<Statement, SqlError> {

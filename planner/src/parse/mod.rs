@@ -12,6 +12,7 @@ mod dialect;
 mod drop;
 mod failures;
 mod hint;
+mod index;
 mod instant_literal;
 pub(crate) mod interval;
 pub(crate) mod json;
@@ -207,7 +208,11 @@ impl StatementParser<'_> {
             _ => self.parser.next_token(),
         };
         match word.as_str() {
+            "CREATE" if self.next_is("INDEX") || self.next_is("UNIQUE") => {
+                self.parse_create_index()
+            }
             "CREATE" => self.parse_create(),
+            "DROP" if self.accept("INDEX") => self.parse_drop_index(),
             "DROP" if self.accept("SECRET") => self.parse_drop_secret(),
             "DROP" if self.accept("USER") => self.parse_drop_user(),
             "DROP" if self.accept("JOB") => self.parse_drop_job(),
@@ -227,7 +232,9 @@ impl StatementParser<'_> {
             "SHOW" if self.accept("USERS") => Ok(Statement::User(UserCommand::Show)),
             "SHOW" if self.accept("TOKENS") => self.parse_show_tokens(),
             "SHOW" if self.accept("PARTITIONS") => self.parse_show_partitions(),
+            "SHOW" if self.accept("INDEXES") || self.accept("INDEX") => self.parse_show_indexes(),
             "SHOW" => self.parse_show(),
+            "FLUSH" => Ok(Self::flush()),
             "USE" => self.parse_use(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),
             "ALTER" if self.accept("TABLE") => self.parse_alter_table(),

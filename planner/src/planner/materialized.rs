@@ -10,17 +10,19 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::catalog::{Materialization, MaterializedView, Relation, RelationKind};
+use crate::catalog::{MaterializedView, Relation, RelationKind};
 use crate::define::{self, Dependency};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::Passwords;
 use crate::script::{CreatedTable, JobPlan, Step, Subscription, ViewAction, ViewStep};
 use crate::session::Session;
+use crate::settings::{Settings, TimelineUse};
 use crate::statement::{CreateView, Drop, ObjectKind, TableName, ViewAlteration, ViewCommand};
 use crate::{parse, show};
 
-fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
-    ViewStep { name: view.table.name.clone(), id: view.record.id.clone(), action, is_forced: false }
+pub(super) fn view_step(view: &MaterializedView, action: ViewAction) -> ViewStep {
+    let (name, id) = (view.table.name.clone(), view.record.id.clone());
+    ViewStep { name, id, action, is_forced: false, is_implied: false }
 }
 
 impl ScriptPlanner<'_> {
@@ -48,6 +50,11 @@ impl ScriptPlanner<'_> {
                 Ok(())
             }
             ViewCommand::Subscribe(name) => self.subscribe(name),
+            ViewCommand::Index(command) => self.index_command(command),
+            ViewCommand::Flush => {
+                self.push(Step::Flush);
+                Ok(())
+            }
         }
     }
 
@@ -74,20 +81,23 @@ impl ScriptPlanner<'_> {
     /// Adds the step that waits for a build, and lets the later statements read that build.
     fn build(&mut self, view: &MaterializedView, build: u64, is_forced: bool) {
         self.push(Step::View(ViewStep { is_forced, ..view_step(view, ViewAction::Build(build)) }));
-        let MaterializedView { table, record, .. } = view;
-        self.unbuilt.entry(record.id.clone()).or_insert_with(|| Arc::clone(table));
-        let record = Materialization { build, served: Some(build), ..record.clone() };
-        let table = Arc::new(table.with_materialization(&record));
-        self.session.catalog.put_relation(Relation::Table(table));
-        self.has_views = true;
+        self.assume_served(view, build);
     }
 
-    /// Undoes what [`build`](Self::build) has assumed. Only the master serves a build.
+    /// Lets the later statements read a build that is not served yet.
+    pub(super) fn assume_served(&mut self, view: &MaterializedView, build: u64) {
+        self.unbuilt.entry(view.record.id.clone()).or_insert_with(|| Arc::clone(&view.table));
+        self.session.catalog.put_relation(Relation::Table(view.serving(build).table));
+    }
+
+    /// Undoes what [`assume_served`](Self::assume_served) has done. Only the master serves a build.
     pub(super) fn forget_builds(&mut self) {
-        let views = self.session.catalog.materialized_views().filter(|_| !self.unbuilt.is_empty());
-        let stored: Vec<_> = views.filter_map(|(_, it)| self.unbuilt.get(&it.id)).collect();
-        for table in stored {
-            self.session.catalog.put_relation(Relation::Table(Arc::clone(table)));
+        for (id, stored) in std::mem::take(&mut self.unbuilt) {
+            let now = self.session.catalog.exact_table(&stored.name);
+            let Some(now) = now.filter(|now| now.view_id() == Some(&id)) else { continue };
+            let mut table = Arc::unwrap_or_clone(stored);
+            table.set_indexes(&now.indexes());
+            self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
         }
     }
 
@@ -105,7 +115,7 @@ impl ScriptPlanner<'_> {
         }
         let view = self.definer(true).define_materialized(&self.session, create, freshness)?;
         let table = &view.table;
-        let job = self.job_of(&view).map_err(|mut errors| {
+        let job = self.job_of(&self.session, &view).map_err(|mut errors| {
             // The positions refer to the text of the job.
             for error in &mut errors.0 {
                 let help = error.help.take();
@@ -139,15 +149,20 @@ impl ScriptPlanner<'_> {
     }
 
     /// Plans the job of a view, as the master will.
-    fn job_of(&self, view: &MaterializedView) -> Result<JobPlan, SqlErrors> {
+    pub(super) fn job_of(
+        &self,
+        session: &Session,
+        view: &MaterializedView,
+    ) -> Result<JobPlan, SqlErrors> {
         let MaterializedView { table, record, .. } = view;
-        let all = self.session.recording().catalog.inherited().catalog().cloned();
-        let (catalog, insert) = record.job(table, &all.unwrap_or_default(), &BTreeMap::new());
-        let mut session = Session { catalog, ..Session::default() };
-        for (key, value) in &record.settings {
-            session.settings.set(key, value).map_err(SqlError::from)?;
-        }
-        session.settings.mark_as_view();
+        let all = session.recording().catalog.inherited().catalog().cloned().unwrap_or_default();
+        let timeline = session.settings.timeline();
+        let (catalog, insert) = match timeline {
+            TimelineUse::None => record.job(table, &all, &BTreeMap::new()),
+            _ => record.ticked_job(table, &all, &BTreeMap::new()),
+        };
+        let settings = Settings::of_view(&record.settings, timeline).map_err(SqlError::from)?;
+        let session = Session { catalog, settings, ..Session::default() };
         let mut planner = ScriptPlanner::new(self.planner, session, "/");
         for statement in &parse::parse_script(&insert)? {
             planner.statement(statement)?;

@@ -5,7 +5,9 @@ mod authorize;
 mod check;
 mod directories;
 mod explain;
+mod indexes;
 mod materialized;
+mod mutable;
 mod parameters;
 mod tables;
 
@@ -162,20 +164,19 @@ struct ScriptPlanner<'a> {
     pending: Vec<BoundInsert>,
     /// The INSERTs of unbounded jobs, which keep running alongside later steps.
     unbounded: Vec<BoundInsert>,
-    /// Whether the catalog may have materialized views.
-    has_views: bool,
+    /// The builds that follow the steps of the current statement.
+    rebuilds: Vec<mutable::Rebuild>,
     /// The stored definitions of the views that the script builds, by their ids.
     unbuilt: BTreeMap<String, Arc<TableDefinition>>,
 }
 
 impl<'a> ScriptPlanner<'a> {
     fn new(planner: &'a Planner, session: Session, base_directory: &'a str) -> Self {
-        let has_views = session.catalog.materialized_views().next().is_some();
         Self {
             planner,
             base_directory,
             run_id: None,
-            has_views,
+            rebuilds: Vec::new(),
             unbuilt: BTreeMap::new(),
             session,
             steps: Vec::new(),
@@ -205,8 +206,9 @@ impl<'a> ScriptPlanner<'a> {
             Statement::Table(command) => matches!(**command, TableCommand::Purge { .. }),
             _ => false,
         };
-        let before = (self.has_views && !checks_itself).then(|| self.session.catalog.clone());
+        let before = (!checks_itself).then(|| self.session.catalog.clone());
         self.dispatch(parsed)?;
+        self.await_rebuilds();
         if let Some(before) = before {
             define::check_views_intact(&before, &self.session.catalog)?;
         }

@@ -39,7 +39,7 @@ pub(crate) fn plan_final_rows(
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
     let diagnose = |error: DataFusionError| from_datafusion_in(&error, query);
     let settings = &context.session.settings;
-    let bound = system::bind(context, query, false).map_err(place)?;
+    let bound = system::bind_rows(context, query, false).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?;
     let rejects = Rejects::of(context, &bound, None).map_err(place)?;
     let stream = |share| {

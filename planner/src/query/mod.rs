@@ -71,7 +71,7 @@ fn select(
 ) -> Result<Planned<Streamed, BatchPlan>, SqlErrors> {
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
     let mode = context.session.settings.runtime_mode();
-    let bound = system::bind(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
+    let bound = system::bind_rows(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?.for_select();
     let rejects = Rejects::of(context, &bound, None).map_err(place)?;
     let stream = |share| {

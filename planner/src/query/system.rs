@@ -12,10 +12,11 @@ use serde_json::{Map, Value, json};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
+use super::arrival::depends_on_arrival;
 use super::recent::with_present_bounds;
 use super::time_predicates::make_continuous;
 use super::view_schema;
-use crate::bind::{bind_following, bind_query};
+use crate::bind::{Scans, bind_scanning};
 use crate::catalog::{CatalogTable, Relation, RelationKind, TableDefinition, system_tables};
 use crate::dependencies::relations_used;
 use crate::passwords::Passwords;
@@ -23,19 +24,44 @@ use crate::resolve::{JSON_CONSTRUCTORS, RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
 use crate::visit::Rewrite as _;
+use crate::walk::any_node;
 
 /// There is one catalog, with one schema for all user-defined objects.
 const CATALOG: &str = "rainstorm";
 const SCHEMA: &str = "public";
 
-/// Binds a query for execution, and fills in the system tables. With `follows`, the logs are
-/// unbounded.
+/// Binds the query of a job that takes checkpoints, and fills in the system tables. With `follows`,
+/// the logs are unbounded.
 ///
 /// # Errors
-/// As [`bind_query`].
+/// As [`bind_scanning`].
 pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> Result<LogicalPlan> {
-    let plan = if follows { bind_following(context, query) } else { bind_query(context, query) };
-    let filled = plan?.rewrite_up(|node| {
+    fill(context, bind_scanning(context, query, Scans::Files, follows)?, follows)
+}
+
+/// Like [`bind`], for a query that is never restored. It reads the rows of managed relations.
+///
+/// # Errors
+/// As [`bind`].
+pub(super) fn bind_rows(
+    context: QueryContext<'_>,
+    query: &Query,
+    follows: bool,
+) -> Result<LogicalPlan> {
+    let plan = bind_scanning(context, query, Scans::Rows, follows)?;
+    let has_keyed_rows = |node: &LogicalPlan| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(false) };
+        Ok(CatalogTable::definition_of(&scan.source).is_some_and(|table| table.has_keyed_rows()))
+    };
+    if depends_on_arrival(&plan)? && any_node(&plan, has_keyed_rows)? {
+        // Only their files have the order in which the rows were last written.
+        return bind(context, query, follows);
+    }
+    fill(context, plan, follows)
+}
+
+fn fill(context: QueryContext<'_>, plan: LogicalPlan, follows: bool) -> Result<LogicalPlan> {
+    let filled = plan.rewrite_up(|node| {
         let mut scan = match node {
             LogicalPlan::TableScan(scan) => scan,
             LogicalPlan::Filter(filter) if !follows => {
@@ -122,10 +148,13 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
 
 /// Returns the row of `rainstorm.relations`. A view that no longer binds has no columns.
 fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Value {
-    let column = |field: &Field, comment: Option<&String>| {
+    let column = |field: &Field, comment: Option<&String>, default: Option<&String>| {
         let (name, of, nullable) =
             (field.name(), field.data_type().to_string(), field.is_nullable());
-        json!({ "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment })
+        json!({
+            "name": name, "arrow_type": of, "is_nullable": nullable, "comment": comment,
+            "default": default,
+        })
     };
     let uses = context.session.layers().flat_map(|layer| relations_used(layer, relation));
     let uses: BTreeSet<_> = uses.collect();
@@ -134,7 +163,9 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let table = table.seen_with(context.semantics());
             let query = table.materialized_query().map(|it| Passwords::find(it).masked());
             let kind = if schema == SCHEMA { relation.kind().name() } else { "system view" };
-            let columns = table.columns.iter().map(|it| column(&it.field(), it.comment.as_ref()));
+            let defaults = table.defaults();
+            let columns = (table.columns.iter())
+                .map(|it| column(&it.field(), it.comment.as_ref(), defaults.get(&it.name)));
             let (key, columns) = (&table.primary_key, columns.collect::<Vec<_>>());
             let connector = (kind == "table").then_some(&table.connector);
             let (temporary, comment) = (table.temporary, &table.comment);
@@ -143,7 +174,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
         Relation::View(view) => {
             let bound = view_schema(context, view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
-            let columns: Vec<_> = fields.map(|field| column(field, None)).collect();
+            let columns: Vec<_> = fields.map(|field| column(field, None, None)).collect();
             let query = Passwords::find(&view.query_sql).masked();
             let (temporary, comment) = (view.temporary, &view.comment);
             json!([schema, name, "view", temporary, comment, query, [], columns, null, uses])

@@ -2,17 +2,35 @@
 
 use std::collections::BTreeMap;
 
-use super::Settings;
 use super::keys::{
     CHECKPOINT_INTERVAL, EMPTY_AGGREGATES, NAME, RUNTIME_MODE, STATEMENT_TIMEOUT, TIME_PREDICATES,
 };
 use super::timeline::READ_KEYS;
+use super::{InvalidSetting, Settings, TimelineUse};
 
 impl Settings {
     /// Declares that the session plans the job of a materialized view.
     #[doc(hidden)]
     pub fn mark_as_view(&mut self) {
         self.is_view = true;
+    }
+
+    /// Returns the settings with which the job of a view is planned, given those in its record.
+    pub(crate) fn of_view(
+        recorded: &BTreeMap<String, String>,
+        timeline: TimelineUse,
+    ) -> Result<Self, InvalidSetting> {
+        let timeline = timeline.min(TimelineUse::Reads);
+        let mut settings = Self { is_view: true, timeline, ..Self::default() };
+        for (key, value) in recorded {
+            settings.set(key, value)?;
+        }
+        Ok(settings)
+    }
+
+    /// Returns whether the session plans the job of a materialized view.
+    pub(crate) fn is_view(&self) -> bool {
+        self.is_view
     }
 
     /// Returns the settings of a view that this session creates. With them, the view always has the

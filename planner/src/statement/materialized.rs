@@ -27,6 +27,39 @@ pub enum ViewCommand {
     Show,
     /// SUBSCRIBE.
     Subscribe(Ident),
+    /// A statement about the indexes of tables and views.
+    #[doc(hidden)]
+    Index(IndexCommand),
+    /// FLUSH.
+    #[doc(hidden)]
+    Flush,
+}
+
+/// A statement about indexes.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum IndexCommand {
+    /// CREATE INDEX.
+    Create {
+        /// The index's name, unless the planner is to choose one.
+        name: Option<Ident>,
+        /// IF NOT EXISTS.
+        if_not_exists: bool,
+        /// The table or materialized view.
+        relation: Ident,
+        /// The columns.
+        columns: Vec<Ident>,
+    },
+    /// DROP INDEX.
+    Drop {
+        /// The index.
+        name: Ident,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
+    /// SHOW INDEXES, of one table or view, or of all.
+    Show(Option<Ident>),
 }
 
 /// A change to the job of a materialized view.

@@ -8,6 +8,8 @@ use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::like::{LikeFeature, LikeStrategy};
+#[doc(hidden)]
+pub use self::materialized::IndexCommand;
 pub use self::materialized::{ViewAlteration, ViewCommand};
 use crate::user::UserCommand;
 

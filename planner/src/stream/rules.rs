@@ -86,10 +86,13 @@ fn scanned(scan: &TableScan) -> Result<Properties> {
         return Ok(Properties::plain(fields.len(), true));
     };
     let mut known = Properties::plain(fields.len(), describe(table)?.bounded);
-    if table.emits_changes() {
+    let has_changes = table.emits_changes();
+    if has_changes || table.has_keyed_rows() {
         let place = |name: &String| Some(fields.find(name)?.0);
         let key: Option<Vec<usize>> = table.primary_key.iter().map(place).collect();
         known.upsert_keys.extend(key.filter(|key| !key.is_empty()));
+    }
+    if has_changes {
         known.changes = ChangelogMode::Retract;
     }
     Ok(known)

@@ -3,6 +3,7 @@
 mod metadata;
 mod path;
 
+use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::connector::{
     CHANGELOG_COLUMN, CHANGELOG_MODE, DIALECT, OptionSubject, accepted_options, capabilities,
 };
@@ -13,7 +14,7 @@ use sqlparser::tokenizer::Span;
 use self::metadata::check_metadata;
 use self::path::wrong_scheme;
 pub(crate) use self::path::{absolute_url, is_relative};
-use crate::catalog::TableDefinition;
+use crate::catalog::{TableDefinition, is_attribute};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::passwords::is_secret_key;
 use crate::session::QueryContext;
@@ -96,6 +97,7 @@ pub(crate) fn check_options(
     whole: Span,
 ) -> Result<(), SqlErrors> {
     check_unmasked(options)?;
+    check_not_internal(options)?;
     let error = match capabilities(&table.connector, &table.connector_options()) {
         Ok(found) => {
             check_changelog(table, options, whole)?;
@@ -117,6 +119,14 @@ pub(crate) fn check_options(
     let span = span.or_else(|| option("connector").map(|option| option.value_span));
     let refused = SqlError::at(SqlErrorCode::InvalidOption, span.unwrap_or(whole), error.message);
     Err(refused.with_suggestion(error.suggestion.as_deref()).into())
+}
+
+/// Rejects the options in which the planner encodes attributes and marks.
+fn check_not_internal(options: &[TableOption]) -> Result<(), SqlErrors> {
+    let is_internal = |it: &&TableOption| is_attribute(&it.key) || ManagedScan::is_mark(&it.key);
+    let Some(option) = options.iter().find(is_internal) else { return Ok(()) };
+    let message = format!("there is no option '{}'", option.key);
+    Err(SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message).into())
 }
 
 /// Rejects a definition that was copied from output in which its password was masked.

@@ -42,7 +42,7 @@ impl Binder<'_> {
         let table = if self.versioned.contains(&table.name) { as_upserts(table) } else { table };
         let has_lines = table.lines().is_some() && !table.has_upserts();
         let is_changelog = has_lines || table.source_mode() == Some(SourceMode::Changelog);
-        let repeats = is_changelog && self.context.session.settings.repeats_changes();
+        let repeats = is_changelog && self.may_repeat_changes(&table);
         if !repeats && table.source_mode() != Some(SourceMode::Upsert) {
             return Ok(table);
         }
@@ -71,6 +71,11 @@ impl Binder<'_> {
             }
         }
         Ok(Arc::new(table))
+    }
+
+    /// Returns whether a source of changes may emit one twice. A managed relation never does.
+    fn may_repeat_changes(&self, table: &TableDefinition) -> bool {
+        self.context.session.settings.repeats_changes() && !table.follows_ticks()
     }
 
     /// Tells the source of a change format how its changes are applied by key. The versions of a
@@ -148,7 +153,7 @@ impl Binder<'_> {
         let varying = varying_metadata(table);
         let purpose = if table.source_mode() == Some(SourceMode::Upsert) {
             Normalization::Upserts
-        } else if self.context.session.settings.repeats_changes() {
+        } else if self.may_repeat_changes(table) {
             Normalization::Duplicates
         } else if varying.is_empty() {
             return input;

@@ -22,3 +22,4 @@ pub(super) mod top_n;
 pub(super) mod unnest;
 pub(super) mod upsert;
 pub(super) mod values;
+mod view_sink;

@@ -44,6 +44,9 @@ impl Lowering<'_> {
         }
         self.check_mode(table, mode, changelog)?;
         let nodes = self.laid_out(&input, plan.schema())?;
+        if table.output_of().is_some() {
+            return self.view_output(nodes, &derived, table);
+        }
         let mut spec = SinkSpec {
             changelog,
             upsert_key: upsert_key(&derived.properties),
@@ -139,6 +142,9 @@ impl Lowering<'_> {
             partitioned: None,
         });
         self.restarts = true;
+        if table.output_of().is_some() {
+            return self.add_view_sink(vec![source], table, ChangelogMode::AppendOnly, false);
+        }
         let port = Port { from: vec![source], distribution: Distribution::Forward };
         let (port, parallelism) = self.writers_of(table, port, 1)?;
         match table.lines() {
@@ -254,7 +260,7 @@ impl Lowering<'_> {
         Ok(())
     }
 
-    fn add_sink(&mut self, spec: SinkSpec, port: Port, parallelism: usize) {
+    pub(super) fn add_sink(&mut self, spec: SinkSpec, port: Port, parallelism: usize) {
         self.flow.add(FlowNode {
             schema: Arc::clone(&spec.schema),
             changelog: spec.changelog,

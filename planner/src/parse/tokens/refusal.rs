@@ -13,7 +13,12 @@ const ON_OBJECTS: &[&str] = &["CREATE", "DROP", "ALTER", "DESCRIBE", "SHOW CREAT
 /// Statements, as verbs, the objects that follow each verb, and a hint. Longer verbs come first.
 const STATEMENTS: &[(&[&str], &[&str], &str)] = &[
     (ON_OBJECTS, &["CATALOG", "DATABASE", "SCHEMA"], ONE_DATABASE),
-    (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE", "INDEX"], ""),
+    (ON_OBJECTS, &["MODEL", "CONNECTION", "PROCEDURE"], ""),
+    (
+        &["ALTER", "DESCRIBE", "SHOW CREATE"],
+        &["INDEX"],
+        "use CREATE INDEX, DROP INDEX or SHOW INDEXES",
+    ),
     (&["ALTER"], &["VIEW", "FUNCTION"], "use CREATE OR REPLACE"),
     (&["REPLACE"], &["TABLE"], "use CREATE OR REPLACE TABLE"),
     (&["ANALYZE"], &["TABLE"], "the planner uses no statistics"),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::connector::options::{SINK_OPTIONS, SOURCE_OPTIONS, is_generic, is_set_by_planner};
+use crate::connector::timeline::ManagedScan;
 use crate::connector::{Capabilities, Connector, FormatSlot, TableOptions, dialect_of};
 use crate::format::message::MessageFormat;
 use crate::format::message_formats;
@@ -70,6 +71,7 @@ pub(super) fn affecting_rows<'a>(
         let is_default =
             defaults.iter().any(|it| it.matches(key) && it.spec.default == Some(value.as_str()));
         let is_for_others = ScanRequest::only_adds_columns(key)
+            || ManagedScan::is_mark(key)
             || is_generic(key)
             || key.starts_with("sink.")
             || key.ends_with(".ignore-parse-errors");
@@ -93,7 +95,11 @@ fn of_format(slot: &FormatSlot, format: &dyn MessageFormat) -> Vec<AcceptedOptio
 pub(super) fn check_keys(connector: &dyn Connector, table: &TableOptions) -> OptionResult<()> {
     let options = &table.options;
     let accepted = accepted(connector, options);
-    let is_known = |key: &str| is_set_by_planner(key) || accepted.iter().any(|it| it.matches(key));
+    let is_known = |key: &str| {
+        is_set_by_planner(key)
+            || ManagedScan::is_mark(key)
+            || accepted.iter().any(|it| it.matches(key))
+    };
     let Some(key) = options.keys().find(|key| !is_known(key)) else { return Ok(()) };
     if let Some(refusal) = connector.refusal(key, options) {
         return Err(refusal);

@@ -10,6 +10,7 @@ use datafusion::logical_expr::Expr;
 pub use self::keys::AcceptedOption;
 use super::lookup::LookupSource;
 use super::options::{OptionError, OptionResult, OptionSubject, check_generic, suggest};
+use super::timeline::{Following, ManagedScan, Reads};
 use super::{
     Capabilities, Connector, ConnectorContext, ErrorPolicy, SinkMode, SinkRef, SourceMode,
     SourceRef, TableOptions,
@@ -78,7 +79,19 @@ pub fn capabilities(connector: &str, table: &TableOptions) -> OptionResult<Capab
     let capabilities = connector.describe(table)?;
     keys::check_direction(connector, &table.options, capabilities)?;
     check_generic(&table.options)?;
-    Ok(capabilities)
+    Ok(with_ticks(capabilities, &table.options))
+}
+
+/// Adjusts the capabilities of a managed relation if its scan follows the ticks of a view.
+fn with_ticks(capabilities: Capabilities, options: &BTreeMap<String, String>) -> Capabilities {
+    // The source reports a mark that it cannot read.
+    match ManagedScan::of(options).ok().flatten().map(|mark| mark.reads) {
+        Some(Reads::Ticks(Following::Changes)) => {
+            Capabilities { source: Some(SourceMode::Changelog), bounded: false, ..capabilities }
+        }
+        Some(Reads::Ticks(_)) => Capabilities { bounded: false, ..capabilities },
+        _ => capabilities,
+    }
 }
 
 /// Returns the options that a table accepts: those of its connector, those of the formats that

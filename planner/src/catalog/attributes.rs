@@ -1,0 +1,142 @@
+//! The attributes of a managed table: its enforced key, its defaults, its indexes, and whether its
+//! rows change.
+//!
+//! [`TableDefinition`] is released and cannot get a field, so they are encoded among its options.
+//! They are thus stored and copied with it. Users cannot write them, and connectors do not see them.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::TableDefinition;
+
+const PREFIX: &str = "attribute ";
+const ENFORCED_KEY: &str = "attribute enforced key";
+const MUTABLE: &str = "attribute mutable";
+const DEFAULTS: &str = "attribute defaults";
+const INDEXES: &str = "attribute indexes";
+/// Belongs to a materialized view.
+pub(super) const NEXT_LAYOUT: &str = "attribute next layout";
+/// Belongs to the target of a view's job on the timeline.
+pub(super) const VIEW_OUTPUT: &str = "attribute output of";
+/// The smallest FRESHNESS in release 0.2.
+const FRESHNESS_MIN_MS_0_2: u64 = 100;
+
+/// An index of a table or a materialized view.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Index {
+    /// The name as declared. It is unique in its catalog.
+    pub name: String,
+    /// The names of its physical columns.
+    pub columns: Vec<String>,
+}
+
+/// Returns whether an option encodes an attribute.
+pub(crate) fn is_attribute(key: &str) -> bool {
+    key.starts_with(PREFIX)
+}
+
+impl TableDefinition {
+    /// Returns whether its PRIMARY KEY is enforced.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_enforced_key(&self) -> bool {
+        !self.primary_key.is_empty() && self.options.contains_key(ENFORCED_KEY)
+    }
+
+    /// Declares whether its PRIMARY KEY is enforced.
+    #[doc(hidden)]
+    pub fn set_enforced_key(&mut self, is_enforced: bool) {
+        self.set_attribute(ENFORCED_KEY, is_enforced.then_some(&true));
+    }
+
+    /// Returns whether its readers must expect retractions, because its rows are replaced by key, or
+    /// because it has had an UPDATE or DELETE.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_mutable(&self) -> bool {
+        self.has_upserts() || self.options.contains_key(MUTABLE)
+    }
+
+    /// Declares whether it has had an UPDATE or DELETE.
+    #[doc(hidden)]
+    pub fn set_mutable(&mut self, is_mutable: bool) {
+        self.set_attribute(MUTABLE, is_mutable.then_some(&true));
+    }
+
+    /// Returns the SQL of each DEFAULT, by the exact name of its column.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn defaults(&self) -> BTreeMap<String, String> {
+        self.attribute(DEFAULTS).unwrap_or_default()
+    }
+
+    /// Sets or removes the DEFAULT of a column.
+    #[doc(hidden)]
+    pub fn set_default(&mut self, column: &str, sql: Option<String>) {
+        let mut defaults = self.defaults();
+        defaults.remove(column);
+        defaults.extend(sql.map(|sql| (column.to_owned(), sql)));
+        self.set_attribute(DEFAULTS, Some(&defaults).filter(|all| !all.is_empty()));
+    }
+
+    /// Returns its indexes, oldest first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn indexes(&self) -> Vec<Index> {
+        self.attribute(INDEXES).unwrap_or_default()
+    }
+
+    /// Replaces its indexes.
+    #[doc(hidden)]
+    pub fn set_indexes(&mut self, indexes: &[Index]) {
+        self.set_attribute(INDEXES, Some(&indexes).filter(|all| !all.is_empty()));
+    }
+
+    /// Returns the columns of each index, as indices into the physical columns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn index_columns(&self) -> Vec<Vec<usize>> {
+        self.indexes().iter().map(|index| self.physical_indices(&index.columns)).collect()
+    }
+
+    /// Returns its options without the attributes.
+    pub(crate) fn plain_options(&self) -> BTreeMap<String, String> {
+        let mut options = self.options.clone();
+        options.retain(|key, _| !is_attribute(key));
+        options
+    }
+
+    /// Names a feature of the table or view that release 0.2 cannot read, if it has any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn feature_after_0_2(&self) -> Option<&'static str> {
+        if self.materialization().is_some_and(|record| record.freshness_ms < FRESHNESS_MIN_MS_0_2) {
+            return Some("a FRESHNESS below 0.1 seconds");
+        }
+        let names = [
+            (ENFORCED_KEY, "an enforced PRIMARY KEY"),
+            (DEFAULTS, "DEFAULT"),
+            (INDEXES, "CREATE INDEX"),
+            (MUTABLE, "UPDATE or DELETE"),
+            (NEXT_LAYOUT, "UPDATE or DELETE"),
+        ];
+        names.into_iter().find_map(|(key, name)| self.options.contains_key(key).then_some(name))
+    }
+
+    pub(super) fn attribute<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
+        serde_json::from_str(self.options.get(key)?).ok()
+    }
+
+    pub(super) fn set_attribute<T: Serialize>(&mut self, key: &str, value: Option<&T>) {
+        match value {
+            Some(value) => {
+                self.options.insert(key.to_owned(), serde_json::json!(value).to_string())
+            }
+            None => self.options.remove(key),
+        };
+    }
+}

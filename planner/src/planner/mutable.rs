@@ -1,0 +1,184 @@
+//! Prepares a table without a key for its first UPDATE or DELETE.
+//!
+//! Its views were planned for insertions only. They and their dependents get new builds, often with
+//! another [layout](crate::catalog::Layout). The catalog asks for those builds at once, but the script
+//! waits for them only after the change, which may remove the row on which a view fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use sqlparser::tokenizer::Span;
+
+use super::ScriptPlanner;
+use super::materialized::view_step;
+use crate::catalog::{
+    Catalog, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
+};
+use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::script::{Step, ViewAction, ViewStep};
+use crate::session::Session;
+use crate::settings::TimelineUse;
+
+/// A build that a statement has made necessary.
+pub(super) struct Rebuild {
+    /// The view as it is stored until then.
+    view: MaterializedView,
+    build: u64,
+    /// Whether the build is held up, because the view or one of its inputs is suspended.
+    is_suspended: bool,
+}
+
+impl ScriptPlanner<'_> {
+    /// Records that a managed table gets an UPDATE or DELETE, and returns its new definition.
+    ///
+    /// # Errors
+    /// If a view needs the table to be append-only.
+    pub(super) fn make_mutable(
+        &mut self,
+        table: &Arc<TableDefinition>,
+        span: Span,
+    ) -> Result<Arc<TableDefinition>, SqlErrors> {
+        if table.is_mutable() {
+            return Ok(Arc::clone(table));
+        }
+        self.flush()?;
+        self.check_inherited_readers(table, span)?;
+        let tables = mark_mutable(&mut self.session.catalog, table);
+        // A temporary table has no views, but may share its directory with a table that has.
+        mark_mutable(&mut self.session.temporary, table);
+        let mut rebuilt = Session { catalog: self.session.catalog.clone(), ..Session::default() };
+        rebuilt.settings.use_timeline(TimelineUse::Reads);
+        let mut suspended = BTreeSet::new();
+        for view in readers(&self.session.catalog, &tables) {
+            let uses = |name: &String| view.record.relations.contains(name);
+            let stored = self.redefine(&mut rebuilt, &view, &tables).map_err(|errors| {
+                let cause = errors.0.first().map_or("", |error| &error.message);
+                needs_insertions(table, &view, cause, span)
+            })?;
+            let Some((stored, build)) = stored else { continue };
+            let is_suspended = stored.record.is_suspended || suspended.iter().any(uses);
+            suspended.extend(is_suspended.then(|| view.table.name.clone()));
+            self.rebuilds.push(Rebuild { view: stored, build, is_suspended });
+        }
+        let mut table = TableDefinition::clone(table);
+        table.set_mutable(true);
+        Ok(Arc::new(table))
+    }
+
+    /// Refuses to rebuild the views of the shared catalog in a script that cannot change it.
+    fn check_inherited_readers(&self, table: &TableDefinition, span: Span) -> Result<(), SqlError> {
+        let Some(mut shared) = self.session.catalog.inherited().catalog().cloned() else {
+            return Ok(());
+        };
+        let tables = mark_mutable(&mut shared, table);
+        let Some(view) = readers(&shared, &tables).into_iter().next() else { return Ok(()) };
+        let message = format!(
+            "the first UPDATE or DELETE of '{}' rebuilds materialized view '{}', which belongs to \
+             the catalog",
+            table.name, view.table.name
+        );
+        let help = "a script changes only its own definitions: use `rainstorm sql`";
+        Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message).with_help(help))
+    }
+
+    /// Plans a view again in `rebuilt`, where its inputs have their new builds, and adds it there.
+    /// Returns its stored definition and its new build, unless the script builds the view anyway.
+    fn redefine(
+        &mut self,
+        rebuilt: &mut Session,
+        view: &MaterializedView,
+        tables: &[String],
+    ) -> Result<Option<(MaterializedView, u64)>, SqlErrors> {
+        let mut read = tables.iter().filter(|name| view.record.relations.contains(name));
+        let is_direct = read.clone().next().is_some();
+        if read.any(|name| rebuilt.table(name).is_some_and(|table| !table.is_ticked())) {
+            let message = "it follows the files of a table with metadata columns";
+            return Err(SqlError::at(SqlErrorCode::Unsupported, Span::empty(), message).into());
+        }
+        let layout = self.definer(true).layout_of(rebuilt, view)?;
+        let unbuilt = self.unbuilt.get(&view.record.id).and_then(MaterializedView::of);
+        let Materialization { build, served, .. } = unbuilt.as_ref().unwrap_or(view).record;
+        let first = match unbuilt {
+            Some(_) => served.map_or(build, |served| served + 1),
+            None => build + 1,
+        };
+        let mut stored = unbuilt.as_ref().unwrap_or(view).clone();
+        // Any other view is rebuilt when the new build of its input is served.
+        if is_direct || served != Some(build) {
+            let build = build.max(first);
+            stored = stored.with_record(&Materialization { build, ..stored.record.clone() });
+        }
+        let stored = stored.with_layout(layout, first);
+        let mut newest = stored.serving(first.max(view.record.build));
+        Arc::make_mut(&mut newest.table).set_indexes(&view.table.indexes());
+        self.job_of(rebuilt, &newest)?;
+        rebuilt.catalog.put_relation(Relation::Table(Arc::clone(&newest.table)));
+        if unbuilt.is_some() {
+            self.unbuilt.insert(view.record.id.clone(), stored.table);
+            self.session.catalog.put_relation(Relation::Table(newest.table));
+            return Ok(None);
+        }
+        self.session.catalog.put_relation(Relation::Table(Arc::clone(&stored.table)));
+        Ok(Some((stored, first)))
+    }
+
+    /// Adds the steps that wait for the builds which the current statement has made necessary.
+    pub(super) fn await_rebuilds(&mut self) {
+        for Rebuild { view, build, is_suspended } in std::mem::take(&mut self.rebuilds) {
+            let step = ViewStep { is_implied: true, ..view_step(&view, ViewAction::Build(build)) };
+            self.push(Step::View(step));
+            if !is_suspended {
+                self.assume_served(&view, build);
+            }
+        }
+    }
+}
+
+/// Marks the append-only tables of a catalog that have the directory of a table. Returns their names.
+fn mark_mutable(catalog: &mut Catalog, table: &TableDefinition) -> Vec<String> {
+    let shares_rows = |other: &TableDefinition| {
+        other.options.get("path") == table.options.get("path")
+            && !other.is_mutable()
+            && other.managed().is_some()
+    };
+    let tables = catalog.relations().filter_map(|relation| match relation {
+        Relation::Table(other) if shares_rows(other) => Some(TableDefinition::clone(other)),
+        _ => None,
+    });
+    let tables: Vec<_> = tables.collect();
+    let mark = |mut table: TableDefinition| {
+        table.set_mutable(true);
+        let name = table.name.clone();
+        catalog.put_relation(Relation::Table(Arc::new(table)));
+        name
+    };
+    tables.into_iter().map(mark).collect()
+}
+
+/// Returns the materialized views that depend on these tables, each after its inputs.
+fn readers(catalog: &Catalog, tables: &[String]) -> Vec<MaterializedView> {
+    let (mut names, mut views) = (tables.to_vec(), BTreeMap::new());
+    while let Some(name) = names.pop() {
+        for view in catalog.views_using(Namespace::Relation, &name) {
+            // A view is created after the views that it reads, and so has a greater id.
+            let name = view.table.name.clone();
+            let id = catalog.id(Namespace::Relation, &name);
+            names.extend(views.insert(id, view).is_none().then_some(name));
+        }
+    }
+    views.into_values().collect()
+}
+
+fn needs_insertions(
+    table: &TableDefinition,
+    view: &MaterializedView,
+    cause: &str,
+    span: Span,
+) -> SqlError {
+    let message = format!(
+        "cannot update or delete rows of '{}': materialized view '{}' needs append-only input \
+         ({cause})",
+        table.name, view.table.name
+    );
+    SqlError::at(SqlErrorCode::InvalidStatement, span, message).with_help("drop that view first")
+}
