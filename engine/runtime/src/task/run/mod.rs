@@ -1,6 +1,7 @@
 //! The event loop of a task.
 
 mod accounting;
+mod barrier;
 mod deferred;
 mod flush_timer;
 mod lookups;
@@ -24,14 +25,14 @@ use self::lookups::Lookups;
 use super::chain::{Chain, Emitted, Step};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
-use super::exchange::writer::{Control, FlushWhen};
+use super::exchange::writer::FlushWhen;
 use super::input::{Command, LoopEvent, TaskInput, open_input};
 use super::output::TaskOutput;
 use super::source::SourceEvent;
 use super::wake::release_woken_task;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::operator::{AT_ONCE, OperatorContext};
-use crate::state::{StateSpool, TaskSnapshot};
+use crate::state::StateSpool;
 
 /// Runs a task to completion and reports on `events`. The last event is `Finished` or `Failed`.
 ///
@@ -419,62 +420,6 @@ impl Running {
         self.dead_letters.send(SideOutput::Late, self.chain.take_late_letters()?).await?;
         let unwritable = self.output.take_dead_letters(self.clock.now_ms());
         self.dead_letters.send(SideOutput::Unwritable, unwritable).await
-    }
-
-    async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
-        let now = self.now();
-        self.last_epoch = epoch;
-        self.flush_timer.clear();
-        if self.is_view {
-            self.finish_deferred(now).await?;
-        }
-        self.step(Step::Barrier, now).await?;
-        let flushed = self.clock.instant();
-        // Asked before the snapshot, since other subtasks may finish shared splits at any time.
-        let has_backlog = matches!(&self.input, TaskInput::Source(source) if source.has_backlog());
-        let mut snapshot = TaskSnapshot { has_backlog, ..self.snapshot(epoch)? };
-        let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
-        tracing::debug!(epoch = epoch.0, elapsed_ms, "took a snapshot");
-        if let TaskInput::Gate(gate) = &self.input {
-            snapshot.alignment = gate.alignment();
-        }
-        let committables = self.output.barrier(epoch).await?;
-        self.send_dead_letters().await?;
-        self.dead_letters.broadcast(Control::Barrier(epoch)).await?;
-        self.account()?;
-        self.count();
-        snapshot.counts = self.metrics.counts();
-        Ok(TaskEvent::Snapshot { epoch, snapshot, committables })
-    }
-
-    /// Drives the end of the input through the chain and makes the last report.
-    async fn finish(&mut self) -> Result<TaskEvent> {
-        let now = self.now();
-        if self.watermark < Watermark::MAX {
-            self.rise(Watermark::MAX, now).await?;
-        }
-        if self.input.is_source() {
-            self.step(Step::PortEnded(0), now).await?;
-        }
-        self.step(Step::Ended, now).await?;
-        self.step(Step::Flush, now).await?;
-        let epoch = Epoch(self.last_epoch.0 + 1);
-        let mut snapshot = self.snapshot(epoch)?;
-        let committables = self.output.end(epoch).await?;
-        self.send_dead_letters().await?;
-        self.dead_letters.broadcast(Control::End).await?;
-        self.count();
-        snapshot.counts = self.metrics.counts();
-        self.memory.change(&std::mem::take(&mut self.usage), &[])?;
-        Ok(TaskEvent::Finished { snapshot, committables })
-    }
-
-    fn snapshot(&mut self, epoch: Epoch) -> Result<TaskSnapshot> {
-        let mut snapshot = self.chain.snapshot(&self.memory)?;
-        if let TaskInput::Source(source) = &mut self.input {
-            snapshot.splits = source.pass(epoch);
-        }
-        Ok(snapshot)
     }
 }
 
