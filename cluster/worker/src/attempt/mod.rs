@@ -3,11 +3,13 @@
 //! - [`registry`] decides which attempt of a job is current.
 //! - [`deploy`] builds its tasks and channels, and [`Attempt`] starts and stops them.
 //! - [`reporter`] turns their events into reports, using [`checkpoint`] to store their snapshots.
+//! - [`pace`] decides when their progress is reported.
 //! - [`alignment`] exchanges the watermarks of its sources with other workers.
 
 mod alignment;
 mod checkpoint;
 pub(crate) mod deploy;
+mod pace;
 mod registry;
 mod reporter;
 mod span;
@@ -22,6 +24,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
+use rainstorm_engine::connector::timeline::Timestamp;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::task::{
@@ -181,6 +184,12 @@ impl Attempt {
         self.metrics.iter().map(of_task).collect()
     }
 
+    /// Returns whether all sources of the job read only at ticks.
+    pub(crate) fn is_ticked(&self) -> bool {
+        let mut sources = self.graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+        sources.all(|source| self.sources.is_ticked(source))
+    }
+
     pub(crate) fn memory(&self) -> &MemoryBudget {
         &self.memory
     }
@@ -286,11 +295,12 @@ impl Attempt {
         let _ = self.reporter_events.send(ReporterEvent::Error(error));
     }
 
-    /// Has the local sources emit a barrier, unless they already have.
-    pub(crate) fn trigger(&self, trigger: Trigger) {
+    /// Has the local sources emit a barrier, unless they already have. A view's barrier has a tick.
+    pub(crate) fn trigger(&self, trigger: Trigger, tick: Option<Timestamp>) {
         if self.last_epoch.fetch_max(trigger.epoch.0, SeqCst) >= trigger.epoch.0 {
             return;
         }
+        self.sources.checkpoint_triggered(trigger.epoch, tick);
         // The reporter comes first: it counts finished tasks as having passed the barrier.
         let _ = self.reporter_events.send(ReporterEvent::Trigger(trigger));
         for commands in self.commands.values() {

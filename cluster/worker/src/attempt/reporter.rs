@@ -15,14 +15,12 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
+use super::pace::Pace;
 use super::{Attempt, Client, ReporterEvent, Shared, checkpoint};
 use crate::results::Item;
 use crate::snapshots::collector::SnapshotCollector;
 use crate::snapshots::delta_chain::DeltaChain;
 use crate::{identity, progress};
-
-/// The interval between progress reports.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The interval between attempts to reach the master.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -43,6 +41,7 @@ pub(crate) struct Reporter {
     chain: DeltaChain,
     /// The reports that a new leader must receive again: at most two per task.
     replayable: Vec<Report>,
+    pace: Pace,
 }
 
 /// The task that writes a checkpoint's state and returns its report.
@@ -76,6 +75,7 @@ impl Reporter {
         let running: BTreeSet<TaskId> = attempt.metrics().keys().copied().collect();
         let snapshots = SnapshotCollector::new(attempt.graph(), running.iter().copied());
         Self {
+            pace: Pace::new(attempt.is_ticked()),
             attempt,
             shared,
             client,
@@ -107,7 +107,6 @@ impl Reporter {
 
     async fn report_all(&mut self, queue: &mut mpsc::UnboundedReceiver<ReporterEvent>) -> Ended {
         let clock = Arc::clone(&self.shared.config.connectors.clock);
-        let mut next = clock.instant();
         loop {
             let reporter_events = tokio::select! {
                 biased;
@@ -118,8 +117,7 @@ impl Reporter {
                     }
                     continue;
                 }
-                () = clock.sleep_until(next) => {
-                    next = clock.instant() + PROGRESS_INTERVAL;
+                () = clock.sleep_until(self.pace.next_look()) => {
                     if let Err(over) = self.send(None).await {
                         return over;
                     }
@@ -136,8 +134,12 @@ impl Reporter {
 
     async fn handle(&mut self, reporter_events: ReporterEvent) -> Result<(), Ended> {
         match reporter_events {
-            ReporterEvent::Trigger(trigger) => self.snapshots.trigger(trigger),
+            ReporterEvent::Trigger(trigger) => {
+                self.snapshots.trigger(trigger);
+                self.pace.triggered(self.shared.config.connectors.clock.instant());
+            }
             ReporterEvent::Adopted => {
+                self.pace = Pace::new(self.attempt.is_ticked());
                 for report in std::mem::take(&mut self.replayable) {
                     self.send(Some(report)).await?;
                 }
@@ -270,7 +272,8 @@ impl Reporter {
         }
     }
 
-    /// Sends a report until the master accepts it or refuses it permanently.
+    /// Sends a report until the master accepts it or refuses it permanently. Without a report, it
+    /// sends only the progress, and only if that is due.
     async fn send(&mut self, report: Option<Report>) -> Result<Sent, Ended> {
         let mut progress = progress::gather(self.attempt.graph(), self.attempt.metrics());
         progress.state_bytes = self.attempt.memory().held_bytes() as u64;
@@ -283,6 +286,10 @@ impl Reporter {
             report,
         };
         let clock = &self.shared.config.connectors.clock;
+        let is_checkpointing = self.snapshots.is_collecting() || self.storing.is_some();
+        if !self.pace.is_due(&request, is_checkpointing, clock.instant()) {
+            return Ok(Sent::Accepted);
+        }
         let mut has_warned = false;
         loop {
             match self.shared.master.report(request.clone()).await {

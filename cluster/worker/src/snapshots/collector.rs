@@ -103,6 +103,11 @@ impl SnapshotCollector {
         }
     }
 
+    /// Returns whether a checkpoint has been triggered that some task has yet to pass.
+    pub(crate) fn is_collecting(&self) -> bool {
+        !self.triggered.is_empty()
+    }
+
     pub(crate) fn snapshot(
         &mut self,
         task: TaskId,

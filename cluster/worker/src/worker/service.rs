@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use rainstorm_engine::connector::timeline::Timestamp;
 use rainstorm_engine::task::{ChannelId, Sender};
 use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_jobs::Trigger;
@@ -93,7 +94,7 @@ impl worker_server::Worker for Worker {
             committed: Epoch(request.committed),
             is_full: request.full,
         };
-        self.commanded(request.attempt.as_ref())?.trigger(trigger);
+        self.commanded(request.attempt.as_ref())?.trigger(trigger, request.tick.map(Timestamp));
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }
 

@@ -12,7 +12,7 @@ use rainstorm_core::memory::{MemoryBudget, Reservation};
 const BYTES_PER_RESERVATION: usize = 4 << 20;
 /// An output is [full](Output::is_full) with this many batches, or after a batch larger than
 /// `SMALL_BATCH_BYTES`.
-const SMALL_BATCHES_MAX: usize = 64;
+pub(super) const SMALL_BATCHES_MAX: usize = 64;
 const SMALL_BATCH_BYTES: usize = 32 << 10;
 
 /// Collects the batches that an operator emits.

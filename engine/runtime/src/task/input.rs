@@ -28,7 +28,7 @@ pub(super) enum LoopEvent {
     InputEnded,
     Source(SourceEvent),
     /// A timer or buffer timeout is due.
-    Tick,
+    Timer,
 }
 
 pub(super) enum TaskInput {
@@ -47,14 +47,6 @@ impl TaskInput {
 
     pub(super) fn is_source(&self) -> bool {
         matches!(self, Self::Source(..))
-    }
-
-    /// Returns whether a barrier may follow the rows so far.
-    pub(super) fn can_checkpoint(&self) -> bool {
-        match self {
-            Self::Gate(_) => true,
-            Self::Source(source) => source.can_checkpoint(),
-        }
     }
 
     /// Returns the next event. It is cancellation safe.
@@ -83,5 +75,7 @@ pub(super) async fn open_input(
     }
     let clock = Arc::clone(&task.connectors.clock);
     let gate = Gate::new(std::mem::take(&mut task.inputs), clock);
-    Ok(TaskInput::Gate(gate.catching_up_on(stage.looks_up_changes().then_some(LOOKUP_TABLE))))
+    let table = stage.looks_up_changes().then_some(LOOKUP_TABLE);
+    let is_ticked = || task.graph.sources_of(stage.id).iter().all(|it| sources.is_ticked(it));
+    Ok(TaskInput::Gate(gate.catching_up_on(table).led_by(table.filter(|_| is_ticked()))))
 }

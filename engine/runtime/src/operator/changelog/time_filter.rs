@@ -24,7 +24,7 @@ use crate::state::{StateReader, StateWriter};
 
 const VERSION: u16 = 1;
 /// How often the bound is compared with the stored rows.
-const TICK_MS: TimestampMs = 50;
+const CHECK_INTERVAL_MS: TimestampMs = 50;
 /// The memory of an entry of the index, in bytes.
 const ENTRY_BYTES: usize = 32;
 
@@ -42,7 +42,7 @@ pub(crate) struct TimeFilter {
     copies: Pages<i64>,
     /// The time and the id of each stored row.
     by_time: BTreeSet<(i64, u32)>,
-    last_tick: TimestampMs,
+    last_check: TimestampMs,
     key_group_count: u16,
 }
 
@@ -63,7 +63,7 @@ impl TimeFilter {
             table: KeyedTable::new("rows", VERSION, rows, None),
             copies: Pages::default(),
             by_time: BTreeSet::new(),
-            last_tick: 0,
+            last_check: 0,
             key_group_count: context.key_group_count,
         })
     }
@@ -167,11 +167,11 @@ impl Operator for TimeFilter {
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        (!self.by_time.is_empty()).then_some(self.last_tick + TICK_MS)
+        (!self.by_time.is_empty()).then_some(self.last_check + CHECK_INTERVAL_MS)
     }
 
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
-        self.last_tick = now;
+        self.last_check = now;
         let later = self.by_time.split_off(&(self.passed(now)?.saturating_add(1), 0));
         let due = std::mem::replace(&mut self.by_time, later);
         self.release(&due.into_iter().map(|(_, id)| id).collect::<Vec<_>>(), out)?;

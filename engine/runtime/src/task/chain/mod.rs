@@ -29,6 +29,8 @@ pub(crate) struct Chain {
     memory: Option<Arc<MemoryBudget>>,
     /// The processing time of the current step.
     now: TimestampMs,
+    /// The time of the newest tick, which links that follow ticks see instead of `now`.
+    tick: TimestampMs,
     /// The rest of the current step, and the operator that receives it next.
     rest: Option<(Step, usize)>,
 }
@@ -43,6 +45,8 @@ pub(crate) enum Step {
     /// Processing-time timers may be due. After an operator that advances the watermark, they stay
     /// due until the next step.
     Timers,
+    /// The barrier of a tick has arrived, so time passes for the links that follow ticks.
+    Tick,
     /// Buffered changes must be emitted.
     Flush,
     /// Like `Flush`, directly before a snapshot.
@@ -86,6 +90,8 @@ struct Link {
     spills: bool,
     /// Whether the operator only evaluates expressions, whose wide results the budget knows.
     is_expression: bool,
+    /// Whether the time of the operator is that of the ticks. It then has no timers.
+    follows_ticks: bool,
     output: Output,
     /// The watermark of the output.
     watermark: Watermark,
@@ -148,6 +154,7 @@ impl Chain {
                     node.spec,
                     OperatorSpec::Project(_) | OperatorSpec::Filter(_)
                 ),
+                follows_ticks: false,
                 output,
                 watermark: Watermark::MIN,
                 meter: Arc::default(),
@@ -158,6 +165,7 @@ impl Chain {
             subtask: context.subtask,
             memory: Some(Arc::clone(memory)),
             now: 0,
+            tick: 0,
             rest: None,
             follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
         })
@@ -168,6 +176,20 @@ impl Chain {
         for link in self.links.iter_mut().filter(|link| is_chosen(link.id)) {
             link.operator.expect_deletions();
         }
+    }
+
+    /// Makes the time predicates among its `nodes` follow ticks. Returns whether there are any.
+    pub(crate) fn follow_ticks(&mut self, nodes: &[OperatorNode]) -> bool {
+        for (link, node) in self.links.iter_mut().zip(nodes) {
+            link.follows_ticks = matches!(node.spec, OperatorSpec::TimeFilter(_));
+        }
+        self.links.iter().any(|link| link.follows_ticks)
+    }
+
+    /// Sets the time of the links that follow ticks. Until then they see 1970, so they keep every row
+    /// for the first [`Step::Tick`].
+    pub(crate) fn set_tick(&mut self, time: TimestampMs) {
+        self.tick = self.tick.max(time);
     }
 
     /// Makes the operators keep their late rows until they are [taken](Self::take_late_letters).
@@ -269,13 +291,16 @@ impl Chain {
             return Ok(match step {
                 Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
                 Step::Watermark(risen) => Some(Emitted::Watermark(risen)),
-                Step::Timers | Step::Flush | Step::Barrier | Step::PortEnded(_) | Step::Ended => {
-                    None
-                }
+                Step::Timers
+                | Step::Tick
+                | Step::Flush
+                | Step::Barrier
+                | Step::PortEnded(_)
+                | Step::Ended => None,
             });
         };
-        if let Some(next) = function::with_current_time(self.now, || link.deliver(step, self.now))?
-        {
+        let now = if link.follows_ticks { self.tick } else { self.now };
+        if let Some(next) = function::with_current_time(now, || link.deliver(step, now))? {
             self.rest = Some((next, index + 1));
         }
         Ok(None)
@@ -289,7 +314,7 @@ impl Chain {
 
     /// Returns the processing time at which a timer is due next.
     pub(crate) fn next_timer(&self) -> Option<TimestampMs> {
-        self.links.iter().filter_map(|link| link.operator.next_timer()).min()
+        self.links.iter().filter_map(Link::next_timer).min()
     }
 
     /// Returns whether no further input can change the output.
@@ -353,10 +378,16 @@ fn first_part(batch: Batch, output: &mut Output) -> Result<Batch> {
 }
 
 impl Link {
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.operator.next_timer().filter(|_| !self.follows_ticks)
+    }
+
     /// Delivers a step to the operator. Returns the step for the next operator, which follows the
     /// emitted rows.
     fn deliver(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
-        let Self { operator, output, meter, watermark, .. } = self;
+        let is_due =
+            matches!(step, Step::Timers) && self.next_timer().is_some_and(|due| due <= now);
+        let Self { operator, output, meter, watermark, follows_ticks, .. } = self;
         match step {
             Step::Rows(port, batch) => {
                 meter.input.count(&batch);
@@ -370,11 +401,15 @@ impl Link {
                 let passed = meter.time(|| operator.watermark(watermark, output))?;
                 Ok(self.rise(Some(passed)).map(Step::Watermark))
             }
-            Step::Timers if operator.next_timer().is_some_and(|due| due <= now) => {
+            Step::Timers if is_due => {
                 let reached = meter.time(|| operator.processing_time(now, output))?;
                 Ok(self.rise(reached).map(Step::Watermark).or(Some(Step::Timers)))
             }
             Step::Timers => Ok(Some(Step::Timers)),
+            Step::Tick if *follows_ticks => {
+                meter.time(|| operator.processing_time(now, output)).map(|_| Some(Step::Tick))
+            }
+            Step::Tick => Ok(Some(Step::Tick)),
             Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
             Step::Barrier => {
                 meter.time(|| operator.flush_for_barrier(output)).map(|()| Some(Step::Barrier))

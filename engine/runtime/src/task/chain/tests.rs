@@ -111,6 +111,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         meter: Arc::default(),
         spills: false,
         is_expression: false,
+        follows_ticks: false,
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
     Chain { links, ..Chain::default() }

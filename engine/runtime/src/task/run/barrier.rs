@@ -1,20 +1,57 @@
 //! What a task does at a barrier and at the end of its input.
 
+use std::collections::VecDeque;
+
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Result};
 
-use super::Running;
+use super::{Now, Running};
 use crate::state::TaskSnapshot;
-use crate::task::TaskEvent;
 use crate::task::chain::Step;
 use crate::task::exchange::writer::Control;
 use crate::task::input::TaskInput;
+use crate::task::{Activity, TaskEvent};
 
 impl Running {
+    /// Takes the first of the `barriers` that a source has been told to emit, if its reader has
+    /// returned the rows before it.
+    pub(super) async fn next_barrier(
+        &mut self,
+        barriers: &mut VecDeque<Epoch>,
+    ) -> Result<Option<Epoch>> {
+        let TaskInput::Source(source) = &mut self.input else { return Ok(None) };
+        while barriers.pop_front_if(|epoch| !source.expect_barrier(*epoch)).is_some() {}
+        let Some(epoch) = barriers.pop_front_if(|_| source.can_checkpoint()) else {
+            return Ok(None);
+        };
+        if let Some(event) = source.news_before_barrier() {
+            self.source_event(event).await?;
+        }
+        Ok(Some(epoch))
+    }
+
+    /// Gives the time predicates the time of the newest tick.
+    pub(super) fn note_tick(&mut self) {
+        if let Some(tick) = self.ticks.as_ref().and_then(|ticks| ticks.borrow().tick) {
+            self.chain.set_tick(tick.ms());
+        }
+    }
+
+    /// Advances the time predicates to the tick of a barrier.
+    async fn reach_tick(&mut self, epoch: Epoch, now: Now) -> Result<()> {
+        let Some(ticks) = &mut self.ticks else { return Ok(()) };
+        // A barrier from another worker may precede the trigger. The sender outlives the task.
+        let triggered = async { _ = ticks.wait_for(|newest| newest.epoch >= epoch).await };
+        self.metrics.times.wait(Activity::Idle, triggered).await;
+        self.note_tick();
+        self.step(Step::Tick, now).await
+    }
+
     pub(super) async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
         let now = self.now();
         self.last_epoch = epoch;
         self.flush_timer.clear();
+        self.reach_tick(epoch, now).await?;
         if self.is_view {
             self.finish_deferred(now).await?;
         }

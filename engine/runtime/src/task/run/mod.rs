@@ -18,7 +18,7 @@ use rainstorm_core::hash::key_groups_of;
 use rainstorm_core::memory::{MemoryBudget, MemoryUsage};
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs, Watermark};
 use rainstorm_core::{Epoch, Error, Result};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
 use self::lookups::Lookups;
@@ -29,6 +29,7 @@ use super::exchange::writer::FlushWhen;
 use super::input::{Command, LoopEvent, TaskInput, open_input};
 use super::output::TaskOutput;
 use super::source::SourceEvent;
+use super::source::ticks::Triggered;
 use super::wake::release_woken_task;
 use super::{Activity, LocalSources, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::operator::{AT_ONCE, OperatorContext};
@@ -94,6 +95,10 @@ async fn run_to_end(
 ) -> Result<TaskEvent> {
     let mut running = Running::start(task, spool, sources).await?;
     running.resume().await?;
+    if sources.has_ticks() {
+        // A restored view may have no event for a long time.
+        running.account()?;
+    }
     let (mut is_satisfied, mut barriers) = (false, VecDeque::new());
     loop {
         if !is_satisfied && (running.chain.is_satisfied() || running.has_joined_all) {
@@ -112,9 +117,9 @@ async fn run_to_end(
             LoopEvent::Source(SourceEvent::Ended) => return running.finish().await,
             LoopEvent::Source(event) => running.source_event(event).await?,
             LoopEvent::InputEnded => return running.finish().await,
-            LoopEvent::Tick => running.tick().await?,
+            LoopEvent::Timer => running.fire_timers().await?,
         }
-        while let Some(epoch) = barriers.pop_front_if(|_| running.input.can_checkpoint()) {
+        while let Some(epoch) = running.next_barrier(&mut barriers).await? {
             // If the receiver was dropped, the worker is gone and the command channel closes too.
             let _ = events.send(running.barrier(epoch).await?);
         }
@@ -146,6 +151,8 @@ struct Running {
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
     is_view: bool,
+    /// Present if the chain has time predicates that follow the ticks of a view.
+    ticks: Option<watch::Receiver<Triggered>>,
     flush_timer: FlushTimer,
     watermark: Watermark,
     last_epoch: Epoch,
@@ -189,6 +196,7 @@ impl Running {
         if graph.has_side_output(stage.id, SideOutput::Late) {
             chain.keep_late_rows();
         }
+        let follows_ticks = sources.has_ticks() && chain.follow_ticks(&stage.chain);
         task.metrics.chain.get_or_init(|| chain.meters());
         let input = open_input(&mut task, stage, &context, sources).await?;
         let dead_letters = DeadLetterOutput::open(&mut task, stage);
@@ -207,6 +215,7 @@ impl Running {
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
             is_view: graph.settings.is_view,
+            ticks: follows_ticks.then(|| sources.triggers()),
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
             announced: Epoch::default(),
@@ -240,7 +249,7 @@ impl Running {
             biased;
             Some(order) = orders.recv(), if self.input.is_source() => Ok(LoopEvent::Command(order)),
             event = self.input.next(ports, &self.metrics.inlet) => event,
-            () = sleep => Ok(LoopEvent::Tick),
+            () = sleep => Ok(LoopEvent::Timer),
         }
     }
 
@@ -249,7 +258,7 @@ impl Running {
         let is_due = self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant());
         let overtakes = self.expects_barrier(orders) && self.chain.next_timer() == Some(AT_ONCE);
         if is_due && !overtakes {
-            return Ok(Some(LoopEvent::Tick));
+            return Ok(Some(LoopEvent::Timer));
         }
         let ports = self.chain.accepted_ports();
         tokio::select! {
@@ -258,7 +267,7 @@ impl Running {
                 Ok(Some(LoopEvent::Command(order)))
             }
             event = self.input.next(ports, &self.metrics.inlet) => event.map(Some),
-            () = std::future::ready(()) => Ok(is_due.then_some(LoopEvent::Tick)),
+            () = std::future::ready(()) => Ok(is_due.then_some(LoopEvent::Timer)),
         }
     }
 
@@ -283,7 +292,7 @@ impl Running {
         [timer, flush, send].into_iter().flatten().min()
     }
 
-    async fn tick(&mut self) -> Result<()> {
+    async fn fire_timers(&mut self) -> Result<()> {
         let now = self.now();
         if self.chain.next_timer().is_some_and(|timer| timer <= now.wall_ms) {
             self.flush_timer.mark(now.instant);
@@ -359,6 +368,8 @@ impl Running {
 
     async fn push(&mut self, port: usize, batch: Batch) -> Result<()> {
         let now = self.now();
+        // A time predicate need not store a row that the coming tick would release.
+        self.note_tick();
         self.metrics.inlet.output.count(&batch);
         self.unaccounted_bytes += batch.memory_bytes();
         self.flush_timer.add_rows(batch.num_rows(), now.instant);

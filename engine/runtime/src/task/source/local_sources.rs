@@ -5,14 +5,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rainstorm_core::connector::SourceReader;
-use rainstorm_core::graph::JobGraph;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads, Timestamp};
+use rainstorm_core::graph::{JobGraph, SourceSpec};
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::Clock;
-use rainstorm_core::{Epoch, Result, StageId};
+use rainstorm_core::{Epoch, OperatorId, Result, StageId};
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use super::alignment::Alignment;
 use super::checkpointed_reader::CheckpointedReader;
+use super::ticks::Triggered;
 use crate::task::TaskId;
 
 /// How long readers may take to deliver their last positions.
@@ -31,6 +33,9 @@ pub struct LocalSources {
     known_splits: KnownSplits,
     alignment: Alignment,
     committed: watch::Sender<Epoch>,
+    /// The ids of the sources that read only at ticks.
+    ticked: BTreeSet<OperatorId>,
+    triggered: watch::Sender<Triggered>,
     /// At most one for each subtask.
     readers: Mutex<Vec<SharedReader>>,
 }
@@ -45,13 +50,19 @@ impl LocalSources {
     /// Creates the shared state of the `local` tasks of a job.
     ///
     /// # Errors
-    /// `Invalid` if a table's watermark options are invalid.
+    /// `Invalid` if a table's watermark options are invalid, or the mark of its scan.
     pub fn new(
         graph: &JobGraph,
         local: &BTreeSet<TaskId>,
         known_splits: KnownSplits,
     ) -> Result<Self> {
-        Ok(Self { known_splits, alignment: Alignment::new(graph, local)?, ..Self::isolated() })
+        let mut ticked = BTreeSet::new();
+        for source in graph.stages.iter().filter_map(|stage| stage.source.as_ref()) {
+            let reads = ManagedScan::of(&source.options)?.map(|scan| scan.reads);
+            ticked.extend(matches!(reads, Some(Reads::Ticks(_))).then_some(source.id));
+        }
+        let alignment = Alignment::new(graph, local)?;
+        Ok(Self { known_splits, alignment, ticked, ..Self::isolated() })
     }
 
     /// Creates the state of a task that knows nothing of the others.
@@ -60,6 +71,8 @@ impl LocalSources {
             known_splits: KnownSplits::new(),
             alignment: Alignment::none(),
             committed: watch::Sender::new(Epoch::default()),
+            ticked: BTreeSet::new(),
+            triggered: watch::Sender::default(),
             readers: Mutex::default(),
         }
     }
@@ -68,6 +81,33 @@ impl LocalSources {
     #[must_use]
     pub fn alignment(&self) -> &Alignment {
         &self.alignment
+    }
+
+    /// Returns whether a source of the job reads only at ticks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_ticked(&self, source: &SourceSpec) -> bool {
+        self.ticked.contains(&source.id)
+    }
+
+    /// Records the tick of a checkpoint. It must be called before the tasks get the command.
+    #[doc(hidden)]
+    pub fn checkpoint_triggered(&self, epoch: Epoch, tick: Option<Timestamp>) {
+        self.triggered.send_modify(|newest| {
+            if epoch > newest.epoch {
+                *newest = Triggered { epoch, tick };
+            }
+        });
+    }
+
+    /// Returns whether the job has a ticked source, in any process.
+    pub(crate) fn has_ticks(&self) -> bool {
+        !self.ticked.is_empty()
+    }
+
+    /// Subscribes to the newest checkpoint that has been triggered.
+    pub(crate) fn triggers(&self) -> watch::Receiver<Triggered> {
+        self.triggered.subscribe()
     }
 
     /// Tells the readers that a checkpoint of this attempt has been committed.

@@ -11,6 +11,7 @@ mod progress;
 mod shared_split;
 mod split;
 pub(super) mod task_source;
+pub(super) mod ticks;
 pub(super) mod watermark_splits;
 
 use std::sync::Arc;

@@ -78,6 +78,22 @@ impl TaskSource {
         }
     }
 
+    /// Announces the next barrier. Returns false if it has been superseded, and must be dropped.
+    pub(crate) fn expect_barrier(&mut self, epoch: Epoch) -> bool {
+        match self {
+            Self::Simple(_) => true,
+            Self::Enumerated(driver) => driver.expect_barrier(epoch),
+        }
+    }
+
+    /// Returns the watermark or idleness that must precede a barrier.
+    pub(crate) fn news_before_barrier(&mut self) -> Option<SourceEvent> {
+        match self {
+            Self::Simple(_) => None,
+            Self::Enumerated(driver) => driver.news_before_barrier(),
+        }
+    }
+
     /// Returns whether a barrier may follow the rows so far.
     pub(crate) fn can_checkpoint(&self) -> bool {
         match self {

@@ -31,14 +31,14 @@ pub(super) struct Discovery {
 }
 
 impl Discovery {
-    /// Creates a discovery that lists the splits at once, unless the source is bounded.
+    /// Creates a discovery that lists the splits at once, unless the source is bounded or ticked.
     pub(super) fn new(
         enumerator: Arc<dyn SplitEnumerator>,
         known: BTreeSet<String>,
         subtask: usize,
         parallelism: usize,
     ) -> Self {
-        let is_first_pending = !enumerator.bounded();
+        let is_first_pending = !enumerator.bounded() && !enumerator.is_ticked();
         let due = if is_first_pending { Instant::MIN } else { Instant::MAX };
         let (request, is_failing) = (None, false);
         Self { enumerator, known, subtask, parallelism, request, due, is_first_pending, is_failing }

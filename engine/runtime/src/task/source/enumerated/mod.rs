@@ -19,6 +19,7 @@ use super::alignment::{self, Member, UNCONSTRAINED};
 use super::checkpointed_reader::CheckpointedReader;
 use super::local_sources::LocalSources;
 use super::prepare::Preparer;
+use super::ticks::Ticks;
 use crate::operator::batch_watermark;
 use crate::task::{SplitWatermark, TaskId, TaskMetrics};
 
@@ -46,6 +47,8 @@ pub(crate) struct EnumeratedDriver {
     finished: Vec<SplitState>,
     discovery: Discovery,
     member: Option<Member>,
+    /// `None` unless the source is ticked.
+    ticks: Option<Ticks>,
     commits: watch::Receiver<Epoch>,
     pub(super) preparer: Preparer,
     watermark: Option<WatermarkSpec>,
@@ -101,6 +104,7 @@ impl EnumeratedDriver {
             schedule: Schedule::new(subtask.idle_timeout, spec.limit, clock.instant()),
             finished,
             ends_after: enumerator.bounded().then_some(subtask.stays_open.unwrap_or_default()),
+            ticks: enumerator.is_ticked().then(|| Ticks::new(sources.triggers())),
             discovery: Discovery::new(enumerator, known, id.subtask, parallelism),
             member: sources.alignment().member(id),
             commits: sources.commits(),
@@ -133,7 +137,8 @@ impl EnumeratedDriver {
             let now = self.observe();
             let aligned =
                 self.member.as_mut().map(|it| it.report(self.schedule.aligned_watermark()));
-            self.schedule.plan(aligned.unwrap_or(UNCONSTRAINED));
+            // A ticked source holds its group back, but is never paused: it must reach its tick.
+            self.schedule.plan(aligned.filter(|_| self.ticks.is_none()).unwrap_or(UNCONSTRAINED));
             if self.has_ended(now) {
                 self.metrics.lock_watermark_splits().held_by = None;
                 return Ok(SourceEvent::Ended);
@@ -141,7 +146,7 @@ impl EnumeratedDriver {
             self.discovery.start_if_due(now);
             // Idleness is announced only after the reader has been polled once more.
             let has_news = self.has_news();
-            match self.wait_until((!has_news).then_some(now + CHECK_INTERVAL)).await {
+            match self.wait_until((!has_news).then(|| self.next_check(now))).await {
                 Waited::Fetched(fetch) => return self.take(fetch?),
                 Waited::Discovered(reply) => {
                     for split in self.discovery.accept(reply, self.clock.instant())? {
@@ -153,25 +158,62 @@ impl EnumeratedDriver {
                     let epoch = *self.commits.borrow_and_update();
                     self.reader.committed(epoch);
                 }
-                Waited::TimedOut if has_news => {
-                    self.observe();
-                    let watermark = self.risen_watermark();
-                    self.said_idle = self.is_idle();
-                    return Ok(SourceEvent::NoRows { watermark, idle: self.said_idle });
-                }
+                Waited::TimedOut if has_news => return Ok(self.news()),
                 Waited::TimedOut => self.publish_holder(),
                 Waited::GroupChanged => {}
             }
         }
     }
 
+    /// Returns the event for a watermark that has advanced without rows, or for idleness.
+    fn news(&mut self) -> SourceEvent {
+        self.observe();
+        let watermark = self.risen_watermark();
+        self.said_idle = self.is_idle();
+        SourceEvent::NoRows { watermark, idle: self.said_idle }
+    }
+
+    /// Returns when a waiting subtask looks at its reader again. Between ticks, only an idle timeout
+    /// can change anything.
+    fn next_check(&self, now: Instant) -> Instant {
+        let may_become_idle = self.schedule.has_idle_timeout() && !self.said_idle;
+        let is_at_rest = self.ticks.is_some() && !self.is_reading_tick() && !may_become_idle;
+        if is_at_rest { Instant::MAX } else { now + CHECK_INTERVAL }
+    }
+
+    /// Announces the next barrier, so that a ticked reader returns the changes up to its tick.
+    /// Returns false if the barrier has been superseded, and must be dropped.
+    pub(crate) fn expect_barrier(&mut self, epoch: Epoch) -> bool {
+        let reader = (!self.schedule.is_finished()).then_some(&mut self.reader.reader);
+        self.ticks.as_mut().is_none_or(|ticks| ticks.begin(epoch, reader))
+    }
+
+    /// Returns the watermark or idleness that a ticked source must send before its barrier. Otherwise
+    /// their effect would wait for the next tick.
+    pub(crate) fn news_before_barrier(&mut self) -> Option<SourceEvent> {
+        self.ticks.as_ref()?;
+        self.observe();
+        self.has_news().then(|| self.news())
+    }
+
+    /// Returns whether a ticked reader has yet to return some changes. A limit may end its split first.
+    fn is_reading_tick(&self) -> bool {
+        self.ticks.is_some() && !self.schedule.is_finished() && !self.reader.reader.can_checkpoint()
+    }
+
     /// Reads the clock, the lag of the splits and the reader's obstacle.
     fn observe(&mut self) -> Instant {
         let (now, reader) = (self.clock.instant(), &self.reader.reader);
-        self.schedule.observe(now, reader.as_ref());
+        let lag = if let Some(ticks) = &mut self.ticks {
+            self.schedule.observe(now, reader.as_ref(), |_| ticks.lag(reader.as_ref()));
+            if self.schedule.is_finished() { Some(0) } else { reader.lag(0) }
+        } else {
+            self.schedule.observe(now, reader.as_ref(), |split| reader.lag(split));
+            self.schedule.lag()
+        };
         // A blocked reader cannot know that it has caught up, or how the log has grown.
         let obstacle = reader.obstacle();
-        self.metrics.set_lag(self.schedule.lag().filter(|lag| *lag > 0 || obstacle.is_none()));
+        self.metrics.set_lag(lag.filter(|lag| *lag > 0 || obstacle.is_none()));
         self.metrics.set_retained_bytes(reader.retained_bytes().filter(|_| obstacle.is_none()));
         self.metrics.set_obstacle(obstacle);
         now
@@ -188,8 +230,10 @@ impl EnumeratedDriver {
         let (reader, wanted) = (&mut reader.reader, schedule.wanted());
         let member = member.as_mut().filter(|_| schedule.has_paused_splits());
         let time = async {
-            if let Some(deadline) = deadline {
-                clock.sleep_until(deadline).await;
+            match deadline {
+                Some(Instant::MAX) => std::future::pending().await,
+                Some(deadline) => clock.sleep_until(deadline).await,
+                None => {}
             }
         };
         tokio::select! {
@@ -250,12 +294,18 @@ impl EnumeratedDriver {
 
     /// See [`SourceReader::can_checkpoint`](rainstorm_core::connector::SourceReader::can_checkpoint).
     pub(crate) fn can_checkpoint(&self) -> bool {
-        self.reader.reader.can_checkpoint()
+        if self.ticks.is_some() {
+            !self.is_reading_tick()
+        } else {
+            self.reader.reader.can_checkpoint()
+        }
     }
 
     /// Returns whether no split holds the watermark back. That includes having no splits.
     fn is_idle(&self) -> bool {
-        !self.discovery.is_first_pending() && self.schedule.lowest().is_none()
+        !self.discovery.is_first_pending()
+            && !self.is_reading_tick()
+            && self.schedule.lowest().is_none()
     }
 
     /// Returns the split that determines the watermark, if that is above the emitted one. When all

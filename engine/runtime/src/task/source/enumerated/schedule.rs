@@ -85,12 +85,17 @@ impl Schedule {
     }
 
     /// Records the time, and what the reader knows about each unfinished split.
-    pub(super) fn observe(&mut self, now: Instant, reader: &dyn SourceReader) {
+    pub(super) fn observe(
+        &mut self,
+        now: Instant,
+        reader: &dyn SourceReader,
+        mut lag_of: impl FnMut(usize) -> Option<u64>,
+    ) {
         let gap = now.since(std::mem::replace(&mut self.now, now));
         for &index in &self.order {
             let split = &mut self.splits[index];
             let was_caught_up = split.is_caught_up();
-            (split.lag, split.is_deleted) = (reader.lag(index), reader.is_deleted(index));
+            (split.lag, split.is_deleted) = (lag_of(index), reader.is_deleted(index));
             // Records may have no row, so the end can only be estimated until the lag is zero.
             let end = split.lag.map(|lag| split.rows + lag);
             split.backlog_end = split.backlog_end.into_iter().chain(end).min();
@@ -160,6 +165,11 @@ impl Schedule {
     /// Returns the number of unread records, if it is known for every unfinished split.
     pub(super) fn lag(&self) -> Option<u64> {
         self.open().map(|split| split.lag).sum()
+    }
+
+    /// Returns whether a split becomes idle after some time without rows.
+    pub(super) fn has_idle_timeout(&self) -> bool {
+        self.idle_timeout.is_some()
     }
 
     /// Returns the split that holds the watermark back, unless all are idle or finished.
