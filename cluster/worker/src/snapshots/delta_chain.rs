@@ -11,7 +11,9 @@ use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::snapshots::state_files::{self, PART_BYTES, PartWriter, bytes_of, parts, run_blocking};
+use crate::snapshots::state_files::{
+    self, PART_BYTES, PartWriter, bytes_of, parts, run_blocking, run_sized,
+};
 
 /// Pairs of a count and a size: the newest files are merged once that many are each smaller than
 /// that size. A row passes through each tier once.
@@ -29,6 +31,8 @@ pub(crate) struct DeltaChain {
     /// The deltas that follow the files, because they are too small for a file or could not be
     /// written.
     unwritten: StateTables,
+    /// The encoding of `unwritten`, if it is small enough for the manifest.
+    inline: Option<StateReference>,
     /// The deltas on local disk that have not been written yet. They precede `unwritten`.
     spilled: VecDeque<(OperatorId, SpilledDelta)>,
     /// The size of the chain after the last full compaction, in bytes.
@@ -87,17 +91,31 @@ impl DeltaChain {
         deltas: StateTables,
         writer: &mut PartWriter,
     ) -> Result<Vec<StateReference>> {
+        if self.inline.is_none() || !deltas.is_empty() || !self.spilled.is_empty() {
+            self.write(deltas, writer).await?;
+        }
+        if let Some(compaction) = self.compaction.take_if(|it| it.merged.is_finished()) {
+            self.take_merged(compaction).await;
+        }
+        let files = self.files.iter().map(|file| file.reference.clone());
+        Ok(files.chain(self.inline.clone()).collect())
+    }
+
+    /// Merges deltas with the unwritten ones, and writes the result unless it stays inline.
+    async fn write(&mut self, deltas: StateTables, writer: &mut PartWriter) -> Result<()> {
+        self.inline = None;
         if let Err(error) = self.write_spilled(writer).await {
             self.unwritten.extend(deltas);
             return Err(error);
         }
         let (unwritten, is_first) = (std::mem::take(&mut self.unwritten), self.files.is_empty());
-        let mut parts = run_blocking(move || merge(unwritten, deltas, is_first).map(parts)).await?;
-        let mut inline = None;
+        let bytes = bytes_of(&unwritten) + bytes_of(&deltas);
+        let merged = move || merge(unwritten, deltas, is_first).map(parts);
+        let mut parts = run_sized(bytes, merged).await?;
         while let Some(part) = parts.pop_front() {
             match writer.write(part.clone(), parts.is_empty()).await {
                 Ok(reference @ StateReference { location: Some(Location::Inline(_)), .. }) => {
-                    (inline, self.unwritten) = (Some(reference), part);
+                    (self.inline, self.unwritten) = (Some(reference), part);
                 }
                 Ok(reference) => self.files.push(File::new(reference, &part)),
                 Err(error) => {
@@ -106,10 +124,7 @@ impl DeltaChain {
                 }
             }
         }
-        if let Some(compaction) = self.compaction.take_if(|it| it.merged.is_finished()) {
-            self.take_merged(compaction).await;
-        }
-        Ok(self.files.iter().map(|file| file.reference.clone()).chain(inline).collect())
+        Ok(())
     }
 
     /// Rewrites the live rows of the chain into new files, which replace it, and returns them.
@@ -119,7 +134,7 @@ impl DeltaChain {
     pub(crate) async fn rewrite(&mut self, writer: &mut PartWriter) -> Result<Vec<StateReference>> {
         self.compaction = None;
         self.files = merge_files(&self.files, self.unwritten.clone(), true, writer).await?;
-        self.unwritten.clear();
+        (self.unwritten, self.inline) = (Vec::new(), None);
         self.compacted_bytes = self.files.iter().map(|file| file.row_bytes).sum();
         Ok(self.files.iter().map(|file| file.reference.clone()).collect())
     }
@@ -357,6 +372,28 @@ mod tests {
         let void = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![slots.len() as u64]]);
         chain.append(vec![void, delta], &mut writer).await.unwrap();
         assert_eq!(chain.first_due(0), Some(0));
+    }
+
+    #[tokio::test]
+    async fn small_state_stays_one_inline_reference_however_often_it_changes() {
+        let (store, mut chain) = (Arc::new(LossyStore::default()), DeltaChain::default());
+        let mut writer = PartWriter::new(Arc::clone(&store) as _, String::new());
+        let mut state = Vec::new();
+        for value in 0..200 {
+            let deltas = vec![
+                table(StateKind::Tombstones { subtask: 0 }, [vec![value % 2], vec![1]]),
+                table(StateKind::Delta { subtask: 0 }, [vec![value], vec![value % 2]]),
+            ];
+            state = chain.append(deltas, &mut writer).await.unwrap();
+        }
+        let [StateReference { location: Some(Location::Inline(bytes)), .. }] = &state[..] else {
+            panic!("{state:?}");
+        };
+        assert!(bytes.len() < 1024, "{} bytes", bytes.len());
+        assert_eq!(restored(&store, &state).await, [(0, 198), (1, 199)]);
+        let written_bytes = writer.written_bytes;
+        assert_eq!(chain.append(Vec::new(), &mut writer).await.unwrap(), state);
+        assert_eq!(writer.written_bytes, written_bytes, "unchanged state is not encoded again");
     }
 
     #[test]

@@ -18,6 +18,8 @@ use rainstorm_proto::worker::state_reference::Location;
 pub(crate) const PART_BYTES: usize = 16 << 20;
 /// Files below this size in bytes are sent inline in the report.
 const INLINE_BYTES: usize = 64 << 10;
+/// State of up to this size is handled faster than a blocking thread wakes up.
+const TINY_BYTES: usize = 32 << 10;
 
 /// Returns the in-memory size of the tables' rows, in bytes.
 pub(crate) fn bytes_of(tables: &StateTables) -> usize {
@@ -63,8 +65,9 @@ impl PartWriter {
         part: StateTables,
         may_inline: bool,
     ) -> Result<StateReference> {
-        let pieces =
-            run_blocking(move || file::encode(part.iter().map(|(id, table)| (*id, table)))).await?;
+        let row_bytes = bytes_of(&part);
+        let encode = move || file::encode(part.iter().map(|(id, table)| (*id, table)));
+        let pieces = run_sized(row_bytes, encode).await?;
         let bytes = pieces.iter().map(Bytes::len).sum::<usize>();
         let location = if may_inline && bytes < INLINE_BYTES {
             Location::Inline(pieces.concat().into())
@@ -136,6 +139,14 @@ pub(crate) async fn restore(
 
 fn parse(path: &str) -> Result<Path> {
     Path::parse(path).map_err(|error| Error::Invalid(format!("state file: {error}")))
+}
+
+/// Runs `work` on state of this size: on a blocking thread, unless the state is tiny.
+pub(crate) async fn run_sized<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    if bytes <= TINY_BYTES { work() } else { run_blocking(work).await }
 }
 
 /// Runs `work` on a blocking thread, so that it delays neither tasks nor the network.

@@ -1,6 +1,6 @@
 //! Calls of DataFusion's aggregate functions.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
@@ -17,13 +17,17 @@ use rainstorm_functions::is_counted;
 
 use crate::operator::window::slicing::RowSelection;
 
+/// A constant argument is expanded for each batch of up to this many rows. A job that sees no larger
+/// batch then keeps no array for it.
+const SMALL_BATCH_ROWS: usize = 256;
+
 /// An aggregate call, prepared for evaluation.
 pub(crate) struct Aggregate {
     function: Arc<AggregateFunctionExpr>,
     /// The arguments followed by the ORDER BY expressions, as accumulators expect them.
     args: Vec<Arc<dyn PhysicalExpr>>,
-    /// Precomputed arrays for constant arguments, as in `COUNT(*)`.
-    constants: Vec<Option<ArrayRef>>,
+    /// A full batch of each constant argument, as in `COUNT(*)`.
+    constants: Vec<OnceLock<Option<ArrayRef>>>,
     filter: Option<Arc<dyn PhysicalExpr>>,
     /// The columns of its state.
     state: Vec<FieldRef>,
@@ -58,9 +62,8 @@ impl Aggregate {
     /// # Errors
     /// `Compute` if the function does not take these arguments.
     pub(crate) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
-        let failed = |error| Error::compute(format!("prepare {}", call.output.name()), error);
         let PreparedCall { function, args, state, counts_rows } = call.prepare(input)?;
-        let constants = args.iter().map(constant).collect::<Result<_, _>>().map_err(failed)?;
+        let constants = vec![OnceLock::new(); args.len()];
         let filter = call.filter.clone();
         Ok(Self { function: Arc::new(function), args, constants, filter, state, counts_rows })
     }
@@ -72,8 +75,11 @@ impl Aggregate {
                 .and_then(|value| value.into_array(rows.num_rows()))
                 .map_err(|error| Error::expression(expr, rows.schema_ref(), error))
         };
-        let value = |(arg, constant): (_, &Option<ArrayRef>)| match constant {
-            Some(values) if rows.num_rows() <= values.len() => Ok(values.slice(0, rows.num_rows())),
+        let is_large = (SMALL_BATCH_ROWS + 1..=TARGET_BATCH_ROWS).contains(&rows.num_rows());
+        let value = |(arg, kept): (_, &OnceLock<Option<ArrayRef>>)| match is_large
+            .then(|| kept.get_or_init(|| constant(arg)))
+        {
+            Some(Some(values)) => Ok(values.slice(0, rows.num_rows())),
             _ => evaluate(arg),
         };
         let values = self.args.iter().zip(&self.constants).map(value).collect::<Result<_>>()?;
@@ -150,7 +156,7 @@ impl Aggregate {
 }
 
 /// Expands a literal to a full batch of values; `None` for other expressions.
-fn constant(expr: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<Option<ArrayRef>> {
-    let literal = expr.downcast_ref::<Literal>().filter(|_| !generated::is_wide_literal(expr));
-    literal.map(|literal| literal.value().to_array_of_size(TARGET_BATCH_ROWS)).transpose()
+fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ArrayRef> {
+    let literal = expr.downcast_ref::<Literal>().filter(|_| !generated::is_wide_literal(expr))?;
+    literal.value().to_array_of_size(TARGET_BATCH_ROWS).ok()
 }

@@ -1,7 +1,8 @@
 //! Encodes one block of a state file as up to two Arrow IPC streams.
 //!
 //! The first is compressed with LZ4 and has a NULL placeholder for each column that is not worth
-//! compressing. If there are such columns, a second, uncompressed stream contains them.
+//! compressing. If there are such columns, a second, uncompressed stream contains them. A tiny
+//! block is a single uncompressed stream.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -9,9 +10,9 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, NullArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use arrow::ipc::CompressionType;
 use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+use arrow::ipc::{CompressionType, MetadataVersion};
 use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::batch::{record_batch, views};
 
@@ -26,9 +27,19 @@ const PLAIN: &str = "block.plain";
 const SAMPLE_BYTES: usize = 2048;
 /// Room for the metadata and padding of a column in one stream.
 const FIELD_BYTES: usize = 1024;
+/// Up to this size, LZ4 saves next to nothing, and setting it up for each buffer is most of the work.
+const TINY_BYTES: usize = 2048;
+/// The alignment of buffers in a tiny block, which would otherwise be mostly padding.
+const TINY_ALIGNMENT: usize = 16;
 
 pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
-    let rows = narrow(&views::compact(rows))?;
+    let rows = views::compact(rows);
+    if row_bytes(&rows) <= TINY_BYTES {
+        let options = IpcWriteOptions::try_new(TINY_ALIGNMENT, false, MetadataVersion::V5)?;
+        let mut block = Vec::new();
+        return write_stream(&widen(&rows)?, options, &mut block).map(|()| block);
+    }
+    let rows = narrow(&rows)?;
     let mut plain = Vec::new();
     let others = map_columns(&rows, |field, column| {
         if !is_narrowed(field) && shrinks(column) {
@@ -40,11 +51,12 @@ pub(crate) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
         Ok(Some((nulls, Arc::new(NullArray::new(column.len())) as _)))
     })?;
     let mut block = Vec::with_capacity(row_bytes(&rows) + 2 * FIELD_BYTES * rows.num_columns());
-    write_stream(&others, Some(CompressionType::LZ4_FRAME), &mut block)?;
+    let lz4 = IpcWriteOptions::default().try_with_compression(Some(CompressionType::LZ4_FRAME))?;
+    write_stream(&others, lz4, &mut block)?;
     if !plain.is_empty() {
         let (fields, columns): (Vec<_>, _) = plain.into_iter().unzip();
         let plain = record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())?;
-        write_stream(&plain, None, &mut block)?;
+        write_stream(&plain, IpcWriteOptions::default(), &mut block)?;
     }
     block.shrink_to_fit();
     Ok(block)
@@ -72,12 +84,7 @@ pub(crate) fn decode(block: &[u8]) -> Result<RecordBatch> {
     widen(&map_columns(&others, |field, _| Ok(is_left(field).then(|| plain.next()).flatten()))?)
 }
 
-fn write_stream(
-    rows: &RecordBatch,
-    compression: Option<CompressionType>,
-    block: &mut Vec<u8>,
-) -> Result<()> {
-    let options = IpcWriteOptions::default().try_with_compression(compression)?;
+fn write_stream(rows: &RecordBatch, options: IpcWriteOptions, block: &mut Vec<u8>) -> Result<()> {
     let mut writer = StreamWriter::try_new_with_options(block, rows.schema_ref(), options)?;
     writer.write(rows)?;
     writer.finish()
