@@ -11,7 +11,8 @@
 //! | `rank` | TopN, Sort, TemporalSort, Limit, Materialize |
 //! | `changelog` | ChangelogNormalize, ChangelogComplete, DropUpdateBefore, TimeFilter |
 //!
-//! `spilling` wraps a keyed operator, so that its state may exceed the memory budget.
+//! `spilling` wraps a keyed operator, so that its state may exceed the memory budget. `failures`
+//! holds the rows on which an expression has failed, until they are retracted.
 //!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
@@ -19,6 +20,7 @@ mod aggregate;
 mod batch_watermark;
 mod build;
 mod changelog;
+pub(crate) mod failures;
 mod join;
 mod late_rows;
 mod output;

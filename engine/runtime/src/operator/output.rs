@@ -8,6 +8,8 @@ use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::memory::{MemoryBudget, Reservation};
 
+use super::failures::Failures;
+
 /// Emitted bytes are charged to the budget in steps of this size.
 const BYTES_PER_RESERVATION: usize = 4 << 20;
 /// An output is [full](Output::is_full) with this many batches, or after a batch larger than
@@ -31,6 +33,8 @@ pub struct Output {
     late: Option<Vec<RecordBatch>>,
     /// The keys that the task is asked to look up, and the rows that it has found.
     lookup: (Option<RecordBatch>, Option<Vec<RecordBatch>>),
+    /// The errors that the operator has put off.
+    pub(crate) failures: Failures,
 }
 
 impl Output {

@@ -25,6 +25,7 @@ use rainstorm_core::hash::{hash_columns, key_group, key_groups_of};
 use rainstorm_core::memory::{MemoryBudget, SpillDisk};
 use rainstorm_core::time::{TimestampMs, Watermark};
 
+use super::failures::Failures;
 use super::{Operator, OperatorContext, Output, Spilling, build};
 use crate::state::{Merger, StateKind, StateReader, StateTable, StateWriter};
 
@@ -282,6 +283,11 @@ impl Harness {
     /// Returns the largest number of rows that the operator has emitted without pausing.
     pub(crate) fn most_rows_at_once(&self) -> usize {
         self.most_rows_at_once
+    }
+
+    /// Returns the errors that the operator has put off.
+    pub(crate) fn failures(&mut self) -> &mut Failures {
+        &mut self.output.failures
     }
 
     /// Returns the operator.

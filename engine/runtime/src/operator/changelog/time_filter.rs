@@ -145,7 +145,9 @@ impl Operator for TimeFilter {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (times, passed) = (integers(&self.spec.value, batch.rows())?, self.passed(now)?);
+        let times_of = |batch: &Batch| integers(&self.spec.value, batch.rows());
+        let Some((batch, times)) = out.failures.evaluate(batch, times_of)? else { return Ok(()) };
+        let passed = self.passed(now)?;
         let mut ids = self.find(batch.num_rows(), batch.rows().columns())?;
         let mut is_emitted = vec![false; ids.len()];
         for (row, (id, time)) in ids.iter().zip(&times).enumerate() {

@@ -123,7 +123,8 @@ impl LookupJoin {
         found: &mut [bool],
         out: &mut Output,
     ) -> Result<()> {
-        self.shape.verify(STREAM, batch.rows(), &self.table, pairs)?;
+        let weight = |row, _| batch.weights().map_or(1, |weights| i64::from(weights.value(row)));
+        self.shape.verify(STREAM, batch.rows(), &self.table, pairs, &weight, &mut out.failures)?;
         if !pairs.is_empty() {
             let rows = self.shape.assemble(STREAM, batch.rows(), &self.table, pairs)?;
             let weights = weights_at(batch, &pairs.probe)?;

@@ -80,14 +80,13 @@ impl Materialize {
         })
     }
 
-    fn evaluate(&mut self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    fn evaluate(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let values = self.spec.values.iter().map(|expr| {
             let value =
                 generated::evaluate(expr, rows).and_then(|value| value.into_array(rows.num_rows()));
             value.map_err(|error| Error::expression(expr, rows.schema_ref(), error))
         });
         let numbers = self.arrivals..self.arrivals + rows.num_rows() as i64;
-        self.arrivals = numbers.end;
         values.chain([Ok(Arc::new(Int64Array::from_iter_values(numbers)) as _)]).collect()
     }
 
@@ -184,7 +183,9 @@ impl Operator for Materialize {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let fresh = self.evaluate(batch.rows())?;
+        let evaluated = out.failures.evaluate(batch, |batch| self.evaluate(batch.rows()))?;
+        let Some((batch, fresh)) = evaluated else { return Ok(()) };
+        self.arrivals += batch.num_rows() as i64;
         let (batch, values) = match self.spec.input {
             ChangelogMode::AppendOnly => (batch, fresh),
             ChangelogMode::Retract => self.keep(&batch, &fresh, now)?,

@@ -50,6 +50,7 @@ pub(super) struct Drain {
 enum Action {
     /// Deliver the event with this index, with those of its rows that lie in the range.
     Deliver(usize, Positions),
+    /// Flush completely, as before a snapshot.
     Flush,
     /// Evict the resident operator, and begin the chunk at the start of this range.
     Replace(Positions),
@@ -164,7 +165,7 @@ impl Spilling {
             } else {
                 match drain.actions.pop_front() {
                     None => return self.end_drain(drain),
-                    Some(Action::Flush) => self.resident.flush(out)?,
+                    Some(Action::Flush) => self.resident.flush_for_barrier(out)?,
                     Some(Action::Deliver(index, positions)) => {
                         if let Some(event) = drain.part_of(index, &positions)? {
                             watermark = self.deliver(event, out)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, AsArray, BooleanArray};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::batch::by_key::{TRUNCATION, first_truncation};
@@ -22,15 +22,19 @@ impl Filter {
     pub(crate) fn new(predicate: &Arc<dyn PhysicalExpr>) -> Self {
         Self { predicate: Arc::clone(predicate) }
     }
+
+    fn evaluate(&self, batch: &Batch) -> Result<ArrayRef> {
+        generated::evaluate(&self.predicate, batch.rows())
+            .and_then(|value| value.into_array(batch.num_rows()))
+            .map_err(|error| Error::expression(&self.predicate, batch.rows().schema_ref(), error))
+    }
 }
 
 impl Transform for Filter {
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
-        let mask = generated::evaluate(&self.predicate, batch.rows())
-            .and_then(|value| value.into_array(batch.num_rows()))
-            .map_err(|error| {
-                Error::expression(&self.predicate, batch.rows().schema_ref(), error)
-            })?;
+        let Some((batch, mask)) = out.failures.evaluate(batch, |rows| self.evaluate(rows))? else {
+            return Ok(());
+        };
         let Some(mask) = mask.as_boolean_opt() else {
             let kind = mask.data_type();
             return Err(Error::Internal(format!("the filter {} is a {kind}", self.predicate)));

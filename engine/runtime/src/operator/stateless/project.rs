@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::zip::zip;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::ScalarValue;
@@ -33,6 +33,25 @@ impl Project {
         }
         Ok(Self { exprs: exprs.to_vec(), schema: Arc::clone(schema), has_deletions: false })
     }
+
+    fn evaluate(&self, batch: &Batch) -> Result<RecordBatch> {
+        let rows = batch.rows();
+        let mut columns = Vec::with_capacity(self.exprs.len());
+        for (expr, field) in self.exprs.iter().zip(self.schema.fields()) {
+            let column = generated::evaluate(expr, rows)
+                .and_then(|value| value.into_array(rows.num_rows()))
+                .or_else(|error| {
+                    let weights = batch.weights().filter(|_| self.has_deletions).ok_or(error)?;
+                    let insertions = BooleanArray::from_unary(weights, |weight| weight > 0);
+                    evaluate_only(expr.as_ref(), batch, &insertions, field)
+                })
+                .map_err(|error| Error::expression(expr, rows.schema_ref(), error))?;
+            columns.push(column);
+        }
+        // The row count is explicit because there may be no columns.
+        record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
+            .map_err(|error| Error::compute("build the output of a projection", error))
+    }
 }
 
 /// Evaluates an expression only for the chosen rows. The others get NULL, or a zero if the field is
@@ -52,22 +71,9 @@ fn evaluate_only(
 
 impl Transform for Project {
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
-        let rows = batch.rows();
-        let mut columns = Vec::with_capacity(self.exprs.len());
-        for (expr, field) in self.exprs.iter().zip(self.schema.fields()) {
-            let column = generated::evaluate(expr, rows)
-                .and_then(|value| value.into_array(rows.num_rows()))
-                .or_else(|error| {
-                    let weights = batch.weights().filter(|_| self.has_deletions).ok_or(error)?;
-                    let insertions = BooleanArray::from_unary(weights, |weight| weight > 0);
-                    evaluate_only(expr.as_ref(), &batch, &insertions, field)
-                })
-                .map_err(|error| Error::expression(expr, rows.schema_ref(), error))?;
-            columns.push(column);
-        }
-        // The row count is explicit because there may be no columns.
-        let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
-            .map_err(|error| Error::compute("build the output of a projection", error))?;
+        let Some((batch, rows)) = out.failures.evaluate(batch, |rows| self.evaluate(rows))? else {
+            return Ok(());
+        };
         out.push(batch.with_rows(rows)?)
     }
 

@@ -133,11 +133,14 @@ impl Operator for LocalWindowAggregate {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
+        let arguments_of = |batch: &Batch| self.slices.grouping().arguments(batch.rows());
+        let Some((batch, arguments)) = out.failures.evaluate(batch, arguments_of)? else {
+            return Ok(());
+        };
         let (spans, without) = divide_batch(self.window, &batch, now)?;
         self.untimed_rows += without as u64;
         let rows = insertions(batch)?;
         let keys = self.slices.grouping().keys(&rows);
-        let arguments = self.slices.grouping().arguments(&rows)?;
         for (span, rows) in spans {
             self.slices.update(span, &rows, &keys, &arguments)?;
         }

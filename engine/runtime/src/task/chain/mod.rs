@@ -1,8 +1,11 @@
 //! The operator chain of a task: operators that run in sequence without queues between them.
 
+pub(super) mod policy;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use rainstorm_core::batch::{Batch, views, wide};
 use rainstorm_core::graph::{OperatorNode, OperatorSpec};
@@ -15,6 +18,7 @@ use super::Meter;
 use arrow::array::RecordBatch;
 
 use crate::migration::Upgrader;
+use crate::operator::failures::OnFailure;
 use crate::operator::{self, Operator, OperatorContext, Output, Spilling};
 use crate::reject::{DeadLetter, late_letters};
 use crate::state::{Counts, StateReader, StateSpool, StateTable, StateWriter, TaskSnapshot};
@@ -178,6 +182,28 @@ impl Chain {
         }
     }
 
+    /// Sets what each operator does with a row on which an expression fails.
+    pub(crate) fn set_policies(&mut self, policies: impl IntoIterator<Item = OnFailure>) {
+        for (link, policy) in self.links.iter_mut().zip(policies) {
+            link.output.failures.policy = policy;
+        }
+    }
+
+    /// Returns whether an operator has put off an error.
+    pub(crate) fn has_failures(&self) -> bool {
+        self.links.iter().any(|link| link.output.failures.is_pending())
+    }
+
+    /// Lets the errors that are put off age.
+    pub(crate) fn age_failures(&mut self, time: Duration) {
+        self.links.iter_mut().for_each(|link| link.output.failures.wait(time));
+    }
+
+    /// Fails with an error that has been put off for at least `patience`.
+    pub(crate) fn check_failures(&self, patience: Duration) -> Result<()> {
+        self.links.iter().try_for_each(|link| link.output.failures.check(patience))
+    }
+
     /// Makes the time predicates among its `nodes` follow ticks. Returns whether there are any.
     pub(crate) fn follow_ticks(&mut self, nodes: &[OperatorNode]) -> bool {
         for (link, node) in self.links.iter_mut().zip(nodes) {
@@ -287,6 +313,13 @@ impl Chain {
 
     /// Delivers a step to an operator. After the last operator, it becomes the chain's output.
     fn deliver(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
+        // The previous operator has emitted everything, so no retraction can reach it any more. The
+        // next one must not emit a result that lacks a failed row.
+        if matches!(step, Step::Barrier | Step::Watermark(Watermark::MAX))
+            && let Some(previous) = self.links[..index].last()
+        {
+            previous.output.failures.check(Duration::ZERO)?;
+        }
         let Some(link) = self.links.get_mut(index) else {
             return Ok(match step {
                 Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
@@ -352,7 +385,8 @@ impl Chain {
             let bytes = link.operator.memory_bytes();
             link.meter.state_bytes.store(bytes as u64, Relaxed);
             link.meter.spilled_bytes.store(link.operator.spilled_bytes(), Relaxed);
-            (link.name, if link.spills { 0 } else { bytes })
+            let waiting_bytes = link.output.failures.memory_bytes();
+            (link.name, waiting_bytes + if link.spills { 0 } else { bytes })
         })
     }
 

@@ -1,6 +1,7 @@
 //! What a task does at a barrier and at the end of its input.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Result};
@@ -52,7 +53,7 @@ impl Running {
         self.last_epoch = epoch;
         self.flush_timer.clear();
         self.reach_tick(epoch, now).await?;
-        if self.is_view {
+        if self.finishes_deferred {
             self.finish_deferred(now).await?;
         }
         self.step(Step::Barrier, now).await?;
@@ -85,6 +86,7 @@ impl Running {
         }
         self.step(Step::Ended, now).await?;
         self.step(Step::Flush, now).await?;
+        self.chain.check_failures(Duration::ZERO)?;
         let epoch = Epoch(self.last_epoch.0 + 1);
         let mut snapshot = self.snapshot(epoch)?;
         let committables = self.output.end(epoch).await?;

@@ -5,6 +5,7 @@ mod barrier;
 mod deferred;
 mod flush_timer;
 mod lookups;
+mod patience;
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -22,7 +23,8 @@ use tokio::sync::{mpsc, watch};
 
 use self::flush_timer::{BUSY_ROWS, FlushTimer};
 use self::lookups::Lookups;
-use super::chain::{Chain, Emitted, Step};
+use self::patience::Patience;
+use super::chain::{Chain, Emitted, Step, policy};
 use super::dead_letters::DeadLetterOutput;
 use super::exchange::gate::Event;
 use super::exchange::writer::FlushWhen;
@@ -150,7 +152,9 @@ struct Running {
     memory: Arc<MemoryBudget>,
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
-    is_view: bool,
+    /// Whether a barrier waits for the work that operators have deferred.
+    finishes_deferred: bool,
+    patience: Patience,
     /// Present if the chain has time predicates that follow the ticks of a view.
     ticks: Option<watch::Receiver<Triggered>>,
     flush_timer: FlushTimer,
@@ -193,6 +197,7 @@ impl Running {
         drop(spool);
         let deleting = graph.receivers_of_deletions();
         chain.expect_deletions(|id| deleting.contains(&id));
+        chain.set_policies(policy::policies(&graph, stage));
         if graph.has_side_output(stage.id, SideOutput::Late) {
             chain.keep_late_rows();
         }
@@ -214,7 +219,8 @@ impl Running {
             memory: task.memory,
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
-            is_view: graph.settings.is_view,
+            finishes_deferred: graph.settings.is_view || policy::defers_retractions(&graph, stage),
+            patience: Patience::new(&graph),
             ticks: follows_ticks.then(|| sources.triggers()),
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
@@ -242,6 +248,7 @@ impl Running {
         }
         self.output.flush(FlushWhen::Drained).await?;
         self.count();
+        self.patience.has_waited = true;
         let deadline = self.next_deadline();
         let sleep = self.metrics.times.wait(Activity::Idle, sleep_until(&self.clock, deadline));
         let ports = self.chain.accepted_ports();
@@ -289,7 +296,7 @@ impl Running {
         let flush = self.flush_timer.deadline();
         let send = self.output.waiting_since().map(|since| since + self.buffer_timeout);
         let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time.max(0)));
-        [timer, flush, send].into_iter().flatten().min()
+        [timer, flush, send, self.patience.next_check].into_iter().flatten().min()
     }
 
     async fn fire_timers(&mut self) -> Result<()> {
@@ -298,6 +305,7 @@ impl Running {
             self.flush_timer.mark(now.instant);
         }
         self.step(Step::Timers, now).await?;
+        self.check_failures(now).await?;
         if self.flush_timer.deadline().is_some_and(|deadline| deadline <= now.instant) {
             self.flush_timer.clear();
             self.step(Step::Flush, now).await?;
@@ -416,6 +424,7 @@ impl Running {
                 }
             }
         }
+        self.watch_failures(now);
         Ok(())
     }
 
@@ -442,4 +451,8 @@ async fn sleep_until(clock: &ClockRef, deadline: Option<Instant>) {
 }
 
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod view_tests;

@@ -17,6 +17,7 @@ use rainstorm_core::storage::Storage;
 use rainstorm_core::time::{Clock, SimulatedClock};
 use rainstorm_core::{Attempt, Generation, JobId, OperatorId, StageId};
 
+use super::testing::settle;
 use super::*;
 use crate::operator::testing;
 use crate::task::{InputChannel, Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
@@ -149,12 +150,6 @@ impl Case {
                 }
             }
         }
-    }
-}
-
-async fn settle() {
-    for _ in 0..100 {
-        tokio::task::yield_now().await;
     }
 }
 

@@ -15,6 +15,7 @@ use crate::batch_query::counting_source_of;
 use crate::operator::OperatorContext;
 use crate::reject::DeadLetter;
 use crate::task::chain::Chain;
+use crate::task::chain::policy::policy_of_insertions;
 use crate::task::{Task, TaskSplits};
 
 /// The driver of a task's source.
@@ -35,7 +36,8 @@ impl TaskSource {
     ) -> Result<Self> {
         let counts = task.metrics.batch_tables.clone();
         let source = counting_source_of(spec, &task.connectors, &task.memory, counts)?;
-        let prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
+        let mut prepare = Chain::build(spec.steps(), context, &mut task.state, &task.memory)?;
+        prepare.set_policies(std::iter::repeat(policy_of_insertions(&task.graph)));
         let mut preparer = Preparer::new(spec, prepare)?;
         if task.graph.has_side_output(task.id.stage, SideOutput::Rejected) {
             preparer.keep_dead_letters();

@@ -50,6 +50,12 @@ impl EmittedResults {
         std::mem::replace(self, Self::new(aggregates))
     }
 
+    /// Forgets the first recorded groups.
+    pub(crate) fn forget_first(&mut self, count: usize) {
+        self.ids.drain(..count);
+        self.places.drain(..count);
+    }
+
     /// Compares a range of the recorded groups with their current results. `has_row` says which of
     /// them have a result now, and `after` has those results.
     pub(crate) fn changes(

@@ -298,6 +298,12 @@ impl Operator for GroupAggregate {
             // Groups are freed after their final result.
             return Err(Error::Internal("rows arrived after the final watermark".to_owned()));
         }
+        let arguments_of = |batch: &Batch| -> Result<Vec<Arguments>> {
+            self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows())).collect()
+        };
+        let Some((batch, arguments)) = out.failures.evaluate(batch, arguments_of)? else {
+            return Ok(());
+        };
         let mut weights = self.weights(&batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
         let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
@@ -312,8 +318,6 @@ impl Operator for GroupAggregate {
             let columns = self.read(ids)?;
             self.before.push(ids, columns);
         }
-        let arguments = self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows()));
-        let arguments = arguments.collect::<Result<Vec<_>>>()?;
         self.count_rows(&arguments, weights.as_deref_mut())?;
         for (column, arguments) in self.columns.iter_mut().zip(arguments) {
             update_filtered(column.as_mut(), &self.ids, arguments, weights.as_deref())?;
@@ -334,7 +338,7 @@ impl Operator for GroupAggregate {
 
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
         if self.table.next_sweep().is_some_and(|sweep| sweep <= now) {
-            self.flush(out)?;
+            self.emit_all(out)?;
             let expired = self.table.expired(now);
             for id in &expired {
                 self.count_unmatched(*id as usize);
@@ -356,33 +360,14 @@ impl Operator for GroupAggregate {
     }
 
     fn flush(&mut self, out: &mut Output) -> Result<()> {
-        if self.groups.dirty.is_empty() || !self.emits {
+        if self.is_over {
+            return self.emit_all(out);
+        }
+        if out.failures.holds_results() {
             return Ok(());
         }
-        let dirty = std::mem::take(&mut self.groups.dirty);
-        let (before, at_once) = (self.before.take(), self.groups_at_once());
-        for first in (0..before.ids().len()).step_by(at_once) {
-            let range = first..before.ids().len().min(first + at_once);
-            let ids = &before.ids()[range.clone()];
-            let has_row: Vec<bool> = ids.iter().map(|id| self.has_row(*id)).collect();
-            let kept = ids.iter().zip(&has_row).filter(|(_, has)| **has).map(|(id, _)| *id);
-            let after = self.read(&kept.collect::<Vec<_>>())?;
-            let changes = before.changes(range, &has_row, &after)?;
-            self.emit(changes, out)?;
-            self.settle(ids);
-        }
-        drop(before);
-        let mut rest = dirty;
-        rest.retain(|id| self.groups.is_dirty(*id));
-        for ids in rest.chunks(at_once) {
-            let new: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
-            if !new.is_empty() {
-                let columns = self.read(&new)?;
-                self.emit(Changes { ids: new, columns, weights: None }, out)?;
-            }
-            self.settle(ids);
-        }
-        Ok(())
+        let outcome = self.emit_dirty(out);
+        out.failures.note_flush(outcome)
     }
 
     fn flush_for_barrier(&mut self, out: &mut Output) -> Result<()> {
@@ -390,7 +375,7 @@ impl Operator for GroupAggregate {
             self.table.mark(&[0]);
             self.groups.touch(&[0]);
         }
-        self.flush(out)
+        self.emit_all(out)
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -445,6 +430,7 @@ impl Operator for GroupAggregate {
 }
 
 mod changes;
+mod flush;
 mod saved;
 mod status;
 #[cfg(test)]

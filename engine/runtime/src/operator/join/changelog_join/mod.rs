@@ -286,7 +286,11 @@ impl ChangelogJoin {
                 (&decoded.0, Some(&decoded.1))
             }
         };
-        shape.verify(side, &incoming.rows, table, pairs)?;
+        let weight = |row: usize, stored: u32| {
+            let copies = ids.map_or(1, |ids| store.copies(ids[stored as usize]));
+            i64::from(incoming.weight(row)) * copies as i64
+        };
+        shape.verify(side, &incoming.rows, table, pairs, &weight, &mut out.failures)?;
         let joined = if shape.emits_pairs() && !pairs.is_empty() {
             Some(changed(
                 shape.assemble(side, &incoming.rows, table, pairs)?,

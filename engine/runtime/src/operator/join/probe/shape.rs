@@ -18,6 +18,7 @@ use super::keys::{equal, not_distinct};
 use super::match_counts::MatchCounts;
 use super::pairs::{Pairs, SelectedRows, Stored};
 use crate::operator::Output;
+use crate::operator::failures::Failures;
 use crate::operator::join::store::table::RowTable;
 
 /// How the rows of one side appear in the output.
@@ -131,13 +132,16 @@ impl JoinShape {
     }
 
     /// Keeps the candidate pairs that satisfy the join predicate. `rows` belong to `side`, and
-    /// `table` to the other side.
+    /// `table` to the other side. A pair on which the predicate fails goes to `failures`, with the
+    /// signed multiplicity that `copies` gives for its two rows.
     pub(crate) fn verify(
         &self,
         side: usize,
         rows: &RecordBatch,
         table: &RowTable,
         pairs: &mut Pairs,
+        copies: &dyn Fn(usize, Stored) -> i64,
+        failures: &mut Failures,
     ) -> Result<()> {
         work::count(pairs.len());
         for (probe_key, stored_key) in self.keys[side].iter().zip(&self.keys[1 - side]) {
@@ -146,15 +150,25 @@ impl JoinShape {
             let compare = if self.equal_nulls { not_distinct } else { equal };
             pairs.retain(&compare(&probe, &stored)?);
         }
-        if let Some(filter) = &self.filter
-            && !pairs.is_empty()
-        {
-            let probe = SelectedRows::of_batch(rows, &pairs.probe);
-            let stored = SelectedRows::of_table(table, &pairs.stored);
-            let [left, right] = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
-            pairs.retain(&filter.evaluate(left, right, pairs.len())?);
-        }
-        Ok(())
+        let Some(filter) = &self.filter else { return Ok(()) };
+        let apply = |pairs: &mut Pairs| -> Result<()> {
+            if !pairs.is_empty() {
+                let probe = SelectedRows::of_batch(rows, &pairs.probe);
+                let stored = SelectedRows::of_table(table, &pairs.stored);
+                let [left, right] = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
+                pairs.retain(&filter.evaluate(left, right, pairs.len())?);
+            }
+            Ok(())
+        };
+        let error = match apply(pairs) {
+            Err(error) if failures.looks_into(&error) => error,
+            outcome => return outcome,
+        };
+        let whole = filter.pairs(self.columns_of(side, rows, table, pairs)?, pairs.len())?;
+        let copies = |pair: usize| Some(copies(pairs.probe[pair] as usize, pairs.stored[pair]));
+        let passes = failures.set_aside(&whole, error, &copies, &|some| filter.check(some))?;
+        pairs.retain(&passes);
+        apply(pairs)
     }
 
     /// Builds output rows from pairs: the left columns, then the right ones.
@@ -165,6 +179,16 @@ impl JoinShape {
         table: &RowTable,
         pairs: &Pairs,
     ) -> Result<RecordBatch> {
+        self.output_rows(self.columns_of(side, rows, table, pairs)?, pairs.len())
+    }
+
+    fn columns_of(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        table: &RowTable,
+        pairs: &Pairs,
+    ) -> Result<Vec<ArrayRef>> {
         let probe = SelectedRows::of_batch(rows, &pairs.probe);
         let stored = SelectedRows::of_table(table, &pairs.stored);
         let sides = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
@@ -174,7 +198,7 @@ impl JoinShape {
                 columns.push(picked.column(index)?);
             }
         }
-        self.output_rows(columns, pairs.len())
+        Ok(columns)
     }
 
     /// Builds the output for rows that appear alone: padded with NULL in an outer join, and
@@ -234,7 +258,7 @@ impl JoinShape {
         found: &mut [bool],
         out: &mut Output,
     ) -> Result<()> {
-        self.verify(side, rows, table, &mut pairs)?;
+        self.verify(side, rows, table, &mut pairs, &|_, _| 1, &mut out.failures)?;
         if self.emits_pairs() && !pairs.is_empty() {
             out.push(Batch::insert(self.assemble(side, rows, table, &pairs)?))?;
         }
@@ -329,6 +353,8 @@ struct PairFilter {
     columns: Vec<usize>,
     left_columns: usize,
     schema: SchemaRef,
+    /// All left and right columns.
+    both: SchemaRef,
 }
 
 impl PairFilter {
@@ -353,7 +379,20 @@ impl PairFilter {
             .data;
         let fields: Vec<_> = columns.iter().map(|column| both[*column].clone()).collect();
         let schema = Arc::new(Schema::new(fields));
-        Ok(Self { expr, columns, left_columns: left.fields().len(), schema })
+        let both = Arc::new(Schema::new(both));
+        Ok(Self { expr, columns, left_columns: left.fields().len(), schema, both })
+    }
+
+    /// Makes a batch of whole pairs.
+    fn pairs(&self, columns: Vec<ArrayRef>, count: usize) -> Result<Batch> {
+        let rows = record_batch(Arc::clone(&self.both), columns, count);
+        rows.map(Batch::insert).map_err(|error| Error::compute("gather the rows of a join", error))
+    }
+
+    /// Evaluates the predicate on whole [pairs](Self::pairs), for its error.
+    fn check(&self, pairs: &Batch) -> Result<()> {
+        let columns = self.columns.iter().map(|index| Arc::clone(pairs.column(*index)));
+        self.evaluate_columns(columns.collect(), pairs.num_rows()).map(drop)
     }
 
     fn evaluate(
@@ -366,8 +405,11 @@ impl PairFilter {
             None => left.column(*index),
             Some(index) => right.column(index),
         });
+        self.evaluate_columns(columns.collect::<Result<_>>()?, count)
+    }
+
+    fn evaluate_columns(&self, columns: Vec<ArrayRef>, count: usize) -> Result<BooleanArray> {
         let failed = |error| Error::expression(&self.expr, &self.schema, error);
-        let columns = columns.collect::<Result<Vec<_>>>()?;
         let rows = record_batch(self.schema.clone(), columns, count)
             .map_err(|error| Error::compute("gather the rows of a join", error))?;
         let result =

@@ -17,13 +17,14 @@ use rainstorm_core::batch::columns::cast_to_field;
 use rainstorm_core::batch::size::array_bytes;
 use rainstorm_core::batch::{Batch, TARGET_BATCH_ROWS};
 use rainstorm_core::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
-use rainstorm_core::memory::generated::{Tally, charge_literals};
+use rainstorm_core::memory::generated::{self, Tally, charge_literals};
 use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::wording::aggregate_sql;
 use rainstorm_core::{Error, Result};
 use rainstorm_functions::FramedCall;
 
 use self::affected_rows::{Change, affected_rows, reach};
+use crate::operator::failures::{OnFailure, can_fail};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
@@ -116,6 +117,15 @@ impl OverAggregate {
             change_count: 0,
             flushed: 0,
             is_over: false,
+        })
+    }
+
+    /// Evaluates the arguments that can fail. A flush could not tell which row has failed.
+    fn screen(&self, rows: &RecordBatch) -> Result<()> {
+        let args = self.spec.calls.iter().flat_map(|call| call.args.iter().chain(&call.filter));
+        args.filter(|arg| can_fail(arg)).try_for_each(|arg| {
+            let value = generated::evaluate(arg, rows);
+            value.map(drop).map_err(|error| Error::expression(arg, rows.schema_ref(), error))
         })
     }
 
@@ -273,8 +283,11 @@ impl Operator for OverAggregate {
         _port: usize,
         batch: Batch,
         now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<()> {
+        let is_screened = out.failures.policy != OnFailure::Fail;
+        let screen = |batch: &Batch| if is_screened { self.screen(batch.rows()) } else { Ok(()) };
+        let Some((batch, ())) = out.failures.evaluate(batch, screen)? else { return Ok(()) };
         let (rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {

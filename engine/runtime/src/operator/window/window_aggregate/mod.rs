@@ -110,11 +110,14 @@ impl WindowAggregate {
 
     fn add(&mut self, batch: Batch, now: TimestampMs, out: &mut Output) -> Result<()> {
         let now = self.clock.as_ref().map_or(now, |clock| clock.time_of_rows(now));
+        let arguments_of = |batch: &Batch| self.slices.grouping().arguments(batch.rows());
+        let Some((batch, arguments)) = out.failures.evaluate(batch, arguments_of)? else {
+            return Ok(());
+        };
         let (spans, without) = divide_batch(self.window, &batch, now)?;
         self.untimed_rows += without as u64;
         let rows = insertions(batch)?;
         let keys = self.slices.grouping().keys(&rows);
-        let arguments = self.slices.grouping().arguments(&rows)?;
         for (span, selected) in spans {
             let [on_time, late] = self.divide_late(span, selected, &keys)?;
             if late.len() > 0 {

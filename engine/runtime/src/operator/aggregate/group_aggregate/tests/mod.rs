@@ -1,5 +1,6 @@
 //! Tests of `GroupAggregate`, including comparisons with DataFusion's batch engine.
 
+mod failures;
 mod final_rows;
 mod new_keys;
 mod retraction;
