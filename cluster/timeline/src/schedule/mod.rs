@@ -8,6 +8,8 @@
 //! - `ticks`: issues ticks, and moves each view through its queue of them
 
 mod spans;
+#[cfg(test)]
+mod tests;
 mod ticks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -87,13 +89,19 @@ struct View {
     shape: ViewShape,
     /// Its last completed tick.
     at: Option<Timestamp>,
+    /// The timestamp at which this leader learned of it.
+    known_since: Timestamp,
     /// The last tick that its job has begun. The job cannot go back before it.
     begun: Timestamp,
     /// The ticks that it has yet to complete, in order. At most one for each waiting reader and
     /// each view that depends on it.
     queue: VecDeque<Timestamp>,
-    /// When its job began the first tick of the queue, if it has.
-    running: Option<Duration>,
+    /// When the last tick of the queue was issued.
+    issued: Duration,
+    /// Whether its job has begun the first tick of the queue.
+    is_running: bool,
+    /// Whether it has given up a tick since the last poll, and so needs another one soon.
+    has_missed: bool,
     /// A tick of the queue that needs a checkpoint even if no input has changed.
     forced: Option<Timestamp>,
     /// When it needs its next tick.
@@ -200,9 +208,12 @@ impl Schedule {
         relation.view = Some(View {
             shape,
             at,
+            known_since: now,
             begun: at.unwrap_or_default(),
             queue: VecDeque::new(),
-            running: None,
+            issued: Duration::ZERO,
+            is_running: false,
+            has_missed: false,
             forced: None,
             due: None,
             has_job: false,
@@ -269,7 +280,7 @@ impl Schedule {
     pub(crate) fn set_job(&mut self, id: RelationId, has_job: bool, is_restless: bool) {
         let Some(view) = self.view_mut(id) else { return };
         view.queue.clear();
-        (view.running, view.forced, view.wants_checkpoint) = (None, None, false);
+        (view.is_running, view.forced, view.wants_checkpoint) = (false, None, false);
         (view.has_job, view.is_restless) = (has_job, is_restless);
         // A job that has just started catches up at once.
         view.due = has_job.then_some(Duration::ZERO);
@@ -342,6 +353,19 @@ impl Schedule {
     /// Returns whether a view's job takes ticks.
     pub(crate) fn has_job(&self, id: RelationId) -> bool {
         self.view(id).is_some_and(|view| view.has_job)
+    }
+
+    /// Returns the last tick that the job of a view has begun. The job may have read its inputs that
+    /// far without committing.
+    pub(crate) fn begun(&self, id: RelationId) -> Option<Timestamp> {
+        let view = self.view(id).filter(|view| view.has_job);
+        view.map(|view| view.begun).filter(|begun| *begun > Timestamp::default())
+    }
+
+    /// Returns how many ticks a view has yet to complete.
+    #[cfg(test)]
+    pub(crate) fn queue_length(&self, id: RelationId) -> usize {
+        self.view(id).map_or(0, |view| view.queue.len())
     }
 
     /// Returns how many spans a relation has.

@@ -47,9 +47,15 @@ impl Spans {
         true
     }
 
+    /// Adds a span, or extends the last one if the rows have not changed in between.
     pub(super) fn push(&mut self, span: Span) {
         self.close_before(span.from);
-        self.0.push_back(span);
+        match self.0.back_mut() {
+            Some(last) if last.changed == span.changed && last.until == span.from.previous() => {
+                last.until = span.until;
+            }
+            _ => self.0.push_back(span),
+        }
     }
 
     /// Keeps only the last span, and those that contain one of the timestamps.

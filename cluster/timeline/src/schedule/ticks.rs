@@ -5,13 +5,27 @@ use std::time::Duration;
 
 use rainstorm_engine::connector::timeline::Timestamp;
 
-use super::{Effect, Now, Outcome, RelationId, Schedule, Span};
+use super::{Effect, Now, Outcome, RelationId, Schedule, Span, View};
+
+/// A view that has given up a tick gets the next one within this time, or within its period.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The tick that a view needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// Any that has been issued at this time or later.
+    Since(Duration),
+    /// A new one, with a checkpoint even if no input has changed.
+    Forced,
+}
 
 /// What a view can do about the first tick of its queue.
 enum Step {
     Wait,
-    /// Forget it: the view is exact there already, or can never be.
+    /// Forget it: the view is exact there already, or has passed it.
     Drop,
+    /// Give it up: the view or one of its inputs cannot reach it.
+    Miss,
     /// Complete it without a checkpoint, because no input has changed.
     Skip,
     Run,
@@ -21,10 +35,10 @@ impl Schedule {
     /// Does everything that is possible now, and returns the time of the next call. It must also be
     /// called after every other change.
     pub(crate) fn poll(&mut self, now: Now, effects: &mut Vec<Effect>) -> Option<Duration> {
-        self.advance_all(now, effects);
+        self.advance_all(effects);
         self.answer_demands(effects);
         if self.issue_ticks(now) {
-            self.advance_all(now, effects);
+            self.advance_all(effects);
             self.answer_demands(effects);
         }
         self.set_due_times(now);
@@ -44,42 +58,40 @@ impl Schedule {
         }
         relation.spans.push(Span { from: at, until, changed: relation.changed });
         let Some(view) = &mut relation.view else { return };
+        view.is_running &= view.queue.front().is_some_and(|tick| *tick > at);
         view.queue.retain(|tick| *tick > at);
         view.forced.take_if(|tick| *tick <= at);
         (view.at, view.is_restless) = (Some(at), outcome.is_restless);
-        if let Some(started) = view.running.take() {
-            // What it lacks has happened since the tick began.
-            view.due = Some(next_multiple(started, view.shape.period));
-        }
     }
 
     /// Gives up the tick that a view is running. Its job continues.
     pub(crate) fn abandon(&mut self, id: RelationId) {
         let Some(view) = self.view_mut(id) else { return };
-        if view.running.take().is_some() {
+        if std::mem::take(&mut view.is_running) {
             view.queue.pop_front();
-            (view.forced, view.due) = (None, None);
+            (view.forced, view.has_missed) = (None, true);
         }
     }
 
-    fn advance_all(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn advance_all(&mut self, effects: &mut Vec<Effect>) {
         let is_waiting = |id: &RelationId| {
-            self.view(*id).is_some_and(|view| view.running.is_none() && !view.queue.is_empty())
+            self.view(*id).is_some_and(|view| !view.is_running && !view.queue.is_empty())
         };
         let waiting: Vec<_> = self.relations.keys().copied().filter(is_waiting).collect();
         // Inputs usually come before their views, so the second pass finds nothing to do.
-        while waiting.iter().filter(|id| self.advance(**id, now, effects)).count() > 0 {}
+        while waiting.iter().filter(|id| self.advance(**id, effects)).count() > 0 {}
     }
 
     /// Handles the first tick of a view's queue. Returns whether that has left the queue.
-    fn advance(&mut self, id: RelationId, now: Now, effects: &mut Vec<Effect>) -> bool {
-        let first = self.view(id).filter(|view| view.running.is_none());
+    fn advance(&mut self, id: RelationId, effects: &mut Vec<Effect>) -> bool {
+        let first = self.view(id).filter(|view| !view.is_running);
         let Some(&at) = first.and_then(|view| view.queue.front()) else { return false };
-        let step = self.step(id, at).unwrap_or(Step::Drop);
+        let step = self.step(id, at).unwrap_or(Step::Miss);
         let Some(view) = self.view_mut(id) else { return false };
         match step {
             Step::Wait => return false,
-            Step::Drop => {
+            Step::Drop | Step::Miss => {
+                view.has_missed |= matches!(step, Step::Miss);
                 view.queue.pop_front();
                 view.forced.take_if(|tick| *tick == at);
             }
@@ -88,7 +100,7 @@ impl Schedule {
                 self.complete(id, at, outcome);
             }
             Step::Run => {
-                (view.running, view.begun) = (Some(now.elapsed), at);
+                (view.is_running, view.begun) = (true, at);
                 view.wants_checkpoint = false;
                 effects.push(Effect::Run(id, at));
                 return false;
@@ -163,7 +175,7 @@ impl Schedule {
     /// tick in its queue.
     fn issue_ticks(&mut self, now: Now) -> bool {
         let (mut members, mut served, mut forced) = (BTreeSet::new(), Vec::new(), Vec::new());
-        for (id, demand) in self.demands.iter().filter(|(_, it)| it.after <= self.now()) {
+        for (id, demand) in &self.demands {
             let is_busy = |view: &RelationId| {
                 let first = self.view(*view).and_then(|view| view.queue.front());
                 first.is_some_and(|tick| *tick <= demand.after)
@@ -176,18 +188,19 @@ impl Schedule {
                 served.push(*id);
             }
         }
-        let mut has_fallbacks = false;
-        for (id, is_forced) in self.due_views(now) {
+        let mut has_earlier_ticks = false;
+        for (id, need) in self.due_views(now) {
             match self.ancestry(&[id]).filter(|views| self.can_tick(views)) {
+                Some(_) if self.join(id, need) => has_earlier_ticks = true,
                 Some(views) => {
                     members.extend(views);
-                    forced.extend(is_forced.then_some(id));
+                    forced.extend((need == Need::Forced).then_some(id));
                 }
-                None => has_fallbacks |= self.fall_back(id),
+                None => has_earlier_ticks |= self.fall_back(id),
             }
         }
         if members.is_empty() {
-            return has_fallbacks;
+            return has_earlier_ticks;
         }
         let at = self.issue(now.wall_ms);
         for id in served {
@@ -198,22 +211,45 @@ impl Schedule {
             self.view_mut(id).into_iter().for_each(|view| view.forced = Some(at));
         }
         for id in members {
-            self.view_mut(id).into_iter().for_each(|view| view.queue.push_back(at));
+            self.view_mut(id).into_iter().for_each(|view| view.enqueue(at, now.elapsed));
         }
         true
     }
 
-    /// Returns the idle views that need a tick, and whether each needs it without a changed input.
-    fn due_views(&self, now: Now) -> Vec<(RelationId, bool)> {
+    /// Returns the idle views that need a tick.
+    fn due_views(&self, now: Now) -> Vec<(RelationId, Need)> {
         let due = self.relations.iter().filter_map(|(id, relation)| {
             let view = relation.view.as_ref().filter(|it| it.has_job && it.queue.is_empty())?;
-            let (is_time, is_behind) =
-                (view.due.is_some_and(|due| due <= now.elapsed), !relation.spans.is_open());
-            let is_forced = view.wants_checkpoint || view.is_restless && is_time;
-            let is_awaited = view.subscribers > 0 && self.has_news(*id);
-            (is_forced || is_behind && (is_time || is_awaited)).then_some((*id, is_forced))
+            let due = view.due.filter(|due| *due <= now.elapsed);
+            if view.wants_checkpoint || view.is_restless && due.is_some() {
+                Some((*id, Need::Forced))
+            } else if relation.spans.is_open() {
+                None
+            } else if view.subscribers > 0 && self.has_news(*id) {
+                Some((*id, Need::Since(Duration::ZERO)))
+            } else {
+                due.map(|due| (*id, Need::Since(due)))
+            }
         });
         due.collect()
+    }
+
+    /// Gives a view the last tick that its busy inputs have, if that meets its need. Otherwise each
+    /// view of a slow input would have the input take a checkpoint of its own.
+    fn join(&mut self, id: RelationId, need: Need) -> bool {
+        let (Some(view), Need::Since(since)) = (self.view(id), need) else { return false };
+        let inputs = view.shape.inputs.iter().filter_map(|input| self.view(*input));
+        let last = inputs.filter_map(|input| Some((*input.queue.back()?, input.issued))).min();
+        let Some((at, issued)) = last else { return false };
+        let reaches = |input: &RelationId| {
+            self.relations.get(input).is_some_and(|input| {
+                input.spans.containing(at).is_some()
+                    || input.view.as_ref().is_some_and(|view| view.queue.contains(&at))
+            })
+        };
+        let passed = self.frontier(id).max(Some(view.begun.max(view.known_since)));
+        let fits = issued >= since && Some(at) > passed && view.shape.inputs.iter().all(reaches);
+        fits && self.view_mut(id).map(|view| view.enqueue(at, issued)).is_some()
     }
 
     /// Returns whether an input of a view or of its ancestors has changed since their last ticks.
@@ -228,7 +264,11 @@ impl Schedule {
     /// Lets a view follow an input that cannot tick as far as that input has come.
     fn fall_back(&mut self, id: RelationId) -> bool {
         let Some(view) = self.view(id) else { return false };
-        let known = self.frontier(id).max(Some(view.begun)).unwrap_or_default();
+        let mut known = self.frontier(id).max(Some(view.begun)).unwrap_or_default();
+        if view.shape.uses_clock && view.at.is_some() {
+            // Its dependents may have passed ticks at which an earlier leader found it unchanged.
+            known = known.max(view.known_since);
+        }
         let Some(common) = self.common(&view.shape.inputs, Timestamp(known.0 + 1)) else {
             return false;
         };
@@ -240,11 +280,26 @@ impl Schedule {
     fn set_due_times(&mut self, now: Now) {
         for relation in self.relations.values_mut() {
             let Some(view) = &mut relation.view else { continue };
+            let has_missed = std::mem::take(&mut view.has_missed);
             if !view.has_job || relation.spans.is_open() && !view.is_restless {
                 view.due = None;
-            } else if view.due.is_none() {
-                view.due = Some(next_multiple(now.elapsed, view.shape.period));
+            } else if view.due.is_none() || has_missed {
+                let period = view.shape.period.min(if has_missed { RETRY } else { Duration::MAX });
+                let next = next_multiple(now.elapsed, period);
+                view.due = Some(view.due.map_or(next, |due| due.min(next)));
             }
+        }
+    }
+}
+
+impl View {
+    /// Adds a tick that was issued at a time. Whatever the view lacks afterwards has happened since.
+    fn enqueue(&mut self, at: Timestamp, issued: Duration) {
+        self.queue.push_back(at);
+        self.issued = issued;
+        // Only a forced tick is certain to read the other sources of a restless view.
+        if !self.is_restless || self.forced == Some(at) {
+            self.due = Some(next_multiple(issued, self.shape.period));
         }
     }
 }
