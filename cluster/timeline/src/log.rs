@@ -69,30 +69,36 @@ impl Log {
             let stored = self.summary().await?.map(|(summary, _)| summary);
             let mut summary = stored.unwrap_or_default();
             let first = summary.next_record;
-            self.replay(&mut summary).await?;
-            let number = self.fence(&mut summary, term).await?;
+            let is_complete = self.replay(&mut summary).await?;
+            let number = if is_complete {
+                self.fence(&mut summary, term).await?
+            } else {
+                summary.next_record
+            };
             // If another leader has stored a summary meanwhile, a record may have been missing
             // only because it was deleted.
             let latest = self.summary().await?.map_or(0, |(summary, _)| summary.next_record);
-            if latest <= number && self.is_last(number).await? {
-                summary.version = FORMAT.version();
-                return Ok((summary, number + 1 - first));
+            if latest > number {
+                continue;
             }
+            if !is_complete {
+                return Err(unreadable(format!("record {number} is missing; restore a backup")));
+            }
+            summary.version = FORMAT.version();
+            return Ok((summary, number + 1 - first));
         }
         Err(superseded())
     }
 
-    /// Applies the records that follow a summary, as far as their numbers are consecutive.
-    async fn replay(&self, summary: &mut Summary) -> Result<()> {
-        let numbers = self.numbers().await?;
-        let later = numbers.into_iter().filter(|number| *number >= summary.next_record);
-        let count = later.zip(summary.next_record..).take_while(|(a, b)| a == b).count() as u64;
-        let numbers = futures::stream::iter(summary.next_record..summary.next_record + count);
+    /// Applies the records that follow a summary. Returns `false` if it stops at a missing one.
+    async fn replay(&self, summary: &mut Summary) -> Result<bool> {
+        let end = self.numbers().await?.last().map_or(0, |last| last.saturating_add(1));
+        let numbers = futures::stream::iter(summary.next_record..end);
         let mut records = numbers.map(|number| self.record(number)).buffered(READS_AT_ONCE);
         while let Some(Some(record)) = records.try_next().await? {
             summary.apply(record);
         }
-        Ok(())
+        Ok(summary.next_record >= end)
     }
 
     /// Appends a fence after any records that the former leader still writes. Returns its number.
@@ -119,38 +125,28 @@ impl Log {
         }
     }
 
-    /// Returns whether no record follows this one. A gap before a later record means damage.
-    async fn is_last(&self, number: u64) -> Result<bool> {
-        let later: Vec<_> = self.numbers().await?.into_iter().filter(|it| *it > number).collect();
-        let Some(next) = later.first() else { return Ok(true) };
-        let record = self.record(*next).await?;
-        if record.is_some_and(|record| !record.is_fence) {
-            // The fence must not hide the gap from the next leader.
-            let _ = self.store.delete(&record_path(number)).await;
-            let reason = format!("record {number} is missing; restore a backup");
-            return Err(Error::unreadable(format!("the timeline (sdfs:///{DIRECTORY})"), reason));
-        }
-        Ok(false)
-    }
-
     /// Stores a record. It retries until the outcome is known.
     pub(crate) async fn append(&self, number: u64, body: Bytes) -> Result<(), Refusal> {
         let (mut backoff, mut is_in_doubt) = (Backoff::new(RETRY.0, RETRY.1), false);
         loop {
-            let error = match self.create(number, body.clone()).await {
-                Ok(()) => return Ok(()),
-                Err(object_store::Error::AlreadyExists { .. }) => {
-                    match self.read(&record_path(number)).await {
-                        Ok(Some((found, _))) if found == body => return Ok(()),
-                        Ok(_) => return Err(Refusal::Fenced),
-                        Err(error) => error,
+            let create = self.create(number, body.clone());
+            // Until a record in doubt is stored, no other can be, not even one that frees space.
+            let created = if is_in_doubt { using_reserve(create).await } else { create.await };
+            let Err(error) = created else { return Ok(()) };
+            let is_refused = is_unavailable(&error) && !is_in_doubt;
+            // The loss of a quorum is reported as full disks are, but its outcome is not known.
+            if is_refused || matches!(error, object_store::Error::AlreadyExists { .. }) {
+                match self.read(&record_path(number)).await {
+                    Ok(Some((found, _))) if found == body => return Ok(()),
+                    Ok(Some(_)) => return Err(Refusal::Fenced),
+                    Ok(None) if is_refused => {
+                        return Err(Refusal::Full(Error::storage("store the changes", error)));
                     }
+                    // A later leader has replaced the record by a summary, or the store is down.
+                    Ok(None) | Err(_) => {}
                 }
-                Err(error) if is_full(&error) && !is_in_doubt => {
-                    return Err(Refusal::Full(Error::storage("store the changes", error)));
-                }
-                Err(error) => Error::storage("write the timeline", error),
-            };
+            }
+            let error = Error::storage("write the timeline", error);
             if !std::mem::replace(&mut is_in_doubt, true) {
                 tracing::warn!(%error, cause = error.causes().join(": "), "writes are delayed");
             }
@@ -231,8 +227,11 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
-    let what = || format!("the timeline (sdfs:///{DIRECTORY})");
-    FORMAT.decode(body).map_err(|error| Error::unreadable(what(), error))
+    FORMAT.decode(body).map_err(unreadable)
+}
+
+fn unreadable(reason: impl std::fmt::Display) -> Error {
+    Error::unreadable(format!("the timeline (sdfs:///{DIRECTORY})"), reason)
 }
 
 fn record_path(number: u64) -> Path {
@@ -254,7 +253,7 @@ pub(crate) fn superseded() -> Error {
 }
 
 /// Returns whether SDFS has refused a write for lack of space or of nodes.
-fn is_full(error: &object_store::Error) -> bool {
+fn is_unavailable(error: &object_store::Error) -> bool {
     let object_store::Error::Generic { source, .. } = error else { return false };
     source.downcast_ref::<FsError>().is_some_and(|error| error.kind() == FsErrorKind::Unavailable)
 }
