@@ -4,9 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::filesystem::managed::{
-    Difference, Files, Part, Snapshot, StoredTable,
-};
+use rainstorm_engine::connector::filesystem::managed::{Difference, Files, Part, StoredTable};
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 use rainstorm_engine::{Error, Result};
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
@@ -66,6 +64,10 @@ impl Timeline {
     /// The caller holds the lock of the files.
     pub(crate) async fn rebase(&self, url: &str) -> Result<Option<Arc<Files>>> {
         let files = Arc::new(self.table(url)?.files().await?);
+        if files.at > self.shared().state.recorded() {
+            // A later leader may have written them.
+            self.confirmed_now().await?;
+        }
         let mut shared = self.shared();
         let is_followed =
             shared.state.relations.get(url).is_some_and(|it| shared.state.is_followed(it));
@@ -132,13 +134,9 @@ impl Timeline {
     /// Writes the changes up to a timestamp to the files. Returns `false` if a foreign commit must be
     /// absorbed first. The caller holds the lock of the files.
     pub(crate) async fn store(&self, url: &str, at: Timestamp) -> Result<bool> {
-        let unstored = |relation: &mut Relation| {
-            let files = Arc::clone(relation.files()?);
-            Some(relation.snapshot_with(files, at)).filter(|it| !it.changes.is_empty())
-        };
         let mut goal = None;
         for _ in 0..FLUSHES_MAX {
-            let snapshot: Option<Snapshot> = self.with(url, unstored)?;
+            let snapshot = self.with(url, |relation| relation.begin_flush(at))?;
             let Some(snapshot) = snapshot.filter(|it| goal.is_none_or(|goal| it.files.at < goal))
             else {
                 return Ok(true);

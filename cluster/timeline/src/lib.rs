@@ -21,8 +21,12 @@ mod maintenance;
 mod opener;
 mod read;
 mod schedule;
+#[cfg(test)]
+mod simulation;
 mod sink;
 mod state;
+#[cfg(test)]
+mod tests;
 mod timeline;
 mod views;
 mod write;

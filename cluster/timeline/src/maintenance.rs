@@ -35,7 +35,7 @@ const MEMORY_BYTES: u64 = 64 << 20;
 /// The changes of a table are also written once it has been quiet or unwritten for this long.
 const QUIET: Duration = Duration::from_secs(2);
 const AGE: Duration = Duration::from_secs(30);
-/// How many bytes of changes are kept for a view that is stopped, and for one that is only slow.
+/// How many bytes of changes are kept for a subscriber or a stopped view, and for a slow view.
 const STOPPED_BYTES: u64 = 1 << 30;
 const SLOW_BYTES: u64 = 16 << 30;
 /// When files get the round of compaction that deletes those that an earlier round has replaced.
@@ -52,6 +52,8 @@ struct Notes {
     unstored_since: Option<Duration>,
     /// The number of parts in memory and of spans that the last merge has left.
     unmerged: usize,
+    /// Since when it has kept files that later ones have replaced.
+    replaced_since: Option<Duration>,
     /// When its files get another round of compaction.
     second_round: Option<Duration>,
     /// Whether a job follows its files.
@@ -115,7 +117,7 @@ impl Timeline {
             for (handle, relation, work) in plan.work {
                 let done = Box::pin(self.perform(&handle, &relation, work)).await;
                 let notes = notes.entry(handle.url.clone()).or_default();
-                notes.unmerged = self.unmerged(&handle.url);
+                (notes.unmerged, notes.replaced_since) = (self.unmerged(&handle.url), None);
                 if let Err(error) = done {
                     let (table, cause) = (&relation.name, error.causes().join(": "));
                     tracing::warn!(table, %error, cause, "cannot maintain a table; retrying");
@@ -177,7 +179,7 @@ impl Timeline {
     async fn merge(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<()> {
         let handle = self.load(relation).await?;
         let _files = handle.files.lock().await;
-        let runs = mergeable_runs(&mut self.shared().state, &handle.url);
+        let runs = self.shared().state.mergeable_runs(&handle.url);
         for run in runs {
             let (context, changes) = (self.context.clone(), run.clone());
             let relation = self.with(&handle.url, |it| Arc::clone(&it.stored.definition))?;
@@ -295,8 +297,10 @@ fn plan(
         notes.is_followed = followed.contains(url);
         let has_unstored = relation.unstored().next().is_some() && !stored.definition.is_log;
         notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
+        let has_replaced = relation.bases.len() > 1;
+        notes.replaced_since = has_replaced.then(|| notes.replaced_since.unwrap_or(now));
         let work = work_of(state, relation, sizes, notes, now);
-        plan.is_waiting |= work.is_some() || has_unstored && is_table;
+        plan.is_waiting |= work.is_some() || has_unstored && is_table || has_replaced;
         let target = |work| (Arc::clone(handle), Arc::clone(&stored.definition), work);
         match work.filter(|_| now >= notes.retry) {
             Some(work) => plan.work.push(target(work)),
@@ -352,20 +356,23 @@ fn work_of(
             .changes
             .front()
             .is_some_and(|first| state.readers(relation.id).iter().all(|(_, at)| *at >= first.at));
-    if is_long || is_heavy || has_read_files {
-        return Some(Work::Merge);
-    }
-    lost_until(state, relation, all.bytes - unstored.bytes).map(Work::Lose)
+    // A compaction deletes replaced files in the end, so no new statement may choose them.
+    let has_old_files = notes.replaced_since.is_some_and(|since| now >= since + AGE);
+    let merge = (is_long || is_heavy || has_read_files || has_old_files).then_some(Work::Merge);
+    lost_until(state, relation, all.bytes - unstored.bytes).map(Work::Lose).or(merge)
 }
 
-/// Returns the timestamp up to which changes are dropped, if too many are kept for one view.
+/// Returns the timestamp up to which changes are dropped, if too many are kept for one reader.
 fn lost_until(state: &State, relation: &Relation, kept_bytes: u64) -> Option<Timestamp> {
     let readers = (kept_bytes > STOPPED_BYTES).then(|| state.readers(relation.id))?;
-    let (slowest, at) = readers.into_iter().min_by_key(|(_, at)| *at)?;
-    let first = relation.stored.changes.front().filter(|change| change.at > at)?;
-    let is_in_files = first.is_stored || first.at <= relation.bases.first()?.1.at;
-    let is_over = kept_bytes > SLOW_BYTES || !state.schedule.has_job(slowest);
-    (is_in_files && is_over).then_some(first.at)
+    let views = readers.into_iter().map(|(view, at)| (at, state.schedule.has_job(view)));
+    let positions = views.chain(relation.followed_at().map(|at| (at, false)));
+    let positions: Vec<_> = positions.filter(|(at, _)| *at >= relation.stored.lost_until).collect();
+    let first = relation.stored.changes.front()?;
+    let waiting: Vec<_> = positions.into_iter().filter(|(at, _)| *at < first.at).collect();
+    let is_in_files = first.is_stored || first.at <= relation.files()?.at;
+    let is_over = kept_bytes > SLOW_BYTES || waiting.iter().all(|(_, has_job)| !has_job);
+    (is_in_files && is_over && !waiting.is_empty()).then_some(first.at)
 }
 
 /// Returns the number of a relation's changes or of its spans, whichever is greater.
@@ -373,23 +380,58 @@ fn history_length(state: &State, relation: &Relation) -> usize {
     relation.stored.changes.len().max(state.schedule.span_count(relation.id))
 }
 
-/// Trims a relation, and returns the runs of its changes in memory that nobody reads apart.
-fn mergeable_runs(state: &mut State, url: &str) -> Vec<Vec<Arc<Change>>> {
-    let (boundaries, opened) = (state.trim(url), state.opened);
-    let relation = state.relations.get(url).filter(|it| !it.stored.definition.is_log);
-    let changes: Vec<_> =
-        relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
-    let stored_until = relation.and_then(Relation::files).map(|files| files.at).unwrap_or_default();
-    // A former leader may yet store the changes up to any of its timestamps.
-    let is_free = |change: &Change| {
-        (change.at > opened || change.at <= stored_until)
-            && change.parts.iter().all(|part| matches!(part, Part::Rows(_)))
-    };
-    let runs = changes.chunk_by(|one, next| {
-        is_free(one)
-            && is_free(next)
-            && one.is_stored == next.is_stored
-            && boundaries.range(one.at..next.at).next().is_none()
-    });
-    runs.filter(|run| run.len() > 1).map(<[_]>::to_vec).collect()
+#[cfg(test)]
+mod tests {
+    use rainstorm_engine::connector::filesystem::managed::{ChangeFile, Files};
+
+    use super::*;
+    use crate::simulation::model::definition;
+    use crate::state::record::{Record, Summary};
+    use crate::state::relation::Position;
+
+    fn apply(state: &mut State, url: &str, entry: Entry) {
+        let (at, entries) = (state.schedule.begin_record(0), vec![(url.to_owned(), entry)]);
+        state.apply(Record { version: 1, term: 1, at, is_fence: false, entries });
+    }
+
+    /// Returns a state with a table whose files have got one change of this size.
+    fn flushed(table: &Arc<Definition>, bytes: u64) -> State {
+        let mut state = State::new(Summary::default());
+        state.register(table).rebase(Arc::default());
+        let file = ChangeFile { url: String::new(), rows: 1, bytes, has_retractions: false };
+        let parts = vec![Part::File(file)];
+        apply(&mut state, table.url(), Entry::Write { parts, is_update: false, notes: Vec::new() });
+        let files = Files::empty_at(state.schedule.now());
+        state.register(table).rebase(Arc::new(files));
+        state
+    }
+
+    fn work(state: &mut State, notes: &mut BTreeMap<String, Notes>, seconds: u64) -> Option<Work> {
+        let plan = plan(state, notes, &BTreeSet::new(), Duration::from_secs(seconds));
+        plan.work.first().map(|(_, _, work)| *work)
+    }
+
+    #[test]
+    fn a_subscriber_that_takes_nothing_loses_its_changes() {
+        let table = definition("t");
+        let mut state = flushed(&table, STOPPED_BYTES + 1);
+        let position = Position { changed: Timestamp::default(), is_eager: true };
+        state.register(&table).followers.insert(1, position);
+        let until = state.schedule.now();
+        assert!(work(&mut state, &mut BTreeMap::new(), 1) == Some(Work::Lose(until)));
+
+        apply(&mut state, table.url(), Entry::Lose { until });
+        let relation = state.register(&table);
+        assert!(!relation.stored.can_follow(position.changed));
+        assert_eq!((relation.followed_at().count(), relation.readable_from()), (0, until));
+    }
+
+    #[test]
+    fn replaced_files_are_forgotten_before_a_compaction_deletes_them() {
+        let (table, mut notes) = (definition("t"), BTreeMap::new());
+        let mut state = flushed(&table, 1);
+        state.register(&table).stored.changes.clear();
+        assert!(work(&mut state, &mut notes, 1).is_none());
+        assert!(work(&mut state, &mut notes, 60) == Some(Work::Merge));
+    }
 }

@@ -80,8 +80,7 @@ impl Timeline {
             if floor > state.schedule.issued() {
                 return Err(Error::Invalid(format!("no write has had the timestamp {floor} yet")));
             }
-            let id = |url: &String| Ok(state.relations.get(url).ok_or_else(|| dropped(url))?.id);
-            let ids = urls.iter().map(id).collect::<Result<Vec<_>>>()?;
+            let (ids, floor) = state.readable(&urls, floor).map_err(dropped)?;
             if let Some(common) = state.schedule.common(&ids, floor) {
                 return moment(state, &urls, Some(common));
             }

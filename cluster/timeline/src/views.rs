@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use crate::files::{Alone, dropped};
 use crate::schedule::{Outcome, RelationId};
 use crate::state::record::{Checkpoint, Entry, ViewSpec};
-use crate::timeline::Timeline;
+use crate::timeline::{Shared, Timeline};
 
 /// A checkpoint of a view, with its output.
 #[derive(Debug, Clone)]
@@ -47,13 +47,22 @@ struct Attachment {
     number: u64,
 }
 
-impl Drop for Attachment {
-    fn drop(&mut self) {
+impl Attachment {
+    /// Changes the state, unless a later job of the view has been attached.
+    fn change(&self, change: impl FnOnce(&mut Shared, RelationId)) {
         self.timeline.change(|shared| {
             if shared.jobs.get(&self.id).is_some_and(|(number, _)| *number == self.number) {
-                shared.jobs.remove(&self.id);
-                shared.state.schedule.set_job(self.id, false, false);
+                change(shared, self.id);
             }
+        });
+    }
+}
+
+impl Drop for Attachment {
+    fn drop(&mut self) {
+        self.change(|shared, id| {
+            shared.jobs.remove(&id);
+            shared.state.schedule.set_job(id, false, false);
         });
     }
 }
@@ -69,21 +78,18 @@ impl ViewJob {
 
     /// Asks for a tick although no input has changed, as for a move to other workers.
     pub fn request_tick(&self) {
-        let Attachment { timeline, id, .. } = &*self.attachment;
-        timeline.change(|shared| shared.state.schedule.request_checkpoint(*id));
+        self.attachment.change(|shared, id| shared.state.schedule.request_checkpoint(id));
     }
 
     /// Gives up the present tick, whose checkpoint has failed.
     pub fn abandon(&self) {
-        let Attachment { timeline, id, .. } = &*self.attachment;
-        timeline.change(|shared| shared.state.schedule.abandon(*id));
+        self.attachment.change(|shared, id| shared.state.schedule.abandon(id));
     }
 
     /// Completes a tick whose checkpoint equals the last committed one.
     pub fn unchanged(&self, tick: Timestamp, is_restless: bool) {
-        let Attachment { timeline, id, .. } = &*self.attachment;
         let outcome = Outcome { has_output: false, is_restless };
-        timeline.change(|shared| shared.state.schedule.complete(*id, tick, outcome));
+        self.attachment.change(|shared, id| shared.state.schedule.complete(id, tick, outcome));
     }
 
     /// Commits a checkpoint. The view's next job must not start before the future has ended.

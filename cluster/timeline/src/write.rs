@@ -64,15 +64,31 @@ impl Timeline {
         }
         let mut guards = Vec::with_capacity(wanted.len());
         for (handle, is_shared) in wanted.into_values() {
+            let guard = self.lock_writers(&handle, is_shared).await?;
+            guards.push((handle, guard));
+        }
+        Ok(Locks { _guards: guards })
+    }
+
+    /// Locks a table whose rows are known. A foreign commit that was interrupted is absorbed first.
+    async fn lock_writers(
+        self: &Arc<Self>,
+        handle: &Arc<Handle>,
+        is_shared: bool,
+    ) -> Result<Box<dyn Any + Send + Sync>> {
+        loop {
             let writers = Arc::clone(&handle.writers);
             let guard: Box<dyn Any + Send + Sync> = if is_shared {
                 Box::new(writers.read_owned().await)
             } else {
                 Box::new(writers.write_owned().await)
             };
-            guards.push((handle, guard));
+            if !self.with(&handle.url, |table| table.is_suspect)? {
+                return Ok(guard);
+            }
+            drop(guard);
+            Box::pin(self.absorb(&Alone::lock(handle).await)).await?;
         }
-        Ok(Locks { _guards: guards })
     }
 
     /// Gives a relation another definition. Its recent changes are first stored with the old one.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::filesystem::managed::Change;
+use rainstorm_engine::connector::filesystem::managed::{Change, Part};
 use rainstorm_engine::connector::timeline::{Definition, Following, Timestamp};
 
 use self::record::{Entry, Record, Stored, Summary};
@@ -122,6 +122,11 @@ impl State {
         self.log.next_record
     }
 
+    /// Returns the timestamp of the last applied record.
+    pub(crate) fn recorded(&self) -> Timestamp {
+        self.log.at
+    }
+
     /// Returns the durable state.
     pub(crate) fn summary(&self) -> Summary {
         let recorded = self.relations.iter().filter(|(_, relation)| relation.is_recorded);
@@ -185,7 +190,12 @@ impl State {
                     self.schedule.change_table(id, at);
                 }
             }
-            Entry::Define { .. } | Entry::Lose { .. } | Entry::Drop => {}
+            Entry::Lose { until } => {
+                // Earlier files cannot be read without those changes.
+                let last = relation.bases.last().map_or(until, |(from, _)| until.min(*from));
+                relation.bases.retain(|(from, _)| *from >= last);
+            }
+            Entry::Define { .. } | Entry::Drop => {}
         }
         if may_break_views {
             let dependents: Vec<_> = self.schedule.dependents(id).collect();
@@ -215,11 +225,16 @@ impl State {
         }
     }
 
-    /// Returns the views that need the changes of a relation, each with its checkpoint's timestamp.
+    /// Returns the views that need the changes of a relation, each with the timestamp of its checkpoint,
+    /// or else of the tick at which its job has read the relation's rows.
     pub(crate) fn readers(&self, id: RelationId) -> Vec<(RelationId, Timestamp)> {
         let views = self.schedule.dependents(id).filter_map(|dependent| self.by_id(dependent));
         let views = views.filter(|view| view.handle.broken.borrow().is_none());
-        views.filter_map(|view| Some((view.id, view.stored.checkpoint.as_ref()?.at))).collect()
+        let position = |view: &Relation| {
+            let checkpoint = view.stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at);
+            Some((view.id, checkpoint.or(self.schedule.begun(view.id))?))
+        };
+        views.filter_map(position).collect()
     }
 
     /// Returns whether a view, a subscriber or a cache follows a relation.
@@ -237,10 +252,48 @@ impl State {
         let held = self.schedule.trim(id);
         if let Some(relation) = self.relations.get_mut(url) {
             self.garbage.extend(relation.trim(&held, &positions));
-            positions.extend(relation.followers.values().map(|position| position.changed));
+            positions.extend(relation.followed_at().chain(relation.attempts.iter().copied()));
             positions.extend(relation.bases.iter().flat_map(|(from, files)| [*from, files.at]));
         }
+        positions.extend(self.schedule.dependents(id).filter_map(|view| self.schedule.begun(view)));
         positions.extend(held);
         positions
+    }
+
+    /// Trims a relation, and returns the runs of its changes in memory that nobody reads apart.
+    pub(crate) fn mergeable_runs(&mut self, url: &str) -> Vec<Vec<Arc<Change>>> {
+        let boundaries = self.trim(url);
+        let relation = self.relations.get(url).filter(|it| !it.stored.definition.is_log);
+        let changes: Vec<_> =
+            relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
+        let stored_until = relation.and_then(Relation::files).map(|it| it.at).unwrap_or_default();
+        // A former leader may yet store the changes up to any of its timestamps.
+        let is_free = |change: &Change| {
+            (change.at > self.opened || change.at <= stored_until)
+                && change.parts.iter().all(|part| matches!(part, Part::Rows(_)))
+        };
+        let runs = changes.chunk_by(|one, next| {
+            is_free(one)
+                && is_free(next)
+                && one.is_stored == next.is_stored
+                && boundaries.range(one.at..next.at).next().is_none()
+        });
+        runs.filter(|run| run.len() > 1).map(<[_]>::to_vec).collect()
+    }
+
+    /// Returns the ids of relations, and the first timestamp from `floor` on for which all of them have
+    /// files. The error is the URL of one that has been removed.
+    pub(crate) fn readable<'a>(
+        &self,
+        urls: &'a [String],
+        mut floor: Timestamp,
+    ) -> Result<(Vec<RelationId>, Timestamp), &'a str> {
+        let mut ids = Vec::with_capacity(urls.len());
+        for url in urls {
+            let relation = self.relations.get(url).ok_or(url.as_str())?;
+            floor = floor.max(relation.readable_from());
+            ids.push(relation.id);
+        }
+        Ok((ids, floor))
     }
 }

@@ -47,6 +47,9 @@ pub(crate) struct Relation {
     /// For an `http` table, the offset after its last row from each timestamp on.
     pub(crate) ends: Vec<(Timestamp, u64)>,
     pub(crate) followers: BTreeMap<u64, Position>,
+    /// The timestamps up to which flushes have tried to write its present files. Any of them may
+    /// turn out to have succeeded.
+    pub(super) attempts: BTreeSet<Timestamp>,
     /// Whether its files may have a commit that it has not seen.
     pub(crate) is_suspect: bool,
     /// Whether changes have been written to its files since their last compaction.
@@ -74,6 +77,7 @@ impl Relation {
             bases,
             ends,
             followers,
+            attempts: BTreeSet::new(),
             is_suspect: false,
             needs_compaction: false,
         }
@@ -84,8 +88,24 @@ impl Relation {
         self.bases.last().map(|(_, files)| files)
     }
 
+    /// Returns the first timestamp for which it has files. The files from before a foreign commit are
+    /// not known if an earlier leader has left that commit to this one.
+    pub(crate) fn readable_from(&self) -> Timestamp {
+        self.bases.first().map(|(from, _)| *from).unwrap_or_default()
+    }
+
+    /// Returns what a flush up to a timestamp must write, if anything, and notes the attempt.
+    pub(crate) fn begin_flush(&mut self, at: Timestamp) -> Option<Snapshot> {
+        let snapshot = self.snapshot_with(Arc::clone(self.files()?), at);
+        self.attempts.insert(snapshot.changes.last()?.at);
+        Some(snapshot)
+    }
+
     /// Notes files that have no foreign commit that it has not absorbed.
     pub(crate) fn rebase(&mut self, files: Arc<Files>) {
+        if self.files().is_some_and(|known| known.at != files.at) {
+            self.attempts.clear();
+        }
         let mut absorbed = self.stored.changes.iter().filter(|change| change.is_stored);
         let from = absorbed.next_back().map_or(files.at, |change| change.at.max(files.at));
         // The files have every change that has been dropped.
@@ -150,6 +170,12 @@ impl Relation {
         }
     }
 
+    /// Returns the positions of the subscribers and caches that can still follow it.
+    pub(crate) fn followed_at(&self) -> impl Iterator<Item = Timestamp> {
+        let positions = self.followers.values().map(|position| position.changed);
+        positions.filter(|changed| *changed >= self.stored.lost_until)
+    }
+
     /// Drops the files and changes that nobody needs, and returns those changes. The relation is read
     /// with all its changes or at the `held` timestamps, and views have read it up to `positions`.
     pub(super) fn trim(
@@ -160,11 +186,12 @@ impl Relation {
         retain_needed(&mut self.bases, held);
         retain_needed(&mut self.ends, held);
         let Some((from, files)) = self.bases.first() else { return Vec::new() };
-        let followers = self.followers.values().map(|position| position.changed);
         // The views of an `http` table read its files if they have to.
-        let views = positions.first().into_iter().chain(held.first()).copied();
+        let held = held.range(self.stored.lost_until..).next();
+        let views =
+            positions.range(self.stored.lost_until..).next().into_iter().chain(held).copied();
         let views = views.filter(|_| !self.stored.definition.is_log);
-        let read = followers.chain(views).min().unwrap_or(Timestamp::MAX);
+        let read = self.followed_at().chain(views).min().unwrap_or(Timestamp::MAX);
         let is_needless = |change: &&Arc<Change>| {
             change.at <= read.min(if change.is_stored { *from } else { files.at })
         };

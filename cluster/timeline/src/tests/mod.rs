@@ -1,0 +1,5 @@
+//! Tests of the log and of [`Timeline`](crate::Timeline), on a store in memory.
+
+mod leaders;
+mod log;
+mod store;
