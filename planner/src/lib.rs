@@ -84,6 +84,8 @@ mod walk;
 
 pub use explain::annotated_graph;
 pub use planner::Planner;
+#[doc(hidden)]
+pub use stored::DocumentWriter;
 // Linking the engine registers the built-in connectors and formats.
 #[cfg(test)]
 use rainstorm_engine as _;

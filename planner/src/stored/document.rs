@@ -16,12 +16,20 @@
 //!
 //! Version 4 has the query and the record of a materialized view as fields of its object. Version 3
 //! has them as options in its definition. A catalog without such views is written as version 3.
+//!
+//! Version 5 allows the attributes of tables. It also keeps release 0.2 away from a cluster whose
+//! timeline has rows that are not in files yet.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rainstorm_functions::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::{HEADER, invalid, load};
-use crate::catalog::{Catalog, MaterializedView, Namespace, Relation, RelationKind, Unreadable};
+use crate::catalog::{
+    Catalog, MaterializedView, Namespace, Relation, RelationKind, TableDefinition, Unreadable,
+};
 use crate::dependencies;
 use crate::error::SqlErrors;
 use crate::parse::parse_script;
@@ -29,11 +37,12 @@ use crate::session::Session;
 use crate::statement::ObjectKind;
 
 pub(super) const FIRST_VERSION: u32 = 3;
-pub(super) const VERSION: u32 = 4;
+const VERSION_WITH_VIEWS: u32 = 4;
+pub(super) const VERSION: u32 = 5;
 /// The largest integer that every reader of JSON keeps exactly.
 const ID_MAX: u64 = 1 << 53;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
     /// Greater than the id of every object that has ever existed.
@@ -77,14 +86,6 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(relation: &Relation) -> Self {
-        match relation.kind() {
-            RelationKind::Table(_) => Self::Table,
-            RelationKind::View(_) => Self::View,
-            RelationKind::MaterializedView(_) => Self::MaterializedView,
-        }
-    }
-
     fn namespace(self) -> Namespace {
         match self {
             Self::Table | Self::View | Self::MaterializedView => Namespace::Relation,
@@ -119,59 +120,123 @@ impl Catalog {
     /// [`Planner::catalog`]: crate::Planner::catalog
     #[must_use]
     pub fn to_document(&self) -> String {
-        self.document(VERSION)
+        let tables = || {
+            self.relations().filter_map(|relation| match relation {
+                Relation::Table(table) => Some(table),
+                Relation::View(_) => None,
+            })
+        };
+        let version = if tables().any(|table| table.feature_after_0_2().is_some()) {
+            VERSION
+        } else if tables().any(|table| table.is_materialized_view()) {
+            VERSION_WITH_VIEWS
+        } else {
+            FIRST_VERSION
+        };
+        DocumentWriter::default().write(self, version)
     }
 
     /// Returns the document in the version that release 0.2 can read.
     #[doc(hidden)]
     #[must_use]
     pub fn to_document_for_0_2(&self) -> String {
-        self.document(FIRST_VERSION)
+        DocumentWriter::default().write(self, FIRST_VERSION)
     }
 
-    fn document(&self, version_max: u32) -> String {
-        let object = |id, kind: Kind, name: &str, dependencies, definition| {
-            let owner = self.recorded_owner(kind.namespace(), name).map(str::to_owned);
-            Object {
-                id,
-                kind,
-                name: name.to_owned(),
-                owner,
-                dependencies,
-                definition,
-                materialized: None,
+    /// Returns whether a stored catalog has the version of a cluster that uses the timeline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_document_for_timeline(text: &str) -> bool {
+        text.starts_with(&format!("{HEADER}{VERSION}\n"))
+    }
+
+    fn object(&self, id: u64, kind: Kind, name: &str, definition: String) -> Object {
+        let owner = self.recorded_owner(kind.namespace(), name).map(str::to_owned);
+        let (name, dependencies) = (name.to_owned(), Vec::new());
+        Object { id, kind, name, owner, dependencies, definition, materialized: None }
+    }
+
+    fn relation_object(&self, id: u64, relation: &Relation, version: u32) -> Object {
+        let (kind, definition, materialized) = match relation.kind() {
+            RelationKind::Table(table) => (Kind::Table, table.to_sql(), None),
+            RelationKind::View(view) => (Kind::View, view.to_sql(), None),
+            RelationKind::MaterializedView(view) if version >= VERSION_WITH_VIEWS => {
+                let (table, record) = (view.plain_table(), serde_json::json!(view.record));
+                let rest = Materialized { query: view.query, record };
+                (Kind::MaterializedView, table.to_sql(), Some(rest))
             }
+            RelationKind::MaterializedView(_) => (Kind::MaterializedView, relation.to_sql(), None),
         };
-        let relations = self.ordered_relations().map(|(id, relation)| {
-            let (definition, materialized) = match relation.kind() {
-                RelationKind::MaterializedView(view) if version_max > FIRST_VERSION => {
-                    let (table, record) = (view.plain_table(), serde_json::json!(view.record));
-                    (table.to_sql(), Some(Materialized { query: view.query, record }))
-                }
-                _ => (relation.to_sql(), None),
-            };
-            let (kind, dependencies) = (Kind::of(relation), dependencies::of(self, relation));
-            Object { materialized, ..object(id, kind, relation.name(), dependencies, definition) }
-        });
-        // The body of a function has those that it calls inlined.
-        let functions = self
-            .ordered_functions()
-            .map(|(id, it)| object(id, Kind::Function, &it.name, Vec::new(), it.to_sql()));
-        let unreadable = self
-            .ordered_unreadable()
-            .map(|(id, it)| object(id, it.kind.into(), &it.name, Vec::new(), it.sql.clone()));
-        let mut objects: Vec<_> = relations.chain(functions).chain(unreadable).collect();
-        objects.sort_unstable_by_key(|object| object.id);
-        Document { next_id: self.next_id(), objects }.to_text()
+        let dependencies = dependencies::of(self, relation);
+        Object { dependencies, materialized, ..self.object(id, kind, relation.name(), definition) }
     }
 }
 
-impl Document {
-    fn to_text(&self) -> String {
+/// Writes one version of a catalog after another, and encodes only the materialized views that have
+/// changed in between.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct DocumentWriter {
+    /// The materialized views of the last document, by their ids.
+    views: BTreeMap<u64, EncodedView>,
+}
+
+#[derive(Debug)]
+struct EncodedView {
+    table: Arc<TableDefinition>,
+    owner: Option<String>,
+    text: Arc<str>,
+}
+
+impl DocumentWriter {
+    /// Returns the document of a cluster that uses the timeline.
+    pub fn for_timeline(&mut self, catalog: &Catalog) -> String {
+        self.write(catalog, VERSION)
+    }
+
+    fn write(&mut self, catalog: &Catalog, version: u32) -> String {
+        let (mut known, mut objects) = (std::mem::take(&mut self.views), Vec::new());
+        for (id, relation) in catalog.ordered_relations() {
+            let encode = || catalog.relation_object(id, relation, version).to_text();
+            let text = match relation {
+                // The objects that such a view uses cannot change, so neither can its dependencies.
+                Relation::Table(table) if table.is_materialized_view() => {
+                    let owner = catalog.recorded_owner(Namespace::Relation, &table.name);
+                    let is_current = |view: &EncodedView| {
+                        Arc::ptr_eq(&view.table, table) && view.owner.as_deref() == owner
+                    };
+                    let view = known.remove(&id).filter(is_current).unwrap_or_else(|| {
+                        let owner = owner.map(str::to_owned);
+                        EncodedView { table: Arc::clone(table), owner, text: encode() }
+                    });
+                    Arc::clone(&self.views.entry(id).or_insert(view).text)
+                }
+                _ => encode(),
+            };
+            objects.push((id, text));
+        }
+        // The body of a function has those that it calls inlined.
+        let functions = (catalog.ordered_functions()).map(|(id, function)| {
+            catalog.object(id, Kind::Function, &function.name, function.to_sql())
+        });
+        let unreadable = (catalog.ordered_unreadable())
+            .map(|(id, kept)| catalog.object(id, kept.kind.into(), &kept.name, kept.sql.clone()));
+        objects.extend(functions.chain(unreadable).map(|object| (object.id, object.to_text())));
+        objects.sort_unstable_by_key(|(id, _)| *id);
+        let texts: Vec<&str> = objects.iter().map(|(_, text)| &**text).collect();
+        let (next_id, list) = (catalog.next_id(), texts.join(","));
+        let end = if texts.is_empty() { "" } else { "\n  " };
+        format!(
+            "{HEADER}{version}\n{{\n  \"next_id\": {next_id},\n  \"objects\": [{list}{end}]\n}}\n"
+        )
+    }
+}
+
+impl Object {
+    /// Returns its JSON on new lines, indented as an element of the document's list.
+    fn to_text(&self) -> Arc<str> {
         let json = serde_json::to_string_pretty(self).expect("only a map can fail to serialize");
-        let has_views = self.objects.iter().any(|object| object.materialized.is_some());
-        let version = if has_views { VERSION } else { FIRST_VERSION };
-        format!("{HEADER}{version}\n{json}\n")
+        format!("\n{json}").replace('\n', "\n    ").into()
     }
 }
 

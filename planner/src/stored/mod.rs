@@ -1,6 +1,6 @@
 //! The stored forms of a catalog.
 //!
-//! - `document`: versions 3 and 4, the typed objects of the shared catalog
+//! - `document`: versions 3 to 5, the typed objects of the shared catalog
 //! - `script`: versions 1 and 2, which earlier releases stored, and which jobs and sessions keep
 //! - `load`: loads one definition, from either form
 
@@ -12,6 +12,7 @@ use rainstorm_base::format::Format;
 use rainstorm_functions::Registry;
 use sqlparser::tokenizer::Span;
 
+pub use self::document::DocumentWriter;
 use crate::catalog::Catalog;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 

@@ -7,6 +7,8 @@ mod dialect;
 mod directories;
 mod flink_statements;
 mod hint;
+mod indexes;
+mod timeline;
 
 use std::collections::BTreeMap;
 
