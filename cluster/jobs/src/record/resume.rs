@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 
 use super::store::JobRecords;
 use crate::checkpoint::location::{directories_in, steps_of, stores_in};
-use crate::checkpoint::manifest::Head;
+use crate::checkpoint::manifest::{Head, Manifest};
 use crate::checkpoint::store::CheckpointStore;
 
 impl JobRecords {
@@ -65,6 +65,21 @@ impl JobRecords {
         Self::semantics_at(&self.files, &steps, restore, writer).await
     }
 
+    /// Returns the manifest of the latest checkpoint of each of a script's jobs.
+    ///
+    /// # Errors
+    /// `Storage`. A damaged checkpoint is skipped, because it cannot be restored.
+    pub async fn latest_manifests(&self, name: &str, writer: &str) -> Result<Vec<Manifest>> {
+        let (steps, mut found) = (steps_of(&*self.files, name).await?, Vec::new());
+        for store in stores_in(&self.files, &steps, writer).await? {
+            match manifest_in(&store, Restore { epoch: 0 }).await {
+                Err(Error::Restore { .. }) => {}
+                read => found.extend(read?),
+            }
+        }
+        Ok(found)
+    }
+
     /// Returns the same as [`semantics`](Self::semantics) for any `steps` directory.
     ///
     /// # Errors
@@ -77,22 +92,22 @@ impl JobRecords {
     ) -> Result<Vec<Semantics>> {
         let mut found = Vec::new();
         for store in stores_in(files, steps, writer).await? {
-            match semantics_in(&store, restore).await {
+            match manifest_in(&store, restore).await {
                 Err(Error::Restore { .. }) => {}
-                read => found.extend(read?),
+                read => found.extend(read?.map(|manifest| manifest.semantics)),
             }
         }
         Ok(found)
     }
 }
 
-async fn semantics_in(store: &CheckpointStore, restore: Restore) -> Result<Option<Semantics>> {
+async fn manifest_in(store: &CheckpointStore, restore: Restore) -> Result<Option<Manifest>> {
     let checkpoint = match restore.epoch {
         0 => store.head().await?.and_then(|held| held.head.checkpoints.last().copied()),
         epoch => Some(store.find(Epoch(epoch)).await?),
     };
     let Some(checkpoint) = checkpoint else { return Ok(None) };
-    Ok(Some(store.manifest(&checkpoint).await?.semantics))
+    store.manifest(&checkpoint).await.map(Some)
 }
 
 /// Fails if the files that a job resumes from are temporarily unavailable. The job itself reports

@@ -257,6 +257,22 @@ impl Jobs {
         running.filter(is_named).cloned().collect()
     }
 
+    /// Returns the running jobs, and the scripts that have stopped before they finished, each with the
+    /// number of its last run under this leader, or 0.
+    pub fn unfinished(&self) -> (Vec<Arc<Job>>, BTreeSet<(String, u64)>) {
+        let (running, ended): (Vec<_>, Vec<_>) =
+            lock(&self.all).iter().cloned().partition(|job| !job.state().is_end());
+        let ended = ended.iter().filter(|job| job.durable && job.state() != JobState::Finished);
+        let past = lock(&self.past);
+        let past = past.iter().filter(|job| !job.is(JobState::Finished));
+        let mut stopped: BTreeMap<_, _> = past.map(|job| (job.name.clone(), 0)).collect();
+        stopped.extend(ended.map(|job| (job.script.clone(), job.run())));
+        for job in &running {
+            stopped.remove(&job.script);
+        }
+        (running, stopped.into_iter().collect())
+    }
+
     /// Lists all jobs, newest first.
     pub fn list(&self) -> Vec<client::Job> {
         self.list_by(Job::describe)

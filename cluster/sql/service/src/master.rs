@@ -16,6 +16,7 @@ use crate::limits::QueryLimits;
 use crate::planning::ScriptPlanner;
 use crate::rescale::Rescaler;
 use crate::script::lookup::LookupPlans;
+use crate::script::mutable::StoppedFollowers;
 use crate::script::views::Views;
 use crate::script::views::status::ViewStatus;
 use crate::script::{self, Scripts};
@@ -70,6 +71,7 @@ impl Master {
             indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
             lookups: LookupPlans::default(),
             floors: Floors::default(),
+            stopped_followers: StoppedFollowers::default(),
             purging: tokio::sync::Mutex::default(),
             batch: BatchQueries::new(&statements),
             statements,

@@ -79,6 +79,13 @@ impl History {
     }
 }
 
+/// Returns whether these are the splits of a source that follows its table.
+#[doc(hidden)]
+#[must_use]
+pub fn is_following(splits: &[SplitState]) -> bool {
+    next_commits(splits).next().is_some()
+}
+
 /// Returns whether the follower with these splits has read the rows of the commits before `end`.
 #[must_use]
 pub fn has_read(splits: &[SplitState], end: u64) -> bool {

@@ -114,6 +114,11 @@ impl Planned {
         self.base.as_ref().map(since).unwrap_or_default()
     }
 
+    /// Returns the catalog as it is after the script.
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.session.catalog
+    }
+
     /// Returns the catalog that it was planned against, if it belongs to a session.
     pub(crate) fn shared_catalog(&self) -> Option<&Arc<Snapshot>> {
         self.base.as_ref().map(|(shared, _)| shared)
@@ -182,8 +187,7 @@ impl ScriptPlanner {
     pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
         Self {
-            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone())
-                .in_cluster(Arc::clone(&node.members), node.records.clone()),
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()).in_cluster(timeline),
             sessions: Sessions::default(),
             users: Arc::new(Users::new(
                 Arc::clone(&files),

@@ -6,6 +6,7 @@
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
+//! - [`mutable`]: protects the readers of a table without a key from its updates
 //! - [`notices`]: tells a client what its job warns of and waits for
 //! - [`tables`], [`purge`], [`copy`]: the steps that the master runs on files
 //! - [`views`], [`subscribe`]: the jobs of materialized views, and their subscribers
@@ -21,6 +22,7 @@ mod describe;
 mod follow;
 mod location;
 pub(crate) mod lookup;
+pub(crate) mod mutable;
 mod notices;
 mod plan;
 mod purge;
@@ -62,6 +64,7 @@ use tokio::sync::mpsc;
 use self::background::with_background;
 use self::location::Location;
 use self::lookup::LookupPlans;
+use self::mutable::StoppedFollowers;
 use self::reading::Reader;
 use self::stop::CancelledWithScript;
 use self::views::Views;
@@ -93,6 +96,7 @@ pub(crate) struct Scripts {
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) lookups: LookupPlans,
     pub(crate) floors: Floors,
+    pub(crate) stopped_followers: StoppedFollowers,
     /// Held while directories are marked for a purge, or deleted.
     pub(crate) purging: tokio::sync::Mutex<()>,
 }

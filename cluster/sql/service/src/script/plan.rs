@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use rainstorm_jobs::JobState;
+use rainstorm_planner::script::Step;
 use rainstorm_planner::user::User;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::execute_event::Event;
@@ -44,17 +45,31 @@ impl Scripts {
             };
             self.authorize(request, &planned).await?;
             let steps = if resumed.is_none() { &planned.steps[..] } else { &[] };
+            Box::pin(self.check_first_changes(&planned)).await?;
             let _purging = Box::pin(self.prepare_purges(&request.session, steps)).await?;
             // The commit is never interrupted: the cached catalog must match the stored one.
             if self.planner.commit(&request.session, &planned).await? {
                 if resumed.is_none() {
                     log_ddl(&planned);
                 }
+                // A script that needs no catalog still runs if that cannot be read or written.
+                if planned.steps.iter().any(writes_rows)
+                    && let Err(error) = Box::pin(self.planner.catalog.upgrade()).await
+                {
+                    tracing::debug!(%error, "the catalog keeps its format for now");
+                }
                 // An embedded cluster resumes no jobs by itself, but its sessions need current views.
                 planned.shared_catalog().inspect(|snapshot| self.reconcile_views(snapshot));
                 return Ok(planned);
             }
         }
+    }
+}
+
+fn writes_rows(step: &Step) -> bool {
+    match step {
+        Step::Job(job) => job.query.is_none(),
+        other => matches!(other, Step::Maintain(..)),
     }
 }
 

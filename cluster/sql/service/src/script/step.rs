@@ -75,6 +75,9 @@ impl ScriptRun {
                 send(events, Event::Message(created.message)).await
             }
             Step::Purge(purge) => self.scripts.purge(&purge, events).boxed().await,
+            Step::View(step) if step.is_implied => {
+                self.waiting(timeout, events, self.await_rebuild(&step, events).boxed()).await
+            }
             Step::View(step) => self.view_step(&step, timeout, events).boxed().await,
             Step::Subscribe(it) => self.subscribe(*it, timeout, zone, events).boxed().await,
             Step::ShowJobs => {

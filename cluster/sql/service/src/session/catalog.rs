@@ -3,7 +3,7 @@
 //! It is read when a statement first needs it, so an unreadable catalog fails only those
 //! statements. Scripts are planned against a snapshot without a lock, and their changes are
 //! committed only if that snapshot is still current. A catalog in an older format is upgraded in
-//! memory. It is stored in the current format by the first commit after every node supports that.
+//! memory. It is stored in the current format by the first commit after the timeline is enabled.
 
 use std::sync::{Arc, Mutex};
 
@@ -12,10 +12,10 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, Update
 use rainstorm_base::sync::lock;
 use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
-use rainstorm_membership::MembershipRef;
-use rainstorm_planner::Planner;
-use rainstorm_planner::catalog::{Catalog, Change};
-use rainstorm_sdfs::{Sdfs, using_reserve};
+use rainstorm_planner::catalog::{Catalog, Change, Namespace};
+use rainstorm_planner::{DocumentWriter, Planner};
+use rainstorm_sdfs::using_reserve;
+use rainstorm_timeline::Opener;
 use tokio::sync::watch;
 
 use super::dropped::{Dropped, names_in};
@@ -29,6 +29,8 @@ pub(crate) struct Snapshot {
     pub(crate) catalog: Catalog,
     /// `None` if the object does not exist.
     version: Option<UpdateVersion>,
+    /// Whether it is stored in the format that release 0.2 refuses because of the timeline.
+    is_for_timeline: bool,
     dropped: Dropped,
 }
 
@@ -51,10 +53,9 @@ impl Snapshot {
 pub(crate) struct SharedCatalog {
     store: Arc<dyn ObjectStore>,
     planner: Planner,
-    /// The nodes that may read the catalog. `None` if they are unknown.
-    members: Option<MembershipRef>,
-    /// Knows the masters that vote, also those that are not members now.
-    masters: Option<Sdfs>,
+    /// `None` outside a running cluster.
+    timeline: Option<Arc<Opener>>,
+    writer: Arc<Mutex<DocumentWriter>>,
     cached: Mutex<Option<Arc<Snapshot>>>,
     /// Held while the object is read or written, never while a script is planned.
     io: tokio::sync::Mutex<()>,
@@ -66,27 +67,38 @@ impl SharedCatalog {
         Self {
             store,
             planner,
-            members: None,
-            masters: None,
+            timeline: None,
+            writer: Arc::default(),
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
         }
     }
 
-    /// Allows the newest format to be written, once all of these nodes support it.
-    pub(crate) fn in_cluster(self, members: MembershipRef, masters: Option<Sdfs>) -> Self {
-        Self { members: Some(members), masters, ..self }
+    /// Allows the newest format to be written, once the timeline is enabled.
+    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>) -> Self {
+        Self { timeline: Some(Arc::clone(timeline)), ..self }
     }
 
-    /// Returns whether every node is known to read the newest format. A voter that has been down
-    /// since the other nodes started has an unknown release, and may become the leader.
-    fn is_upgraded(&self) -> bool {
-        let Some(members) = &self.members else { return false };
-        let known: Vec<_> = members.list().into_iter().map(|node| node.uuid).collect();
-        let voters = self.masters.as_ref().map(|masters| masters.lead().borrow().voters.clone());
-        !members.has_release("0.2")
-            && voters.iter().flatten().all(|voter| known.contains(&voter.to_string()))
+    async fn has_timeline(&self) -> Result<bool> {
+        match &self.timeline {
+            Some(timeline) => timeline.is_enabled().await,
+            None => Ok(false),
+        }
+    }
+
+    /// Stores the catalog in the newest format if the timeline is enabled. Release 0.2, which would
+    /// miss the rows that are only on the timeline, then refuses it.
+    ///
+    /// # Errors
+    /// As [`snapshot`](Self::snapshot) and [`commit`](Self::commit).
+    pub(crate) async fn upgrade(&self) -> Result<()> {
+        let base = self.snapshot().await?;
+        if base.version.is_some() && !base.is_for_timeline && self.has_timeline().await? {
+            // Any commit that overtakes this one has the newest format too.
+            self.commit(&base, &base.catalog).await?;
+        }
+        Ok(())
     }
 
     /// Returns the current version.
@@ -114,12 +126,23 @@ impl SharedCatalog {
     /// Replaces `base` with `catalog`. Returns `false`, and changes nothing, if `base` is outdated.
     ///
     /// # Errors
-    /// `Storage` if the catalog cannot be written.
+    /// `Storage` if the catalog cannot be written, and `Invalid` if it has a definition that not every
+    /// node can read.
     pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
-        let stored = catalog.clone();
-        let encode =
-            if self.is_upgraded() { Catalog::to_document } else { Catalog::to_document_for_0_2 };
-        let body = planning_threads::on_thread(move || encode(&stored)).await?.into();
+        let changes = catalog.changes_since(&base.catalog);
+        let is_for_timeline = base.is_for_timeline || self.has_timeline().await?;
+        if !is_for_timeline {
+            check_readable_by_0_2(catalog, &changes)?;
+        }
+        let (stored, writer) = (catalog.clone(), Arc::clone(&self.writer));
+        let encode = move || {
+            if is_for_timeline {
+                lock(&writer).for_timeline(&stored)
+            } else {
+                stored.to_document_for_0_2()
+            }
+        };
+        let body = planning_threads::on_thread(encode).await?.into();
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
             return Ok(false);
@@ -128,7 +151,6 @@ impl SharedCatalog {
         let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
         let path = Path::from(PATH);
         let put = self.store.put_opts(&path, body, PutOptions::from(mode));
-        let changes = catalog.changes_since(&base.catalog);
         let only_drops = changes.iter().all(|(.., change)| *change == Change::Dropped);
         let written = if only_drops { using_reserve(put).await } else { put.await };
         // After a failure the stored version is unknown, so it is read again.
@@ -136,6 +158,7 @@ impl SharedCatalog {
             Arc::new(Snapshot {
                 catalog: catalog.clone(),
                 version: Some(written.clone().into()),
+                is_for_timeline,
                 dropped,
             })
         });
@@ -156,12 +179,13 @@ impl SharedCatalog {
             UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
         let text = text.map_err(|error| Error::Invalid(error.to_string()))?;
+        let is_for_timeline = Catalog::is_document_for_timeline(&text);
         let catalog = self.parse(text).await?;
         for unreadable in catalog.unreadable() {
             let (name, reason) = (&unreadable.name, &unreadable.reason);
             tracing::warn!(name, reason, "a definition could not be read back from the catalog");
         }
-        Ok(Snapshot { catalog, version: Some(version), dropped })
+        Ok(Snapshot { catalog, version: Some(version), is_for_timeline, dropped })
     }
 
     /// Parses the result of [`Catalog::to_document`] or [`Catalog::to_script`].
@@ -169,6 +193,17 @@ impl SharedCatalog {
         let planner = self.planner.clone();
         let parsed = planning_threads::on_thread(move || planner.catalog(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))
+    }
+}
+
+/// Refuses a change that a master of release 0.2, which may become the leader, would misread.
+fn check_readable_by_0_2(catalog: &Catalog, changes: &[(Namespace, String, Change)]) -> Result<()> {
+    let mut names = changes.iter().filter(|(space, ..)| *space == Namespace::Relation);
+    match names.find_map(|(_, name, _)| catalog.exact_table(name)?.feature_after_0_2()) {
+        Some(feature) => {
+            Err(Error::Invalid(format!("{feature} needs release 0.3 or later on every node")))
+        }
+        None => Ok(()),
     }
 }
 
@@ -197,15 +232,33 @@ fn unreadable(cause: Error) -> Error {
 mod tests {
     use object_store::memory::InMemory;
     use rainstorm_base::time::{ClockRef, SystemClock};
+    use rainstorm_engine::connector::ConnectorContext;
     use rainstorm_planner::script::Script;
     use rainstorm_planner::session::Session;
 
     use super::*;
-    use crate::testing::InactiveNodes;
 
     fn shared(store: &Arc<InMemory>) -> SharedCatalog {
         let clock: ClockRef = Arc::new(SystemClock);
         SharedCatalog::new(Arc::clone(store) as _, Planner::new(&clock))
+    }
+
+    fn in_cluster(store: &Arc<InMemory>, is_upgraded: bool) -> SharedCatalog {
+        let files: Arc<dyn ObjectStore> = Arc::clone(store) as _;
+        let context = ConnectorContext::for_planning();
+        shared(store).in_cluster(&Opener::new(&files, &context, 1, move || is_upgraded))
+    }
+
+    fn planned(catalog: &SharedCatalog, text: &str) -> Catalog {
+        let (mut session, script) =
+            (Session::default(), Script { text: text.to_owned(), ..Script::default() });
+        catalog.planner.plan(&mut session, &script).unwrap();
+        session.catalog
+    }
+
+    async fn first_line(store: &InMemory) -> String {
+        let bytes = store.get(&Path::from(PATH)).await.unwrap().bytes().await.unwrap();
+        String::from_utf8_lossy(&bytes).lines().next().unwrap().to_owned()
     }
 
     #[tokio::test]
@@ -222,22 +275,46 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn views_get_the_new_format_once_no_node_of_0_2_is_known() {
+    async fn the_new_format_is_written_once_the_timeline_is_enabled_and_then_kept() {
         let store = Arc::new(InMemory::new());
-        let mut session = Session::default();
-        let text = "CREATE MATERIALIZED VIEW v AS SELECT 'it''s' AS s".to_owned();
-        let script = Script { text, ..Script::default() };
-        shared(&store).planner.plan(&mut session, &script).unwrap();
-        for (release, version) in [("0.2.1", 3), ("0.3.0", 4)] {
-            let catalog =
-                shared(&store).in_cluster(Arc::new(InactiveNodes(vec!["0.3.0", release])), None);
-            let base = catalog.snapshot().await.unwrap();
-            assert!(catalog.commit(&base, &session.catalog).await.unwrap());
-            let text = store.get(&Path::from(PATH)).await.unwrap().bytes().await.unwrap();
-            assert!(text.starts_with(format!("-- rainstorm catalog {version}\n").as_bytes()));
+        let defined = planned(&shared(&store), "CREATE MATERIALIZED VIEW v AS SELECT 'it''s' AS s");
+        for (is_upgraded, version) in [(false, 3), (true, 5), (false, 5)] {
+            let catalog = in_cluster(&store, is_upgraded);
+            assert!(catalog.commit(&catalog.snapshot().await.unwrap(), &defined).await.unwrap());
+            assert_eq!(first_line(&store).await, format!("-- rainstorm catalog {version}"));
             let stored = shared(&store).snapshot().await.unwrap();
             assert_eq!(stored.catalog.materialized_views().count(), 1);
-            assert_eq!(stored.catalog.to_script(), session.catalog.to_script());
+            assert_eq!(stored.catalog.to_script(), defined.to_script());
+        }
+    }
+
+    #[tokio::test]
+    async fn an_upgrade_changes_only_the_format() {
+        let store = Arc::new(InMemory::new());
+        store.put(&Path::from(PATH), "CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
+        in_cluster(&store, false).upgrade().await.unwrap();
+        assert!(first_line(&store).await.starts_with("CREATE VIEW"));
+        in_cluster(&store, true).upgrade().await.unwrap();
+        assert_eq!(first_line(&store).await, "-- rainstorm catalog 5");
+        assert!(shared(&store).snapshot().await.unwrap().catalog.relation("a").is_some());
+    }
+
+    #[tokio::test]
+    async fn a_mixed_cluster_stores_nothing_that_release_0_2_cannot_read() {
+        let catalog = in_cluster(&Arc::new(InMemory::new()), false);
+        for (text, feature) in [
+            ("CREATE TABLE t (a INT); CREATE INDEX ON t (a)", "CREATE INDEX"),
+            (
+                "CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '0.05' SECOND AS SELECT 1 AS a",
+                "a FRESHNESS below 0.1 seconds",
+            ),
+        ] {
+            let base = catalog.snapshot().await.unwrap();
+            let error = catalog.commit(&base, &planned(&catalog, text)).await.unwrap_err();
+            assert_eq!(
+                error.to_string(),
+                format!("{feature} needs release 0.3 or later on every node")
+            );
         }
     }
 

@@ -82,6 +82,9 @@ pub(super) fn names_in(catalog: &Catalog) -> BTreeSet<String> {
         .filter(|definition| definition.is_materialized_view())
         .flat_map(|definition| definition.sql.split('\''))
         .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
-    let views = catalog.materialized_views().map(|(_, record)| record.id);
-    logs.chain(unreadable_views).map(str::to_owned).chain(views).collect()
+    let views = catalog.relations().filter_map(|relation| match relation {
+        Relation::Table(table) => table.view_id(),
+        Relation::View(_) => None,
+    });
+    logs.chain(unreadable_views).chain(views).map(str::to_owned).collect()
 }

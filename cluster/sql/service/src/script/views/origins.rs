@@ -166,7 +166,7 @@ impl Scripts {
     ///
     /// # Errors
     /// `Invalid` if that cannot be determined now.
-    pub(super) async fn lost_history(
+    pub(in crate::script) async fn lost_history(
         &self,
         view: &TableDefinition,
         record: &Materialization,
