@@ -7,10 +7,11 @@ use std::time::Duration;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
+use rainstorm_core::connector::options::OptionResult;
 use rainstorm_core::connector::timeline::{Definition, Following, ManagedScan, Reads, Timestamp};
 use rainstorm_core::connector::{
-    self, Capabilities, Connector, ConnectorContext, Fetch, OptionResult, RowDetails, SourceReader,
-    SourceRef, Split, SplitEnumerator, SplitState, TableOptions,
+    self, Capabilities, Connector, ConnectorContext, Fetch, RowDetails, SourceReader, SourceRef,
+    Split, SplitEnumerator, SplitState, TableOptions,
 };
 use rainstorm_core::graph::{
     ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, SinkSpec,
