@@ -19,6 +19,7 @@ pub struct Follower {
     url: String,
     number: u64,
     changed: watch::Receiver<Timestamp>,
+    checkpoint: Option<u64>,
 }
 
 impl Timeline {
@@ -39,12 +40,13 @@ impl Timeline {
             let (number, relation) = (shared.last_number, shared.state.relations.get_mut(&url)?);
             let snapshot = relation.snapshot(Timestamp::MAX)?;
             relation.followers.insert(number, Position { changed: snapshot.changed, is_eager });
+            let checkpoint = relation.stored.checkpoint.as_ref().map(|it| it.number);
             count_subscribers(shared, &url);
-            Some((snapshot, number))
+            Some((snapshot, number, checkpoint))
         });
-        let (snapshot, number) = followed.ok_or_else(|| dropped(&url))?;
+        let (snapshot, number, checkpoint) = followed.ok_or_else(|| dropped(&url))?;
         let changed = handle.changed.subscribe();
-        Ok((snapshot, Follower { timeline: Arc::clone(self), url, number, changed }))
+        Ok((snapshot, Follower { timeline: Arc::clone(self), url, number, changed, checkpoint }))
     }
 }
 
@@ -60,9 +62,17 @@ impl Follower {
             let changes: Vec<_> = stored.between(position.changed, until).cloned().collect();
             stored.can_follow(position.changed).then(|| {
                 position.changed = changes.last().map_or(position.changed, |change| change.at);
+                let checkpoint = stored.checkpoint.as_ref().filter(|it| it.at <= until);
+                self.checkpoint = checkpoint.map(|it| it.number);
                 changes
             })
         })
+    }
+
+    /// Returns the number of a view's checkpoint that has exactly the changes taken so far, if it is
+    /// known.
+    pub fn checkpoint(&self) -> Option<u64> {
+        self.checkpoint
     }
 
     /// Waits until there is a change to [take](Self::take), or the relation has been dropped. It is
