@@ -4,6 +4,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `opener`, `sink`: open the timeline when it is needed, and pass the commits of jobs through it
+//! - `caching`: reads relations through the keyed store, and keeps that current
 //! - `read`, `write`, `views`, `follow`: the operations of statements, views and subscribers
 //! - `maintenance`, `files`: merge recent changes, and write them to the files of their relations
 //! - `timeline`: [`Timeline`], with its group commit and its ticker
@@ -13,6 +14,7 @@
 //! - `schedule`: which relations are exact at which timestamps, and when views tick, without I/O
 #![doc(hidden)]
 
+mod caching;
 mod files;
 mod follow;
 mod keyed;

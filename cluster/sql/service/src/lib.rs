@@ -9,10 +9,11 @@
 //! - `grpc`: the services for clients and workers
 //! - `master`: [`Master`], which connects the parts for one Raft term
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
-//! - `batch`, [`show`], `rescale`, `subscription`: steps that need no new job
+//! - `batch`, [`show`], `rescale`: steps that need no new job
 //! - `ingest`: stores the rows that are posted to `http` tables
-//! - `index`: the rows of materialized views by key, for lookups
 //! - `upgrade`: what only a cluster with nodes or data of release 0.2 needs
+//! - `subscription`: sends the rows and the changes of a view
+//! - `key_order`: sorts small results by their key
 //! - `planning`: plans a script in its session
 //! - `session`: the shared catalog, and the temporary objects and settings of sessions
 //! - `users`: users, their passwords, tokens and roles
@@ -32,10 +33,10 @@ mod batch;
 mod compat;
 mod events;
 mod grpc;
-mod index;
 mod inference;
 mod ingest;
 mod job_names;
+mod key_order;
 mod limits;
 mod master;
 mod own_thread;

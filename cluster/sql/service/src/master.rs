@@ -10,7 +10,6 @@ use rainstorm_proto::membership::MemberStatus;
 use tokio_util::sync::CancellationToken;
 
 use crate::batch::BatchQueries;
-use crate::index::Indexes;
 use crate::ingest::Ingest;
 use crate::limits::QueryLimits;
 use crate::planning::ScriptPlanner;
@@ -68,7 +67,6 @@ impl Master {
         let ingest = Arc::new(Ingest::new(&planner, node.connectors.clone()));
         let views = Views::default();
         let scripts = Arc::new(Scripts {
-            indexes: Indexes::new(&planner, node.connectors.clone(), views.stopped.clone()),
             lookups: LookupPlans::default(),
             floors: Floors::default(),
             stopped_followers: StoppedFollowers::default(),

@@ -1,6 +1,6 @@
-//! Lookups by key, which an index answers.
+//! Lookups by a key or an index, which the keyed store answers.
 
-use rainstorm_testing::{Cluster, pause};
+use rainstorm_testing::Cluster;
 
 use super::raw::Raw;
 use super::server::{Server as _, start};
@@ -23,7 +23,7 @@ async fn with_view(server: &Cluster) -> Raw {
 }
 
 #[tokio::test]
-async fn a_lookup_returns_what_a_scan_does_without_reading_the_view() {
+async fn a_lookup_returns_what_a_scan_does() {
     let server = start(&[]).await;
     let mut raw = with_view(&server).await;
     raw.rows("SET TimeZone = 'Asia/Tokyo'").await;
@@ -41,9 +41,6 @@ async fn a_lookup_returns_what_a_scan_does_without_reading_the_view() {
         raw.rows("SET 'state.memory-budget' = '1 b'").await;
         // The second is answered without a call to the leader.
         assert_eq!([raw.query(query).await, raw.query(query).await], [&*scanned; 2], "{query}");
-        if rows > 0 {
-            raw.state(&scan).await;
-        }
         raw.rows("RESET 'state.memory-budget'").await;
     }
     let mut scanned = raw.rows("SELECT counts, x.* FROM v x WHERE 1 = 1").await;
@@ -85,23 +82,56 @@ async fn a_date_is_a_key() {
 }
 
 #[tokio::test]
-async fn a_lookup_is_never_behind_a_scan() {
+async fn a_lookup_sees_the_writes_of_its_session() {
     let server = start(&[]).await;
-    let (mut raw, client) = (with_view(&server).await, server.driver().await);
+    let (_, client) = (with_view(&server).await, server.driver().await);
     let lookup = "SELECT counts FROM v WHERE id = $1 AND name = $2";
     let lookup = client.prepare(lookup).await.unwrap();
     for (id, counts) in [(7, &["{1}"][..]), (7, &["{2}"]), (7, &[]), (8, &["{1}"])] {
         client.query(&lookup, &[&id, &"a\\'${X}"]).await.unwrap();
         let insert = "INSERT INTO t (id, name) VALUES ($1, $2)";
         client.execute(insert, &[&id, &"a\\'${X}"]).await.unwrap();
-        while raw.rows(&format!("SELECT counts FROM v WHERE id = {id}")).await != counts {
-            pause(20).await;
-        }
         let found = client.query(&lookup, &[&id, &"a\\'${X}"]).await.unwrap();
         let found = found.iter().map(|row| format!("{{{}}}", row.get::<_, Vec<i64>>(0)[0]));
         assert_eq!(found.collect::<Vec<_>>(), counts);
     }
     assert!(client.query(&lookup, &[&None::<i32>, &"a"]).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn keys_and_indexes_of_tables_and_views_follow_their_rows() {
+    let server = start(&[]).await;
+    let mut raw = server.raw().await;
+    raw.rows(
+        "CREATE TABLE keyed (id INT PRIMARY KEY, tag STRING); CREATE TABLE plain (id INT, tag STRING);
+         INSERT INTO keyed VALUES (1, 'a'), (2, 'a'), (3, 'b'), (4, NULL);
+         INSERT INTO plain SELECT * FROM keyed;
+         CREATE MATERIALIZED VIEW v AS SELECT id, MAX(tag) AS tag FROM keyed GROUP BY id;
+         CREATE INDEX ON keyed (tag); CREATE INDEX ON plain (tag); CREATE INDEX ON v (tag)",
+    )
+    .await;
+    for (change, ids) in [
+        ("SELECT * FROM $t", &["1", "2"][..]),
+        ("UPDATE $t SET tag = 'a' WHERE id IN (3, 9)", &["1", "2", "3"]),
+        ("DELETE FROM $t WHERE tag = 'a' AND id < 3", &["3"]),
+        ("INSERT OVERWRITE $t VALUES (5, 'a'), (6, 'a'), (7, 'b')", &["5", "6"]),
+    ] {
+        for table in ["keyed", "plain"] {
+            raw.rows(&change.replace("$t", table)).await;
+        }
+        for relation in ["keyed", "plain", "v"] {
+            for condition in ["tag = 'a'", "tag = 'a'", "tag IN ('a', 'c')", "tag < 'b'"] {
+                let query = format!("SELECT id FROM {relation} WHERE {condition}");
+                let mut found = raw.rows(&query).await;
+                found.sort();
+                assert_eq!(found, ids, "{query} after {change}");
+                assert_eq!(raw.rows(&format!("{query} LIMIT 1")).await.len(), 1, "{query}");
+            }
+        }
+    }
+    raw.rows("ALTER TABLE plain ADD note STRING; INSERT INTO plain VALUES (8, 'c', 'new')").await;
+    assert_eq!(raw.rows("SELECT note FROM plain WHERE tag = 'c'").await, ["new"]);
+    assert_eq!(raw.rows("SELECT tag FROM keyed WHERE id = 7").await, ["b"]);
 }
 
 #[tokio::test]
@@ -150,6 +180,21 @@ async fn a_checkpoint_becomes_visible_at_once() {
         }
     };
     tokio::join!(write, read);
+}
+
+#[tokio::test]
+async fn a_lookup_in_a_view_that_is_behind_warns_or_fails() {
+    let server = start(&[]).await;
+    let mut raw = with_view(&server).await;
+    raw.rows("ALTER MATERIALIZED VIEW v SUSPEND; INSERT INTO t (id) VALUES (9)").await;
+    let lookup = "SELECT total FROM v WHERE id = 1 AND name = 'a'";
+    for (setting, expected) in [("warn", "may disagree"), ("error", "'read.on-timeout' is 'error'")]
+    {
+        raw.rows(&format!("SET 'read.on-timeout' = '{setting}'")).await;
+        for replies in [raw.query(lookup).await, raw.query(lookup).await] {
+            assert_eq!(replies.iter().filter(|it| it.contains(expected)).count(), 1, "{replies:?}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -15,8 +15,11 @@ struct Subscriber {
 
 impl Subscriber {
     async fn start(cluster: &Cluster, view: &str, header: &str) -> Self {
-        let mut child =
-            cluster.spawn(["sql", "--format", "csv", "-c", &format!("SUBSCRIBE {view}")]);
+        Self::run(cluster, &format!("SUBSCRIBE {view}"), header).await
+    }
+
+    async fn run(cluster: &Cluster, script: &str, header: &str) -> Self {
+        let mut child = cluster.spawn(["sql", "--format", "csv", "-c", script]);
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut subscriber = Self { child, lines, checkpoint: 0 };
         assert_eq!(subscriber.line().await, header);
@@ -65,7 +68,22 @@ async fn a_subscriber_gets_the_rows_and_then_each_change() {
     keyless.receives(&[("-D", ""), ("+I", "a")]).await;
     appended.receives(&[("+I", "two")]).await;
 
-    cluster.sql("DROP MATERIALIZED VIEW keyed").await;
-    let ran = Ran::from(keyed.child.wait_with_output().await.unwrap());
-    assert!(ran.stderr.contains("it has been dropped or rebuilt"), "{}", ran.stderr);
+    cluster.sql("DROP MATERIALIZED VIEW keyed; REFRESH MATERIALIZED VIEW appended").await;
+    for subscriber in [keyed, appended] {
+        let ran = Ran::from(subscriber.child.wait_with_output().await.unwrap());
+        assert!(ran.stderr.contains("it has been dropped or rebuilt"), "{}", ran.stderr);
+    }
+}
+
+#[tokio::test]
+async fn a_subscriber_waits_for_no_freshness_and_starts_with_the_writes_of_its_session() {
+    let cluster = Cluster::with_worker(program, "2", &[]).await;
+    let definitions = "CREATE TABLE t (n INT);
+        CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '1' HOUR AS SELECT SUM(n) AS total FROM t";
+    cluster.sql(definitions).await;
+    let script = "INSERT INTO t VALUES (1); SUBSCRIBE v";
+    let mut subscriber = Subscriber::run(&cluster, script, "op,checkpoint,total").await;
+    subscriber.receives(&[("+I", "1")]).await;
+    cluster.sql("INSERT INTO t VALUES (2), (3)").await;
+    subscriber.receives(&[("-U", "1"), ("+U", "6")]).await;
 }

@@ -1,47 +1,30 @@
-//! The keyed store: a cache of the rows of relations, by their keys and indexes.
+//! The keyed store: a cache of the rows of relations, by their keys and indexes. It does no I/O.
+//! `docs/internals/keyed-store.md` has the design.
+//!
+//! - `store`: the cached relations, their use and their memory
+//! - `writer`: applies changes to the rows of a relation, and compacts them
+//! - `rows`: the recent versions of those rows, for readers
+//! - `index`, `segment`: finds rows by their values; holds them
+//! - `key_set`: the keys that a caller asks for
+//! - `values`: hashes and compares values
 
-use std::sync::Arc;
+mod index;
+mod key_set;
+mod rows;
+mod segment;
+mod store;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+pub(crate) mod values;
+mod writer;
 
-use arrow::array::RecordBatch;
-use rainstorm_engine::Result;
-use rainstorm_engine::connector::filesystem::managed::{Part, RowSource, Snapshot};
+pub(crate) use self::key_set::KeySet;
+pub(crate) use self::rows::{PinnedRows, VisibleRows};
+pub(crate) use self::segment::Place;
+pub(crate) use self::store::{Entry, KeyedStore, Status};
+pub(crate) use self::writer::Writer;
 
-use crate::timeline::Timeline;
-
-/// The cached relations.
-#[derive(Debug, Default)]
-pub(crate) struct KeyedStore {}
-
-impl Timeline {
-    /// Returns what serves a statement's scans of a snapshot: the cache if it has the rows, and
-    /// otherwise the files.
-    pub fn row_source(self: &Arc<Self>, snapshot: Snapshot) -> Arc<dyn RowSource> {
-        Arc::new(snapshot)
-    }
-
-    /// Returns the rows of a snapshot whose key is among `keys`, which has the columns of the
-    /// relation's key, in their order. NULL equals NULL.
-    ///
-    /// # Errors
-    /// `Storage`.
-    pub async fn rows_with_keys(
-        self: &Arc<Self>,
-        _snapshot: &Snapshot,
-        _keys: &[RecordBatch],
-    ) -> Result<Vec<RecordBatch>> {
-        todo!()
-    }
-
-    /// Returns the whole-row changes that upserts make to a snapshot, in bounded memory. The last row
-    /// of each key counts. It replaces the row with that key, or deletes it if its weight is negative.
-    ///
-    /// # Errors
-    /// `Storage`.
-    pub async fn resolve_upserts(
-        self: &Arc<Self>,
-        _snapshot: &Snapshot,
-        _upserts: Vec<Part>,
-    ) -> Result<Vec<Part>> {
-        todo!()
-    }
-}
+/// The name of the store in errors about memory.
+pub(crate) const MEMORY_HOLDER: &str = "the keyed store";

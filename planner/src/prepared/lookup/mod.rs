@@ -1,7 +1,8 @@
-//! Recognizes a query that reads one row of a materialized view by its key, or all of its rows.
+//! Recognizes a query that reads a table or a materialized view by its key or an index, or reads all
+//! of its rows.
 //!
 //! ```text
-//! SELECT {* | column [AS name]}, … FROM view [[AS] alias]
+//! SELECT {* | column [AS name]}, … FROM relation [[AS] alias]
 //! [WHERE column = value [AND …] [LIMIT count]]
 //! ```
 //!
@@ -13,6 +14,7 @@ mod parse;
 use std::sync::Arc;
 
 use rainstorm_core::connector::TableOptions;
+use rainstorm_core::connector::timeline::Definition;
 
 use super::{StatementText, Value};
 use crate::catalog::TableDefinition;
@@ -26,6 +28,9 @@ pub struct Lookup {
     pub shape: Shape,
     /// The values of its comparisons. Without any, it reads all rows.
     pub values: Vec<KeyValue>,
+    /// The most rows that it returns.
+    #[doc(hidden)]
+    pub limit: usize,
 }
 
 /// A value that a column is compared with.
@@ -65,6 +70,23 @@ pub struct Target {
     pub key: Vec<usize>,
 }
 
+/// How a shape reads a managed relation. Columns are indices into the relation's schema.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct AccessPath {
+    /// The table, or the served build of the view.
+    pub relation: Arc<Definition>,
+    /// The name of the view, if it is one.
+    pub view: Option<String>,
+    /// The columns of the result.
+    pub columns: Vec<usize>,
+    /// The columns of the key or the index. It is empty if all rows are read.
+    pub index: Vec<usize>,
+    /// The position in [`Lookup::values`] for each of them.
+    pub values: Vec<usize>,
+}
+
 impl Lookup {
     /// Returns the lookup that a statement is with these parameters, if any.
     #[must_use]
@@ -81,7 +103,38 @@ impl Shape {
         let view = session.table(&self.view)?;
         view.materialization()?.served?;
         let files = Some(view.served_files()).filter(|files| !files.primary_key.is_empty())?;
-        let all = || view.columns.iter().map(|column| &column.name).enumerate();
+        let (columns, compared) = self.columns_in(view)?;
+        let key = view.physical_indices(&view.primary_key);
+        let key = if compared.is_empty() { Vec::new() } else { positions(&key, &compared)? };
+        Some(Target { view: Arc::clone(view), files, columns, key })
+    }
+
+    /// Resolves its names. Returns `None` unless each can have only one meaning, and it compares
+    /// exactly the key or an index of a managed relation, or nothing of one that has a key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access_path(&self, session: &Session) -> Option<AccessPath> {
+        let table = session.table(&self.view)?;
+        let (columns, compared) = self.columns_in(table)?;
+        let relation = table.managed().filter(|relation| !relation.is_log)?;
+        let stored = |columns: Vec<usize>| {
+            let position = |it: usize| relation.schema.index_of(&table.columns[it].name).ok();
+            columns.into_iter().map(position).collect::<Option<Vec<_>>>()
+        };
+        let (columns, compared) = (stored(columns)?, stored(compared)?);
+        let (index, values) = if compared.is_empty() {
+            (!relation.key.is_empty()).then(|| (Vec::new(), Vec::new()))?
+        } else {
+            let mut indexes = std::iter::once(relation.key.clone()).chain(table.index_columns());
+            indexes.find_map(|index| positions(&index, &compared).map(|values| (index, values)))?
+        };
+        let view = table.is_materialized_view().then(|| table.name.clone());
+        Some(AccessPath { relation, view, columns, index, values })
+    }
+
+    /// Returns the columns of a table that it selects, and those that it compares.
+    fn columns_in(&self, table: &TableDefinition) -> Option<(Vec<usize>, Vec<usize>)> {
+        let all = || table.columns.iter().map(|column| &column.name).enumerate();
         let similar = |name: &str| {
             all().filter(|(_, it)| it.eq_ignore_ascii_case(name)).map(|it| it.0).collect::<Vec<_>>()
         };
@@ -93,7 +146,7 @@ impl Shape {
         let mut columns = Vec::new();
         for item in &self.selected {
             let Some((name, alias)) = item else {
-                columns.extend(0..view.columns.len());
+                columns.extend(0..table.columns.len());
                 continue;
             };
             let column = find(name)?;
@@ -102,15 +155,12 @@ impl Shape {
             }
             columns.push(column);
         }
-        let compared: Vec<_> = self.compared.iter().map(|it| find(it)).collect::<Option<_>>()?;
-        let position = |column: usize| compared.iter().position(|it| *it == column);
-        let key = view.physical_indices(&view.primary_key).into_iter().map(position);
-        let key = key.collect::<Option<Vec<_>>>().unwrap_or_default();
-        (key.len() == compared.len()).then(|| Target {
-            view: Arc::clone(view),
-            files,
-            columns,
-            key,
-        })
+        Some((columns, self.compared.iter().map(|it| find(it)).collect::<Option<_>>()?))
     }
+}
+
+/// Returns the position of each column of an index among the compared ones, if there are no others.
+fn positions(index: &[usize], compared: &[usize]) -> Option<Vec<usize>> {
+    let position = |column: &usize| compared.iter().position(|it| it == column);
+    index.iter().map(position).collect::<Option<Vec<_>>>().filter(|it| it.len() == compared.len())
 }

@@ -25,15 +25,17 @@ pub(super) fn lookup(tokens: &[&Token], parameters: &[Value]) -> Option<Lookup> 
         parser.token(&Token::Eq)?;
         values.push(parser.value()?);
     }
+    let mut limit = usize::MAX;
     if !compared.is_empty() && parser.keyword(Keyword::LIMIT).is_some() {
-        parser.simple_value().filter(|count| matches!(count, KeyValue::Integer(1..)))?;
+        let KeyValue::Integer(count @ 1..) = parser.simple_value()? else { return None };
+        limit = usize::try_from(count).ok()?;
     }
     let Parser { tokens: [], qualifier, .. } = parser else { return None };
     if qualifier.is_some_and(|name| !name.eq_ignore_ascii_case(visible)) {
         return None;
     }
     let (view, qualifier) = (view.to_owned(), qualifier.map(str::to_owned));
-    Some(Lookup { shape: Shape { selected, view, qualifier, compared }, values })
+    Some(Lookup { shape: Shape { selected, view, qualifier, compared }, values, limit })
 }
 
 struct Parser<'a> {

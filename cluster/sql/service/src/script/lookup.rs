@@ -1,4 +1,4 @@
-//! Answers a lookup from the index of its view: one row by its key, or all rows.
+//! Answers a lookup from the keyed store: the rows with one value of a key or an index, or all rows.
 //!
 //! The first lookup of a shape in a session is planned like any query, which checks it and names its
 //! columns. That result is kept until the catalog or the session changes.
@@ -11,24 +11,32 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
-use arrow::error::ArrowError;
+use futures::TryStreamExt as _;
 use lru::LruCache;
 use rainstorm_base::sync::lock;
 use rainstorm_engine::Error;
+use rainstorm_engine::batch_query::tables_of;
+use rainstorm_engine::connector::filesystem::managed;
+use rainstorm_engine::connector::timeline::{ManagedScan, Reads};
 use rainstorm_engine::time::{Zone, with_shown_zone};
 use rainstorm_jobs::JobState;
 use rainstorm_planner::prepared::StatementText;
-use rainstorm_planner::prepared::lookup::{KeyValue, Lookup, Shape, Target};
+use rainstorm_planner::prepared::lookup::{AccessPath, KeyValue, Lookup, Shape};
 use rainstorm_planner::script::Step;
+use rainstorm_planner::settings::ReadSettings;
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, RowsFinished};
+use rainstorm_timeline::Timeline;
 
 use super::Scripts;
+use super::reading::Reader;
 use super::views::warnings::Lineage;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
+use crate::key_order::sorted_if_few;
 use crate::planning::session_of;
 use crate::session::catalog::Snapshot;
+use crate::session::floors::Floor;
 use crate::session::state::SessionState;
 use crate::statements::{LISTING_DELAY, Listing};
 
@@ -49,15 +57,22 @@ struct LookupPlan {
     /// What it was planned against.
     catalog: Weak<Snapshot>,
     session: Weak<SessionState>,
-    target: Target,
+    timeline: Arc<Timeline>,
+    path: AccessPath,
     lineage: Lineage,
     schema: SchemaRef,
     zone: Zone,
     timeout: Option<Duration>,
+    reads: ReadSettings,
 }
 
-/// The row that a lookup has found, if any, and the zone in which instants are shown.
-pub(crate) type Found = (RecordBatch, Zone);
+/// The answer to a lookup.
+pub(crate) struct Found {
+    pub(crate) rows: RecordBatch,
+    /// The zone in which instants are shown.
+    pub(crate) zone: Zone,
+    pub(crate) warnings: Vec<String>,
+}
 
 impl Scripts {
     /// Answers a request if it is a lookup, and returns whether it was.
@@ -73,66 +88,65 @@ impl Scripts {
             None => Box::pin(self.plan_lookup(request, lookup.shape)).await,
         };
         let Some(plan) = plan else { return Ok(false) };
+        let floor = self.floors.of(request);
         if lookup.values.is_empty() {
             let user = self.planner.users.sender_of(request).await?;
             let _permit = self.statements.queries.admit(user.as_ref())?;
             let user = user.as_ref().map(User::name);
             let (state, rows_out) = (JobState::Running, &AtomicU64::new(0));
             let listing = Listing { name: None, user, state, delay: LISTING_DELAY, rows_out };
-            let work = Box::pin(self.send_all(&plan, rows_out, events));
+            let work = Box::pin(self.send_all(&plan, floor, rows_out, events));
             let work = self.statements.with_timeout(plan.timeout, work);
             return self.statements.supervise(listing, events, work).await;
         }
         let found = tokio::select! {
             biased;
-            found = self.find(&plan, &lookup.values) => found?,
+            found = self.find(&plan, floor, &lookup.values, lookup.limit) => found?,
             () = events.closed() => return Err(Stop::Disconnected),
         };
-        let Some((rows, zone)) = found else { return Ok(false) };
-        self.warn_if_stale(&plan, events).await?;
+        let Some(Found { rows, zone, warnings }) = found else { return Ok(false) };
+        send_warnings(events, warnings).await?;
         show(events, Arc::new(with_shown_zone(&rows.schema(), zone)), vec![rows]).await?;
         Ok(true)
     }
 
-    /// Sends all rows of a view, unless it has no index.
+    /// Sends all rows of a relation, unless it is not cached.
     async fn send_all(
         &self,
         plan: &LookupPlan,
+        floor: Floor,
         rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<bool, Stop> {
-        let Some(mut export) = self.indexes.export(&plan.target).await else { return Ok(false) };
-        self.warn_if_stale(plan, events).await?;
+        let AccessPath { relation, columns, .. } = &plan.path;
+        let (snapshot, warnings) = self.snapshot_for(plan, floor).await?;
+        let Some(rows) = plan.timeline.cached_rows(&snapshot, relation).await else {
+            return Ok(false);
+        };
+        drop(snapshot);
+        let mut batches = sorted_if_few(rows, &relation.key).await?;
+        send_warnings(events, warnings).await?;
         send(events, rows_started(&with_shown_zone(&plan.schema, plan.zone), None, true)?).await?;
-        while let Some(columns) = export.next().await? {
-            let rows =
-                plan.result(&columns).map_err(|error| Error::compute("read a view", error))?;
-            send_rows(events, &rows).await?;
+        while let Some(rows) = batches.try_next().await? {
+            let selected = columns.iter().map(|column| Arc::clone(rows.column(*column))).collect();
+            send_rows(events, &plan.result(selected)?).await?;
             rows_out.fetch_add(rows.num_rows() as u64, Ordering::Relaxed);
         }
         send(events, Event::RowsFinished(RowsFinished {})).await.map(|()| true)
     }
 
-    async fn warn_if_stale(&self, plan: &LookupPlan, events: &Events) -> Result<(), Stop> {
-        match self.staleness(&plan.lineage).await {
-            Some(warning) => send(events, Event::Warning(warning)).await,
-            None => Ok(()),
-        }
-    }
-
-    /// Answers a lookup by key if its session has run one of the same shape, and it needs no warning.
+    /// Answers a lookup by a key or an index if its session has run one of the same shape. `client`
+    /// names its floor.
     pub(crate) async fn repeat_lookup(
         &self,
         session: &str,
+        client: &str,
         user: Option<&str>,
         lookup: Lookup,
     ) -> Result<Option<Found>, Stop> {
         let plan = self.cached_plan(session, user, lookup.shape).await;
         let Some(plan) = plan.filter(|_| !lookup.values.is_empty()) else { return Ok(None) };
-        if self.staleness(&plan.lineage).await.is_some() {
-            return Ok(None);
-        }
-        self.find(&plan, &lookup.values).await
+        self.find(&plan, self.floors.named(client), &lookup.values, lookup.limit).await
     }
 
     async fn cached_plan(
@@ -142,7 +156,7 @@ impl Scripts {
         shape: Shape,
     ) -> Option<Arc<LookupPlan>> {
         let plan = lock(&self.lookups.0).get(&(session.to_owned(), shape)).cloned()?;
-        // Every role may read a view.
+        // Every role may read every table and view.
         if let Some(user) = user {
             self.planner.users.role_of(user).await.ok()??;
         }
@@ -157,51 +171,86 @@ impl Scripts {
     async fn plan_lookup(&self, request: &ExecuteRequest, shape: Shape) -> Option<Arc<LookupPlan>> {
         let catalog = self.planner.catalog.snapshot().await.ok()?;
         let session = self.planner.sessions.get(&request.session)?;
-        let target = shape.target(&session_of(&catalog, &session))?;
+        let path = shape.access_path(&session_of(&catalog, &session))?;
+        let timeline = self.runner.timeline().timeline().await.ok()??;
         let user = self.planner.users.sender_of(request).await.ok()?;
         let _permit = self.statements.plannings.admit(user.as_ref()).ok()?;
         let planned = self.planner.plan(request, None).await.ok()?;
         planned.shared_catalog().filter(|used| Arc::ptr_eq(used, &catalog))?;
-        let fields = match &planned.steps[..] {
-            [Step::Batch { query, .. }] => &query.plan.schema().fields()[..],
-            [Step::Job(job)] => job.query.as_ref().map(|it| &it.schema.fields()[..it.visible])?,
-            _ => return None,
-        };
-        let stored = target.columns.iter().map(|column| &target.view.columns[*column].data_type);
+        let [Step::Batch { query, .. }] = &planned.steps[..] else { return None };
+        let [scan] = <[_; 1]>::try_from(tables_of(query)).ok()?;
+        ManagedScan::of(&scan.options).ok()?.filter(|mark| mark.reads == Reads::Rows)?;
+        let fields = query.plan.schema().fields();
+        let stored = path.columns.iter().map(|it| path.relation.schema.field(*it).data_type());
         if !fields.iter().map(|field| field.data_type()).eq(stored) {
             return None;
         }
         let plan = Arc::new(LookupPlan {
             catalog: Arc::downgrade(&catalog),
             session: Arc::downgrade(&session),
-            lineage: Lineage::of(&catalog.catalog, &target.view.name),
-            target,
-            schema: Arc::new(Schema::new(fields.to_vec())),
+            timeline,
+            lineage: Lineage::of(&catalog.catalog, path.view.as_deref().unwrap_or_default()),
+            path,
+            schema: Arc::new(Schema::new(fields.clone())),
             zone: *planned.zones.first()?,
             timeout: *planned.timeouts.first()?,
+            reads: planned.reads,
         });
         lock(&self.lookups.0).put((request.session.clone(), shape), Arc::clone(&plan));
         Some(plan)
     }
 
-    async fn find(&self, plan: &LookupPlan, values: &[KeyValue]) -> Result<Option<Found>, Stop> {
-        let LookupPlan { target, zone, timeout, .. } = plan;
-        let columns = target.files.primary_key.iter();
-        let types = columns.map(|column| target.files.table_schema.field(*column).data_type());
-        let key = types.zip(&target.key).map(|(of, value)| array_of(&values[*value], of));
-        let Some(key) = key.collect::<Option<Vec<_>>>() else { return Ok(None) };
-        let row = async { Ok(self.indexes.get(target, &key).await) };
-        let row = self.statements.with_timeout(*timeout, row).await?;
-        Ok(row.and_then(|row| Some((plan.result(&row).ok()?, *zone))))
+    /// Returns the relation at the session's timestamp, and the warnings about it.
+    async fn snapshot_for(
+        &self,
+        plan: &LookupPlan,
+        floor: Floor,
+    ) -> Result<(managed::Snapshot, Vec<String>), Error> {
+        let relations = std::slice::from_ref(&plan.path.relation);
+        let reader = Reader { floor, settings: plan.reads };
+        let read = Box::pin(self.read(&plan.timeline, relations, &reader, false)).await?;
+        let warnings = self.staleness(&plan.lineage).await.into_iter().chain(read.warning);
+        let snapshot = read.snapshots.into_values().next();
+        let snapshot = snapshot.ok_or_else(|| Error::Internal("a read has no rows".to_owned()))?;
+        Ok((snapshot, warnings.collect()))
+    }
+
+    /// Returns `None` if the query must run in the ordinary way.
+    async fn find(
+        &self,
+        plan: &LookupPlan,
+        floor: Floor,
+        values: &[KeyValue],
+        limit: usize,
+    ) -> Result<Option<Found>, Stop> {
+        let AccessPath { relation, columns, index, values: positions, .. } = &plan.path;
+        let array = |(column, position): (&usize, &usize)| {
+            array_of(&values[*position], relation.schema.field(*column).data_type())
+        };
+        let value: Option<Vec<_>> = index.iter().zip(positions).map(array).collect();
+        let Some(value) = value else { return Ok(None) };
+        let found = async {
+            let (snapshot, warnings) = self.snapshot_for(plan, floor).await?;
+            let found = plan.timeline.look_up(&snapshot, relation, (index, &value), columns, limit);
+            let Some(columns) = found.await? else { return Ok(None) };
+            Ok(Some(Found { rows: plan.result(columns)?, zone: plan.zone, warnings }))
+        };
+        self.statements.with_timeout(plan.timeout, Box::pin(found)).await
     }
 }
 
 impl LookupPlan {
-    /// Selects its result from the columns of the view.
-    fn result(&self, view: &[ArrayRef]) -> Result<RecordBatch, ArrowError> {
-        let columns = self.target.columns.iter().map(|column| Arc::clone(&view[*column]));
-        RecordBatch::try_new(Arc::clone(&self.schema), columns.collect())
+    fn result(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, Error> {
+        RecordBatch::try_new(Arc::clone(&self.schema), columns)
+            .map_err(|error| Error::compute("answer a lookup", error))
     }
+}
+
+async fn send_warnings(events: &Events, warnings: Vec<String>) -> Result<(), Stop> {
+    for warning in warnings {
+        send(events, Event::Warning(warning)).await?;
+    }
+    Ok(())
 }
 
 fn lookup_of(request: &ExecuteRequest) -> Option<Lookup> {

@@ -2,7 +2,7 @@
 //!
 //! - [`plan`], [`access`], [`admission`]: everything that can refuse a script before it starts
 //! - [`describe`]: plans a statement without running it
-//! - [`lookup`]: answers a query for one key of a view without planning it
+//! - [`lookup`]: answers a query by a key or an index without planning it
 //! - [`step`], [`reading`]: run one step, and choose the timestamp at which it reads
 //! - [`start`], [`background`]: start a step's job, and run unbounded jobs beside later steps
 //! - [`follow`], [`stop`], [`remove`]: report on a running job to the client, cancel it, remove it
@@ -71,7 +71,6 @@ use self::views::Views;
 use self::views::warnings::ViewWarnings;
 use crate::batch::BatchQueries;
 use crate::events::{Events, Stop, cancelled, rows_started, send};
-use crate::index::Indexes;
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::rescale::Rescaler;
@@ -93,7 +92,6 @@ pub(crate) struct Scripts {
     pub(crate) rescaler: Rescaler,
     pub(crate) admin: Arc<Admin>,
     pub(crate) views: Views,
-    pub(crate) indexes: Arc<Indexes>,
     pub(crate) lookups: LookupPlans,
     pub(crate) floors: Floors,
     pub(crate) stopped_followers: StoppedFollowers,
@@ -119,11 +117,7 @@ impl Scripts {
     ) {
         let identity = request.variables.get(USER).cloned();
         let ended = match self.answer_lookup(&request, &events).boxed().await {
-            Ok(false) => {
-                let ended = Arc::clone(&self).run(request, resumed, &events).await;
-                self.indexes.note_read();
-                ended
-            }
+            Ok(false) => Arc::clone(&self).run(request, resumed, &events).await,
             answered => answered.map(drop),
         };
         let last = match ended {

@@ -98,6 +98,14 @@ impl Execution {
         Self { ready: [Output::Columns(columns), Output::Rows(rows)].into(), ..Self::default() }
     }
 
+    /// Adds warnings before its output.
+    pub(super) fn after_warnings(mut self, warnings: Vec<String>) -> Self {
+        for warning in warnings.into_iter().rev() {
+            self.ready.push_front(Output::Warning(warning));
+        }
+        self
+    }
+
     /// Adds a result that consists of one string.
     pub fn with_string(mut self, column: &str, value: &str) -> Result<Self> {
         let columns = Columns::of_string(column);

@@ -195,12 +195,11 @@ impl Session {
     ) -> Option<Result<Execution>> {
         let (lookup, scripts) = (Lookup::of(statement, values)?, self.leaders.local()?);
         let user = self.leaders.user.as_ref().map(|user| user.id.as_str());
-        match scripts.repeat_lookup(&self.name, user, lookup).await {
-            Ok(found) => found.map(|(rows, zone)| {
-                Ok(Execution::of_rows(
-                    Columns { schema: rows.schema(), zone, is_bounded: true },
-                    rows,
-                ))
+        match scripts.repeat_lookup(&self.name, &self.client, user, lookup).await {
+            Ok(found) => found.map(|found| {
+                let (schema, zone) = (found.rows.schema(), found.zone);
+                let columns = Columns { schema, zone, is_bounded: true };
+                Ok(Execution::of_rows(columns, found.rows).after_warnings(found.warnings))
             }),
             Err(Stop::Failed(failed)) => {
                 Some(Err(StatementError::of_statement(failed, &BoundText::default())))

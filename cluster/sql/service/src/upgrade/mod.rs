@@ -1,5 +1,7 @@
 //! What is needed only while a node of release 0.2 is a member, or for the data that it has left.
 //!
+//! - `subscription`: SUBSCRIBE while the timeline is off
 //! - `views`: the builds of views whose jobs write files and poll their inputs
 
+pub(crate) mod subscription;
 pub(crate) mod views;

@@ -1,0 +1,164 @@
+//! Reads relations through the keyed store, or from their files if it lacks their rows.
+//!
+//! - `scan`: serves the scans of queries
+//! - `keys`: finds rows by their keys for writers
+//! - `update`: loads a relation into the store, and keeps it current
+
+mod keys;
+mod scan;
+#[cfg(test)]
+mod tests;
+mod update;
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
+use rainstorm_base::sync::lock;
+use rainstorm_engine::Result;
+use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_engine::connector::filesystem::managed::{Part, Snapshot};
+use rainstorm_engine::connector::timeline::Definition;
+
+use crate::keyed::{Entry, PinnedRows, Status};
+use crate::timeline::{Timeline, on_thread};
+
+/// A scan waits for the load of a relation with up to this many stored bytes. It reads a larger one
+/// from the files meanwhile.
+const AWAITED_BYTES: u64 = 16 << 20;
+/// Work on up to this many rows stays on the calling thread.
+const TINY_ROWS: usize = 256;
+
+impl Timeline {
+    /// Returns some columns of the first `limit` rows of a snapshot whose key or index has one value.
+    /// All columns are those of `relation`, the reader's definition. Returns `None` if the relation is
+    /// not cached, or if so many rows have the value that an ordinary query must read them.
+    ///
+    /// # Errors
+    /// `Compute`.
+    pub async fn look_up(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        relation: &Arc<Definition>,
+        (index, value): (&[usize], &[ArrayRef]),
+        columns: &[usize],
+        limit: usize,
+    ) -> Result<Option<Vec<ArrayRef>>> {
+        let Some(rows) = self.cached(snapshot, relation, Some(index)).await else {
+            return Ok(None);
+        };
+        let Some(places) = rows.find(index, value, TARGET_BATCH_ROWS)? else { return Ok(None) };
+        rows.visible.columns_at(&places[..limit.min(places.len())], columns).map(Some)
+    }
+
+    /// Returns all rows of a snapshot, if the relation is cached. They begin with the columns of
+    /// `relation`, the reader's definition.
+    pub async fn cached_rows(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        relation: &Arc<Definition>,
+    ) -> Option<BoxStream<'static, Result<RecordBatch>>> {
+        let batches = self.cached(snapshot, relation, None).await?.visible.scan();
+        let batches = batches.map(|(rows, mask)| match mask {
+            Some(mask) => Ok(Batch::insert(rows).filter(&mask)?.into_parts().0),
+            None => Ok(rows),
+        });
+        Some(stream::iter(batches).boxed())
+    }
+
+    /// Returns the rows of a snapshot from the store, with any index that the reader needs. Returns
+    /// `None` if they must be read from the files.
+    async fn cached(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        relation: &Arc<Definition>,
+        index: Option<&[usize]>,
+    ) -> Option<PinnedRows> {
+        if snapshot.relation.is_log || relation.key_names() != snapshot.relation.key_names() {
+            return None;
+        }
+        // Without a key, a scan of the files is nearly as fast.
+        let may_load = index.is_some() || !relation.key.is_empty();
+        let entry = self.entry(snapshot.relation.url(), relation, may_load)?;
+        entry.note_use(index, self.context.clock.instant());
+        let is_settled = |status: &Status| match status {
+            Status::Loading => index.is_none() && stored_bytes(snapshot) > AWAITED_BYTES,
+            Status::Ready(rows, reached) => {
+                *reached >= snapshot.changed && index.is_none_or(|index| rows.has_index(index))
+            }
+            Status::Unavailable => true,
+        };
+        let rows_of = |status: &Status| match status {
+            Status::Ready(rows, _) => rows.at(snapshot.changed),
+            Status::Loading | Status::Unavailable => None,
+        };
+        if let Some(status) = Some(entry.status.borrow()).filter(|status| is_settled(status)) {
+            return rows_of(&status);
+        }
+        // The timeline may have forgotten the relation since the snapshot.
+        self.with(&entry.url, |known| known.stored.changed >= snapshot.changed)
+            .ok()?
+            .then_some(())?;
+        entry.awaited.notify_one();
+        let mut status = entry.status.subscribe();
+        status.wait_for(is_settled).await.ok().and_then(|status| rows_of(&status))
+    }
+
+    /// Returns the entry that has a reader's columns. A new one replaces any that lacks added columns.
+    fn entry(
+        self: &Arc<Self>,
+        url: &str,
+        relation: &Arc<Definition>,
+        may_load: bool,
+    ) -> Option<Arc<Entry>> {
+        let mut entries = lock(&self.keyed.entries);
+        match entries.get(url) {
+            Some(entry) if covers(&entry.relation, relation) => return Some(Arc::clone(entry)),
+            Some(entry) if may_load && covers(relation, &entry.relation) => entry.ended.cancel(),
+            Some(entry) if may_load && entry.relation.key != relation.key => entry.ended.cancel(),
+            None if may_load => {}
+            _ => return None,
+        }
+        let (ended, now) = (self.stopped.child_token(), self.context.clock.instant());
+        let entry = Arc::new(Entry::new(url, relation, ended, now));
+        entries.insert(url.to_owned(), Arc::clone(&entry));
+        drop(entries);
+        self.start_updating(&entry);
+        Some(entry)
+    }
+}
+
+/// Returns whether one definition has the key of another, and begins with its columns.
+fn covers(wide: &Definition, narrow: &Definition) -> bool {
+    let (all, first) = (wide.schema.fields(), narrow.schema.fields());
+    let mut pairs = all.iter().zip(first);
+    wide.key == narrow.key
+        && all.len() >= first.len()
+        && pairs
+            .all(|(one, other)| one.name() == other.name() && one.data_type() == other.data_type())
+}
+
+/// Returns the size of a snapshot's files and changes.
+fn stored_bytes(snapshot: &Snapshot) -> u64 {
+    let parts = snapshot.changes.iter().flat_map(|change| &change.parts);
+    parts.map(Part::bytes).sum::<u64>()
+}
+
+/// Returns whether parts are in memory, and have few rows.
+fn are_tiny<'a>(parts: impl Iterator<Item = &'a Part>) -> bool {
+    let size = |part: &Part| match part {
+        Part::Rows(batch) => batch.num_rows(),
+        Part::File(_) => TINY_ROWS + 1,
+    };
+    parts.map(size).sum::<usize>() <= TINY_ROWS
+}
+
+/// Runs work on a thread of its own, unless it is tiny.
+async fn run<T: Send + 'static>(
+    is_tiny: bool,
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    let work = Box::pin(work);
+    if is_tiny { work.await } else { on_thread(work).await }
+}

@@ -1,0 +1,216 @@
+//! Serves the scans of a query from the keyed store.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch};
+use arrow::compute::and;
+use async_trait::async_trait;
+use datafusion::common::ScalarValue;
+use datafusion::physical_expr::utils::{Guarantee, LiteralGuarantee, conjunction};
+use rainstorm_engine::batch::{Batch, TARGET_BATCH_ROWS};
+use rainstorm_engine::connector::filesystem::managed::{RowSource, Snapshot};
+use rainstorm_engine::connector::timeline::{Definition, ManagedScan};
+use rainstorm_engine::connector::{
+    ConnectorContext, Divisible, Read, Source, SourceRef, Split, SplitReader,
+};
+use rainstorm_engine::graph::SourceSpec;
+use rainstorm_engine::{Error, Result};
+use tokio::sync::OnceCell;
+
+use crate::keyed::values::{conform, failed};
+use crate::keyed::{Place, VisibleRows};
+use crate::timeline::Timeline;
+
+/// A scan reads all cached rows if its filters allow more values of an index than this, or if the
+/// index has more entries for them.
+const CANDIDATES_MAX: usize = 1 << 16;
+
+impl Timeline {
+    /// Returns what serves a statement's scans of a snapshot: the cache if it has the rows, and
+    /// otherwise the files.
+    pub fn row_source(self: &Arc<Self>, snapshot: Snapshot) -> Arc<dyn RowSource> {
+        Arc::new(CachedSnapshot { timeline: Arc::clone(self), snapshot: Arc::new(snapshot) })
+    }
+}
+
+#[derive(Debug, Clone)]
+struct CachedSnapshot {
+    timeline: Arc<Timeline>,
+    snapshot: Arc<Snapshot>,
+}
+
+impl RowSource for CachedSnapshot {
+    fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
+        let can_be_cached = |ManagedScan { relation, indexes, .. }: &ManagedScan| {
+            let mut fields = spec.table_schema.fields().iter();
+            (!relation.key.is_empty() || !indexes.is_empty())
+                && fields.all(|field| relation.schema.fields().find(field.name()).is_some())
+        };
+        let Some(mark) = ManagedScan::of(&spec.options)?.filter(can_be_cached) else {
+            return self.snapshot.source(spec, context);
+        };
+        let (rows, spec, context) = (self.clone(), Arc::new(spec.clone()), context.clone());
+        Ok(Arc::new(Scan { rows, mark, spec, context, origin: OnceCell::new() }))
+    }
+}
+
+/// A scan, which chooses between the cache and the files when it lists its splits.
+#[derive(Debug)]
+struct Scan {
+    rows: CachedSnapshot,
+    mark: ManagedScan,
+    spec: Arc<SourceSpec>,
+    context: ConnectorContext,
+    origin: OnceCell<Origin>,
+}
+
+#[derive(Debug)]
+enum Origin {
+    /// The cached rows, and the places of those that an index has selected.
+    Cache(VisibleRows, Option<Vec<Place>>),
+    Files(SourceRef),
+}
+
+impl Scan {
+    async fn origin(&self) -> Result<&Origin> {
+        self.origin.get_or_try_init(|| self.choose()).await
+    }
+
+    async fn choose(&self) -> Result<Origin> {
+        let CachedSnapshot { timeline, snapshot } = &self.rows;
+        let ManagedScan { relation, indexes, .. } = &self.mark;
+        let allowed = LiteralGuarantee::analyze(&conjunction(self.spec.filters.iter().cloned()));
+        let mut indexes: Vec<_> = indexes.iter().collect();
+        // More columns select fewer rows.
+        indexes.sort_by_key(|index| std::cmp::Reverse(index.len()));
+        let probe = std::iter::once(&relation.key)
+            .chain(indexes)
+            .find_map(|index| Some((index.as_slice(), values_of(index, relation, &allowed)?)));
+        let index = probe.as_ref().map(|(index, _)| *index);
+        let Some(rows) = timeline.cached(snapshot, relation, index).await else {
+            return snapshot.source(&self.spec, &self.context).map(Origin::Files);
+        };
+        let places = probe.map(|(index, values)| rows.find(index, &values, CANDIDATES_MAX));
+        Ok(Origin::Cache(rows.visible, places.transpose()?.flatten()))
+    }
+
+    fn files(&self) -> Option<&SourceRef> {
+        match self.origin.get()? {
+            Origin::Files(files) => Some(files),
+            Origin::Cache(..) => None,
+        }
+    }
+}
+
+/// Returns the combinations of values that filters allow in the columns of an index, if they are few.
+fn values_of(
+    index: &[usize],
+    relation: &Definition,
+    allowed: &[LiteralGuarantee],
+) -> Option<Vec<ArrayRef>> {
+    let of_column = |column: &usize| {
+        let field = relation.schema.field(*column);
+        let known = allowed
+            .iter()
+            .find(|it| it.guarantee == Guarantee::In && it.column.name() == field.name())?;
+        let values: Vec<_> = known.literals.iter().collect();
+        values.iter().all(|value| value.data_type() == *field.data_type()).then_some(values)
+    };
+    let lists: Vec<Vec<&ScalarValue>> = index.iter().map(of_column).collect::<Option<_>>()?;
+    let count = lists.iter().try_fold(1_usize, |count, list| count.checked_mul(list.len()))?;
+    if index.is_empty() || count > CANDIDATES_MAX {
+        return None;
+    }
+    let (mut columns, mut repeats) = (Vec::new(), 1);
+    for list in lists {
+        let values = (0..count).map(|row| list[row / repeats % list.len()].clone());
+        columns.push(ScalarValue::iter_to_array(values).ok()?);
+        repeats *= list.len();
+    }
+    Some(columns)
+}
+
+#[async_trait]
+impl Source for Scan {
+    fn bounded(&self) -> bool {
+        true
+    }
+
+    async fn splits(&self, parallelism: usize) -> Result<Vec<Split>> {
+        match self.origin().await? {
+            Origin::Files(files) => files.splits(parallelism).await,
+            Origin::Cache(..) => {
+                Ok(vec![Split { id: self.spec.table.clone(), position: String::new() }])
+            }
+        }
+    }
+
+    fn split_name(&self, id: &str) -> String {
+        self.files().map_or_else(|| id.to_owned(), |files| files.split_name(id))
+    }
+
+    fn rank(&self, split: &Split) -> Option<i64> {
+        self.files()?.rank(split)
+    }
+
+    async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
+        let batches: Batches = match self.origin().await? {
+            Origin::Files(files) => return files.open(split).await,
+            Origin::Cache(rows, None) => Box::new(rows.clone().scan().map(Ok)),
+            Origin::Cache(rows, Some(places)) => {
+                let chunks: Vec<_> = places.chunks(TARGET_BATCH_ROWS).map(<[_]>::to_vec).collect();
+                let rows = rows.clone();
+                Box::new(chunks.into_iter().map(move |it| rows.rows_at(&it).map(|it| (it, None))))
+            }
+        };
+        Ok(Box::new(Reader { batches, spec: Arc::clone(&self.spec) }))
+    }
+
+    fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
+        Arc::clone(self.files()?).divisible()
+    }
+}
+
+/// Cached rows, each batch with the mask of those that the snapshot has.
+type Batches = Box<dyn Iterator<Item = Result<(RecordBatch, Option<BooleanArray>)>> + Send>;
+
+struct Reader {
+    batches: Batches,
+    spec: Arc<SourceSpec>,
+}
+
+#[async_trait]
+impl SplitReader for Reader {
+    async fn read(&mut self) -> Result<Read> {
+        let Some((rows, mut mask)) = self.batches.next().transpose()? else { return Ok(Read::End) };
+        let table = conform(&rows, &self.spec.table_schema)?;
+        // The filters only compare, so they cannot fail on rows that the snapshot lacks.
+        for filter in &self.spec.filters {
+            let met = filter.evaluate(&table).and_then(|met| met.into_array(table.num_rows()));
+            let met = met.map_err(|error| Error::compute("filter the rows of a table", error))?;
+            mask = Some(match mask {
+                Some(mask) => and(&mask, met.as_boolean()).map_err(failed)?,
+                None => met.as_boolean().clone(),
+            });
+        }
+        let rows = conform(&rows, &self.spec.schema)?;
+        Ok(Read::Rows(match mask {
+            Some(mask) => Batch::insert(rows).filter(&mask)?.into_parts().0,
+            None => rows,
+        }))
+    }
+
+    /// A query takes no checkpoints.
+    fn position(&self) -> String {
+        String::new()
+    }
+
+    fn skipped_rows(&self) -> u64 {
+        0
+    }
+
+    /// The rows count against the budget of the store.
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+}

@@ -1,0 +1,191 @@
+//! Loads a relation into the keyed store, and applies its changes until it is unused.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use rainstorm_engine::batch::Batch;
+use rainstorm_engine::connector::filesystem::managed::{Change, Part, Snapshot, net};
+use rainstorm_engine::connector::timeline::Timestamp;
+use rainstorm_engine::time::Instant;
+use rainstorm_engine::{Error, Result};
+
+use super::{TINY_ROWS, are_tiny, covers, run, stored_bytes};
+use crate::keyed::{Entry, MEMORY_HOLDER, Status, Writer};
+use crate::timeline::Timeline;
+
+/// The time between two compactions of rows that change.
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a relation is read from its files after its first failure, and after many.
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_mins(1), Duration::from_hours(1));
+/// The memory of a row beyond its values, with one index.
+const ROW_BYTES: usize = 48;
+
+/// Removes an entry when its task ends, for whatever reason.
+struct Listing(Arc<Timeline>, Arc<Entry>);
+
+impl Drop for Listing {
+    fn drop(&mut self) {
+        self.0.keyed.remove(&self.1);
+    }
+}
+
+impl Timeline {
+    pub(super) fn start_updating(self: &Arc<Self>, entry: &Arc<Entry>) {
+        let listing = Listing(Arc::clone(self), Arc::clone(entry));
+        self.keyed.runtime.spawn(async move {
+            let Listing(timeline, entry) = &listing;
+            entry.ended.run_until_cancelled(Box::pin(timeline.keep_cached(entry))).await;
+        });
+    }
+
+    /// Updates an entry. After a failure it tries again, as long as the entry is used.
+    async fn keep_cached(self: &Arc<Self>, entry: &Arc<Entry>) {
+        let (clock, mut delay) = (&self.context.clock, RETRY_DELAYS.0);
+        while let Err(error) = self.update(entry).await {
+            entry.status.send_replace(Status::Unavailable);
+            if self.stopped.is_cancelled() || self.with(&entry.url, |_| ()).is_err() {
+                return;
+            }
+            if delay == RETRY_DELAYS.0 {
+                log_failure(&entry.relation.name, &error);
+            }
+            let failed = clock.instant();
+            loop {
+                clock.sleep(delay).await;
+                if clock.instant() >= entry.expiry() {
+                    return;
+                } else if entry.last_use() > failed {
+                    break;
+                }
+            }
+            delay = RETRY_DELAYS.1.min(2 * delay);
+        }
+    }
+
+    /// Loads an entry and applies its changes, until it is unused or must be loaded again.
+    async fn update(self: &Arc<Self>, entry: &Arc<Entry>) -> Result<()> {
+        let (clock, url) = (&self.context.clock, &entry.url);
+        // Whoever lists the files for the first time has the relation's locks, and may wait for this.
+        let listed = self.with(url, |it| it.files().map(|_| Arc::clone(&it.stored.definition)))?;
+        let Some(listed) = listed else { return Ok(()) };
+        let (snapshot, mut follower) = self.follow(&listed, false).await?;
+        let written = Arc::clone(&snapshot.relation);
+        if written.key_names() != entry.relation.key_names() {
+            return Ok(());
+        }
+        // The timeline computes what a job has changed with the columns that it knows.
+        let has_unknown_columns = !covers(&written, &entry.relation);
+        let writer = Writer::new(&entry.relation, &self.keyed.budget);
+        let updater = Updater { timeline: Arc::clone(self), entry: Arc::clone(entry), writer };
+        let mut updater = run(false, updater.load(snapshot)).await?;
+        let mut compaction = clock.instant() + COMPACTION_INTERVAL;
+        while clock.instant() < entry.expiry() {
+            let changed = self.with(url, |relation| relation.stored.changed)?;
+            let Some(changes) = follower.take(Timestamp::MAX)? else { break };
+            if !self.with(url, |it| Arc::ptr_eq(&it.stored.definition, &written))?
+                || has_unknown_columns && changes.iter().any(|change| change.is_stored)
+            {
+                break;
+            }
+            let reached = changes.last().map_or(changed, |change| change.at.max(changed));
+            if !changes.is_empty() {
+                compaction = compaction.min(clock.instant() + COMPACTION_INTERVAL);
+            }
+            updater = updater.advance(changes).await?;
+            entry.status.send_replace(Status::Ready(Arc::clone(updater.writer.rows()), reached));
+            let now = clock.instant();
+            if now >= compaction {
+                updater = updater.compact(now).await?;
+                let is_done = !updater.writer.has_history();
+                compaction = if is_done { Instant::MAX } else { now + COMPACTION_INTERVAL };
+            }
+            tokio::select! {
+                changed = follower.changed() => changed?,
+                () = entry.awaited.notified() => {}
+                () = clock.sleep_until(compaction.min(entry.expiry())) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn log_failure(table: &str, error: &Error) {
+    if matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. }) {
+        tracing::warn!(
+            table,
+            "a table or view does not fit into the keyed store, so lookups scan its files; the \
+             store has a quarter of --memory-limit"
+        );
+    } else {
+        tracing::warn!(table, %error, "lookups scan a table or view, because caching it has failed");
+    }
+}
+
+/// The writer of an entry. It moves to another thread for all work that is not tiny.
+struct Updater {
+    timeline: Arc<Timeline>,
+    entry: Arc<Entry>,
+    writer: Writer,
+}
+
+impl Updater {
+    fn now(&self) -> Instant {
+        self.timeline.context.clock.instant()
+    }
+
+    async fn load(mut self, snapshot: Snapshot) -> Result<Self> {
+        let held_bytes = stored_bytes(&snapshot) as usize;
+        let budget_bytes = self.timeline.keyed.budget.limit_bytes();
+        if held_bytes > budget_bytes {
+            let operator = MEMORY_HOLDER.to_owned();
+            return Err(Error::Memory { operator, held_bytes, budget_bytes });
+        }
+        let mut batches = snapshot.read(&self.entry.relation.schema, &self.timeline.context);
+        while let Some(rows) = batches.try_next().await? {
+            self.apply(&Batch::insert(rows)).await?;
+        }
+        self.writer.publish(snapshot.changed, snapshot.changed, self.now())?;
+        Ok(self)
+    }
+
+    /// Builds the indexes that readers have asked for, and applies changes.
+    async fn advance(mut self, changes: Vec<Arc<Change>>) -> Result<Self> {
+        let indexes = self.entry.wanted_indexes(self.now());
+        let has_indexes = self.writer.has_indexes(&indexes);
+        let parts = || changes.iter().flat_map(|change| &change.parts);
+        let builds_index =
+            !has_indexes || !self.writer.can_retract() && parts().any(Part::has_retractions);
+        let is_tiny = are_tiny(parts()) && (!builds_index || self.writer.held_rows() <= TINY_ROWS);
+        let work = async move {
+            if builds_index {
+                self.make_room(self.writer.index_bytes()).await;
+                self.writer.set_indexes(&indexes)?;
+            }
+            for change in changes {
+                let (schema, context) = (&self.entry.relation.schema, &self.timeline.context);
+                let mut batches = net(change.parts.clone(), schema, context);
+                while let Some(batch) = batches.try_next().await? {
+                    self.apply(&batch).await?;
+                }
+                self.writer.publish(change.first_at, change.at, self.now())?;
+            }
+            Ok(self)
+        };
+        run(is_tiny, work).await
+    }
+
+    async fn apply(&mut self, batch: &Batch) -> Result<()> {
+        self.make_room(batch.memory_bytes() + batch.num_rows() * ROW_BYTES).await;
+        self.writer.apply(batch)
+    }
+
+    async fn make_room(&self, bytes: usize) {
+        self.timeline.keyed.make_room(&self.entry, bytes, self.now()).await;
+    }
+
+    async fn compact(mut self, now: Instant) -> Result<Self> {
+        let is_tiny = self.writer.held_rows() <= TINY_ROWS;
+        run(is_tiny, async move { self.writer.compact(now).map(|()| self) }).await
+    }
+}

@@ -1,0 +1,38 @@
+//! A set of keys, against which rows are matched.
+
+use arrow::array::{ArrayRef, RecordBatch};
+use rainstorm_engine::Result;
+
+use super::values::{hashes, is_equal, select};
+
+/// Keys, which may repeat.
+pub(crate) struct KeySet {
+    columns: Vec<ArrayRef>,
+    /// The hash and the position of each key, sorted.
+    entries: Vec<(u64, usize)>,
+}
+
+impl KeySet {
+    pub(crate) fn new(columns: Vec<ArrayRef>) -> Result<Self> {
+        let mut entries: Vec<_> = hashes(&columns)?.into_iter().zip(0..).collect();
+        entries.sort_unstable();
+        Ok(Self { columns, entries })
+    }
+
+    /// Returns, for each row, the last position of the key that it has in these columns.
+    pub(crate) fn positions(
+        &self,
+        rows: &RecordBatch,
+        key: &[usize],
+    ) -> Result<Vec<Option<usize>>> {
+        let keys = select(rows, key);
+        let find = |(row, hash): (usize, u64)| {
+            let end = self.entries.partition_point(|(other, _)| *other <= hash);
+            let candidates = self.entries[..end].iter().rev().take_while(|entry| entry.0 == hash);
+            candidates.map(|entry| entry.1).find(|position| {
+                self.columns.iter().zip(&keys).all(|(own, key)| is_equal(own, *position, key, row))
+            })
+        };
+        Ok(hashes(&keys)?.into_iter().enumerate().map(find).collect())
+    }
+}
