@@ -39,8 +39,7 @@ impl Data {
         let text = self.text().await;
         let (header, json) = text.split_once('\n').unwrap();
         let document: Value = serde_json::from_str(json).unwrap();
-        let has_views = json.contains(r#""kind": "materialized_view""#);
-        assert_eq!(header, format!("-- rainstorm catalog {}", if has_views { 4 } else { 3 }));
+        assert_eq!(header, "-- rainstorm catalog 5");
         document["objects"].as_array().unwrap().clone()
     }
 }
@@ -271,7 +270,7 @@ async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
     let create = "CREATE MATERIALIZED VIEW v AS SELECT 1 AS n";
     let ran = run(cluster.here(), &["sql", "--master", &cluster.masters(), "-c", create]).await;
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    until_stored_as(&cluster, 4).await;
+    until_stored_as(&cluster, 5).await;
     for name in ["w1", "c", "b", "a"] {
         cluster.kill(name).await;
     }
@@ -279,5 +278,5 @@ async fn the_newest_version_waits_for_a_voter_whose_release_is_unknown() {
     cluster.start("b").await;
     until_stored_as(&cluster, 3).await;
     cluster.start("c").await;
-    until_stored_as(&cluster, 4).await;
+    until_stored_as(&cluster, 5).await;
 }

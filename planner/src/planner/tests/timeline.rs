@@ -277,7 +277,7 @@ fn a_view_has_the_key_that_it_had_without_the_timeline() {
         let graph = job_of(&on, "v");
         let sink = sink_of(&graph);
         assert_eq!((sink.relation, sink.has_upserts), (relation, false), "{query}");
-        let mut operators = graph.stages.iter().flat_map(|stage| &stage.operators);
+        let mut operators = graph.stages.iter().flat_map(|stage| &stage.chain);
         let is_ranked = operators.any(
             |it| matches!(&it.spec, rainstorm_core::graph::OperatorSpec::TopN(it) if it.expects_one),
         );
