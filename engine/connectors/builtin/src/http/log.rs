@@ -1,13 +1,14 @@
 //! The files of a log. Rows are numbered by their *offset*, from 0.
 //!
 //! ```text
-//! head                           the newest rows and keys; replaced by compare-and-swap
-//! segments/<end>-<first>-<time>  older rows, copied from a committed head
-//! keys/<end>-<time>              older idempotency keys, copied from a committed head
+//! head                           the last stored rows and keys; replaced by compare-and-swap
+//! segments/<end>-<first>-<time>  older rows
+//! keys/<end>-<time>              older idempotency keys
+//! _changes/<id>                  the rows of a large commit of the timeline, until they are stored
 //! ```
 //!
-//! Replacing `head` is the only commit. The other files hold only what was committed before, so a
-//! writer that is out of date cannot write a wrong one. Each file is a line of JSON, followed by an
+//! Segments and keys hold only what was committed before, so a writer that is out of date cannot write
+//! a wrong one. Each file is a line of JSON, followed by an
 //! Arrow IPC stream if it has rows. The last column of the rows is the time when they were stored.
 
 use std::io::Cursor;
@@ -27,9 +28,15 @@ use rainstorm_base::format::Format;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
+use rainstorm_filesystem::managed::Part;
 use serde::{Deserialize, Serialize};
 
-const FORMAT: Format = Format::new("http log", 1);
+/// The version of a head whose log is on the timeline, which has the later rows. Release 0.2 refuses
+/// it. All other files have version 1.
+const TIMELINE_VERSION: u32 = 2;
+const FORMAT: Format = Format::new("http log", TIMELINE_VERSION);
+/// The folder of the files that the timeline's records name.
+pub(super) const CHANGES: &str = "_changes";
 /// The smallest alignment of buffers that Arrow allows.
 const ALIGNMENT: usize = 8;
 
@@ -66,6 +73,10 @@ impl LogFile {
         Self { first, rows: Some(rows), ..Self::default() }
     }
 
+    pub(super) fn empty_at(first: u64) -> Self {
+        Self { first, ..Self::default() }
+    }
+
     pub(super) fn of_receipts(receipts: Vec<Receipt>) -> Self {
         Self { receipts, ..Self::default() }
     }
@@ -82,9 +93,28 @@ impl LogFile {
         Some(Segment { first: self.first, end: self.end(), time_ms, bytes: size_of_rows(rows) })
     }
 
-    fn encode(&self) -> Result<Vec<u8>, ArrowError> {
-        let header = serde_json::to_vec(&Self { version: FORMAT.version(), ..self.clone() });
-        let mut bytes = header.map_err(|error| ArrowError::JsonError(error.to_string()))?;
+    pub(super) fn is_on_timeline(&self) -> bool {
+        self.version >= TIMELINE_VERSION
+    }
+
+    /// Marks a head as that of a log on the timeline. Returns whether that has changed it.
+    pub(super) fn put_on_timeline(&mut self) -> bool {
+        std::mem::replace(&mut self.version, TIMELINE_VERSION) < TIMELINE_VERSION
+    }
+
+    /// Returns the line of JSON. The timeline's notes have the same form.
+    pub(super) fn header(&self) -> Result<String> {
+        let header = serde_json::to_string(&Self { version: self.version.max(1), ..self.clone() });
+        header.map_err(|error| Error::Internal(error.to_string()))
+    }
+
+    pub(super) fn of_header(header: &str) -> Result<Self> {
+        let file = FORMAT.decode(header.as_bytes());
+        file.map_err(|error| Error::unreadable("the keys of an http table", error))
+    }
+
+    fn encode(&self, header: String) -> Result<Vec<u8>, ArrowError> {
+        let mut bytes = header.into_bytes();
         bytes.push(b'\n');
         let Some(rows) = &self.rows else { return Ok(bytes) };
         let options = IpcWriteOptions::try_new(ALIGNMENT, false, MetadataVersion::V5)?;
@@ -154,6 +184,20 @@ impl Log {
         self.path(&format!("keys/{end:020}-{}", time_ms.max(0)))
     }
 
+    pub(super) fn change_path(&self, name: &str) -> Path {
+        self.path(&format!("{CHANGES}/{name}"))
+    }
+
+    /// Reads a part of a change. Returns `None` if its file has been deleted, as it is once the rows
+    /// are stored.
+    pub(super) async fn rows_of(&self, part: &Part) -> Result<Option<RecordBatch>> {
+        let name = match part {
+            Part::Rows(batch) => return Ok(Some(batch.rows().clone())),
+            Part::File(file) => file.url.rsplit('/').next().unwrap_or_default(),
+        };
+        Ok(self.read(&self.change_path(name), None).await?.and_then(|(file, _)| file.rows))
+    }
+
     /// Reads a file. Returns `None` if it has never existed, or if it still has the version `known`.
     /// If that version has been deleted, the file is that of a dropped log.
     pub(super) async fn read(
@@ -194,7 +238,9 @@ impl Log {
         mode: PutMode,
     ) -> Result<Option<UpdateVersion>> {
         use object_store::Error::{AlreadyExists, Precondition};
-        let bytes = file.encode().map_err(|error| Error::compute("encode a log's rows", error))?;
+        let bytes = file
+            .encode(file.header()?)
+            .map_err(|error| Error::compute("encode a log's rows", error))?;
         match self.store.put_opts(path, bytes.into(), mode.into()).await {
             Ok(written) => Ok(Some(written.into())),
             Err(AlreadyExists { .. } | Precondition { .. }) => Ok(None),
@@ -220,6 +266,13 @@ impl Log {
             Some((file.location, time_ms))
         };
         Ok(self.list("keys", "0").await?.into_iter().filter_map(parse).collect())
+    }
+
+    /// Lists the files of changes that were written before a time.
+    pub(super) async fn change_files(&self, before_ms: TimestampMs) -> Result<Vec<Path>> {
+        let files = self.list(CHANGES, "0").await?.into_iter();
+        let old = files.filter(|file| file.last_modified.timestamp_millis() < before_ms);
+        Ok(old.map(|file| file.location).collect())
     }
 
     async fn list(&self, folder: &str, after: &str) -> Result<Vec<ObjectMeta>> {

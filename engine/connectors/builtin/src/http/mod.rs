@@ -1,15 +1,22 @@
 //! The `http` connector: a table whose rows are posted to a master, and kept in a log in SDFS.
 //!
 //! - `body`: decodes the body of a request, whole or not at all
-//! - `writer`: appends requests to a log, and removes the rows that are no longer needed
-//! - `source`: reads a log
-//! - `log`: the files of a log
+//! - `stored`: copies the commits of the timeline to a log's files
+//! - `writer`: commits to a log that is not on the timeline
+//! - `files`: adds rows and keys to the files, and removes those that are no longer needed
+//! - `admission`: decides which requests are stored
+//! - `source`, `finder`: read a log, from its files and from the leader
+//! - `log`: the format of the files
 //! - `options`: the options of a table
 
+mod admission;
 mod body;
+mod files;
+mod finder;
 mod log;
 mod options;
 mod source;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -27,11 +34,18 @@ use rainstorm_core::time::instant_type;
 use rainstorm_filesystem::TEXT_OPTIONS;
 
 #[doc(hidden)]
+pub use self::admission::{Admitted, Keys, Requests, Space};
+pub use self::admission::{Append, IdempotencyKey, Outcome};
+#[doc(hidden)]
 pub use self::body::{Body, read_body};
 pub use self::body::{BodyError, BodyFormat, decode_body};
 pub use self::options::{DIRECTORY, LogSettings};
 use self::source::LogSource;
-pub use self::writer::{Append, IdempotencyKey, LogWriter, Outcome};
+#[doc(hidden)]
+pub use self::source::{LogEnds, offset_in_log};
+#[doc(hidden)]
+pub use self::stored::{StoredLog, log_definition};
+pub use self::writer::LogWriter;
 
 /// The `http` connector.
 #[derive(Debug)]

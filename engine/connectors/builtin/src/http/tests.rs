@@ -227,7 +227,7 @@ async fn retention_waits_for_the_slowest_job() {
 #[tokio::test]
 async fn a_newer_log_is_refused_by_name() {
     let table = Table::new(&[]);
-    table.store.put(&"catalog/_http/t/head".into(), "{\"version\":2}\n".into()).await.unwrap();
+    table.store.put(&"catalog/_http/t/head".into(), "{\"version\":3}\n".into()).await.unwrap();
     let error = table.read_from(None).await.unwrap_err().to_string();
-    assert!(error.contains("version 2") && error.contains("http log"), "{error}");
+    assert!(error.contains("version 3") && error.contains("http log"), "{error}");
 }

@@ -1,93 +1,21 @@
-//! Appends requests to a log, and removes the rows and keys that are no longer needed.
+//! Writes a log that is not on the timeline, as release 0.2 does: each commit replaces the head.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::Duration;
-
-use arrow::array::{ArrayRef, Int64Array, RecordBatch};
-use arrow::compute::concat_batches;
-use arrow::datatypes::{DataType, Field, Schema};
-use arrow::error::ArrowError;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::path::Path;
-use object_store::{PutMode, UpdateVersion};
+use object_store::PutMode;
 use rainstorm_core::connector::{ConnectorContext, PositionStore};
-use rainstorm_core::time::TimestampMs;
 use rainstorm_core::{Error, Result};
 
-use super::log::{Log, LogFile, Receipt, Segment, size_of_rows};
+use super::admission::{Admitted, Append, Keys, Outcome, Requests, Space, combined};
+use super::files::{ATTEMPTS_MAX, Files, contended, have_same_columns};
+use super::log::Log;
 use super::options::LogSettings;
 
-/// How long an idempotency key lasts.
-const KEY_LIFETIME: Duration = Duration::from_hours(24);
-/// The most keys of one log. The leader holds them in memory.
-const KEYS_MAX: usize = 1_000_000;
-/// The size at which the head's rows become a segment. SDFS keeps smaller files on the masters.
-const SEGMENT_BYTES_MIN: u64 = 32 << 10;
-/// The number of keys at which those of the head get a file of their own.
-const KEYS_PER_FILE: usize = 256;
-/// How many files of keys are read at once.
-const READS_AT_ONCE: usize = 16;
-/// How often a commit is tried while another writer changes the log.
-const ATTEMPTS_MAX: usize = 5;
-/// A full log frees this part of its size, so that it does not have to for every request.
-const FREED_PART: u64 = 10;
-
-/// Identifies a request, so that a repetition is recognized.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct IdempotencyKey {
-    /// A hash of the key.
-    pub key: u128,
-    /// A hash of the body.
-    pub body: u64,
-}
-
-/// The rows of one request.
-#[derive(Debug, Clone)]
-pub struct Append {
-    /// The result of [`decode_body`](super::decode_body).
-    pub rows: RecordBatch,
-    /// Its key, if it has one.
-    pub key: Option<IdempotencyKey>,
-}
-
-/// What became of a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// This many rows are durable.
-    Stored(u64),
-    /// An earlier request with the same key and body stored this many rows.
-    Repeated(u64),
-    /// An earlier request had the same key and another body.
-    KeyReused,
-    /// The rows alone exceed the size limit.
-    TooLarge,
-    /// Unread rows fill the log. The job that is furthest behind is named, if any job reads it.
-    Full(Option<String>),
-    /// The log has this many keys, and takes no more until some expire.
-    TooManyKeys(usize),
-}
-
-/// Writes one log. It is safe beside other writers, such as that of a former leader.
+/// Writes one log until the timeline takes it over. It is safe beside other writers, such as that of a
+/// former leader.
 #[derive(Debug)]
 pub struct LogWriter {
     context: ConnectorContext,
     /// `None` if the stored state is unknown, as after an error.
-    state: Option<State>,
-}
-
-/// A log as of its last commit, with the changes for the next one.
-#[derive(Debug)]
-struct State {
-    log: Log,
-    head: LogFile,
-    version: Option<UpdateVersion>,
-    segments: Vec<Segment>,
-    receipts: HashMap<u128, Receipt>,
-    key_files: Vec<(Path, TimestampMs)>,
-    /// Files that are deleted after the next commit.
-    obsolete: Vec<Path>,
-    is_changed: bool,
+    state: Option<(Files, Keys)>,
 }
 
 impl LogWriter {
@@ -101,34 +29,51 @@ impl LogWriter {
     ///
     /// # Errors
     /// `Storage`, in which case the requests may or may not be stored. `Invalid` if the log cannot
-    /// be read.
+    /// be read, or is on the timeline.
     pub async fn append(
         &mut self,
         settings: &LogSettings,
         requests: &[Append],
     ) -> Result<Vec<Outcome>> {
+        self.try_append(settings, requests).await?.ok_or_else(|| {
+            Error::Invalid(format!(
+                "only the leading master can write the log at '{}'",
+                settings.url
+            ))
+        })
+    }
+
+    /// Like [`append`](Self::append), but returns `None`, and stores nothing, if the log is on the
+    /// timeline.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    #[doc(hidden)]
+    pub async fn try_append(
+        &mut self,
+        settings: &LogSettings,
+        requests: &[Append],
+    ) -> Result<Option<Vec<Outcome>>> {
         for _ in 0..ATTEMPTS_MAX {
-            let mut state = self.take_state(settings).await?;
-            let now_ms = self.context.clock.now_ms();
-            let requests = requests.iter().map(|it| Ok((with_time(&it.rows, now_ms)?, it.key)));
-            let requests = requests.collect::<Result<Vec<_>, _>>().map_err(not_combined)?;
-            let wanted: u64 = requests.iter().map(|(rows, _)| size_of_rows(rows)).sum();
-            let mut slowest = None;
-            if state.bytes() + wanted > settings.size_limit {
-                slowest = self.slowest(settings).await?;
-                let freed = settings.size_limit / FREED_PART;
-                let kept = settings.size_limit.saturating_sub(wanted + freed);
-                let read = slowest.as_ref().map_or(0, |(offset, _)| *offset);
-                state.remove_while(|segment, bytes| segment.end <= read && bytes > kept);
+            let Some((mut files, mut keys)) = self.take_state(settings).await? else {
+                return Ok(None);
+            };
+            let requests = Requests::new(requests, self.context.clock.now_ms())?;
+            let (wanted, limit, mut slowest) = (requests.bytes(), settings.size_limit, None);
+            if files.bytes() + wanted > limit {
+                let (read, job) = self.slowest(settings).await?.unzip();
+                files.make_room(wanted, limit, read.unwrap_or(0));
+                slowest = job;
             }
-            let full = Outcome::Full(slowest.map(|(_, job)| job));
-            let outcomes = state.add(requests, settings.size_limit, &full, now_ms).await?;
-            if self.commit(state).await? {
-                return Ok(outcomes);
+            let admitted = keys.admit(requests, &Space { used: files.bytes(), limit, slowest })?;
+            add(&mut files, &admitted).await?;
+            if let Some(files) = files.commit().await? {
+                keys.add(&admitted);
+                self.state = Some((files, keys));
+                return Ok(Some(admitted.outcomes));
             }
         }
-        let message = "another master keeps writing the table's log".to_owned();
-        Err(Error::External { message, is_transient: true })
+        Err(contended())
     }
 
     /// Removes expired keys, and the expired rows that no job has yet to read.
@@ -136,20 +81,17 @@ impl LogWriter {
     /// # Errors
     /// As [`append`](Self::append).
     pub async fn expire(&mut self, settings: &LogSettings) -> Result<()> {
-        let mut state = self.take_state(settings).await?;
+        let Some((mut files, mut keys)) = self.take_state(settings).await? else { return Ok(()) };
         let now_ms = self.context.clock.now_ms();
-        let is_expired = |segment: &Segment| is_older(segment.time_ms, settings.retention, now_ms);
-        if state.oldest().as_ref().is_some_and(is_expired) {
+        if files.has_expired_rows(settings.retention, now_ms) {
             let read = self.slowest(settings).await?.map_or(u64::MAX, |(offset, _)| offset);
-            state.remove_while(|segment, _| segment.end <= read && is_expired(segment));
+            files.expire_rows(settings.retention, now_ms, read);
         }
-        let is_old = |(_, time_ms): &mut (_, _)| is_older(*time_ms, KEY_LIFETIME, now_ms);
-        let expired: Vec<_> = state.key_files.extract_if(.., is_old).collect();
-        if !expired.is_empty() {
-            state.obsolete.extend(expired.into_iter().map(|(path, _)| path));
-            state.receipts.retain(|_, it| !is_older(it.time_ms, KEY_LIFETIME, now_ms));
+        if files.expire_keys(now_ms) {
+            keys.expire(now_ms);
         }
-        self.commit(state).await.map(drop)
+        self.state = files.commit().await?.map(|files| (files, keys));
+        Ok(())
     }
 
     /// Marks a log that no table has any longer, so that its readers fail at its end instead of
@@ -185,155 +127,32 @@ impl LogWriter {
             .min())
     }
 
-    async fn take_state(&mut self, settings: &LogSettings) -> Result<State> {
-        match self.state.take() {
-            Some(state) => Ok(state),
-            None => State::read(Log::open(&settings.url, &self.context.storage)?).await,
+    /// Returns `None` if the log is on the timeline.
+    async fn take_state(&mut self, settings: &LogSettings) -> Result<Option<(Files, Keys)>> {
+        if let Some(state) = self.state.take() {
+            return Ok(Some(state));
         }
-    }
-
-    /// Returns false, and forgets the state, if another writer has changed the log.
-    async fn commit(&mut self, mut state: State) -> Result<bool> {
-        if std::mem::take(&mut state.is_changed) {
-            let mode = state.version.take().map_or(PutMode::Create, PutMode::Update);
-            state.version = state.log.write(&state.log.head_path(), &state.head, mode).await?;
-            if state.version.is_none() {
-                return Ok(false);
-            }
+        let files = Files::read(Log::open(&settings.url, &self.context.storage)?).await?;
+        if files.head.is_on_timeline() {
+            return Ok(None);
         }
-        match state.log.delete(state.obsolete.clone()).await {
-            Ok(()) => state.obsolete.clear(),
-            Err(error) => {
-                tracing::warn!(%error, "cannot delete old rows of an http table; retrying");
-            }
-        }
-        self.state = Some(state);
-        Ok(true)
+        let keys = files.keys().await?;
+        Ok(Some((files, keys)))
     }
 }
 
-impl State {
-    async fn read(log: Log) -> Result<Self> {
-        let (mut head, version) = log.head().await?;
-        // Only a table has a writer, so a dropped one has come back.
-        let is_changed = std::mem::take(&mut head.is_dropped);
-        let (mut segments, key_files) = (log.segments(0).await?, log.key_files().await?);
-        let removed = segments.extract_if(.., |segment| segment.end <= head.start);
-        let obsolete = removed.map(|segment| log.segment_path(&segment)).collect();
-        // A commit that did not happen has left these. Their rows are still in the head.
-        segments.retain(|segment| segment.end <= head.first);
-        let reads: Vec<_> = key_files.iter().map(|(path, _)| log.read(path, None)).collect();
-        let files: Vec<_> = stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
-        let older = files.into_iter().flatten().flat_map(|(file, _)| file.receipts);
-        let receipts = older.chain(head.receipts.iter().copied()).map(|it| (it.key, it)).collect();
-        Ok(Self { log, head, version, segments, receipts, key_files, obsolete, is_changed })
+/// Adds rows and keys to the head. Its committed ones first get files of their own, if there are enough
+/// of them or if the new rows have other columns.
+async fn add(files: &mut Files, admitted: &Admitted) -> Result<()> {
+    let Some(new) = &admitted.rows else { return Ok(()) };
+    let has_other_columns = files.head.rows.iter().any(|old| !have_same_columns(old, new));
+    if files.is_head_full() || has_other_columns {
+        files.seal_rows().await?;
     }
-
-    fn bytes(&self) -> u64 {
-        self.segments.iter().chain(&self.head.extent()).map(|segment| segment.bytes).sum()
-    }
-
-    fn oldest(&self) -> Option<Segment> {
-        self.segments.first().copied().or_else(|| self.head.extent())
-    }
-
-    /// Removes the oldest rows while `is_removed` holds for them and for the size of the log.
-    fn remove_while(&mut self, is_removed: impl Fn(&Segment, u64) -> bool) {
-        let (mut bytes, mut count) = (self.bytes(), 0);
-        for segment in self.segments.iter().chain(&self.head.extent()) {
-            if !is_removed(segment, bytes) {
-                break;
-            }
-            (bytes, count) = (bytes - segment.bytes, count + 1);
-            (self.head.start, self.is_changed) = (segment.end, true);
-        }
-        if count > self.segments.len() {
-            (self.head.first, self.head.rows) = (self.head.start, None);
-        }
-        let removed = self.segments.drain(..count.min(self.segments.len()));
-        self.obsolete.extend(removed.map(|segment| self.log.segment_path(&segment)));
-    }
-
-    /// Adds the requests that are new and fit to the head.
-    async fn add(
-        &mut self,
-        requests: Vec<(RecordBatch, Option<IdempotencyKey>)>,
-        size_limit: u64,
-        full: &Outcome,
-        time_ms: TimestampMs,
-    ) -> Result<Vec<Outcome>> {
-        let (mut bytes, mut added, mut receipts) = (self.bytes(), Vec::new(), Vec::new());
-        let decide = |(batch, key): (RecordBatch, Option<IdempotencyKey>)| {
-            let (rows, size) = (batch.num_rows() as u64, size_of_rows(&batch));
-            let earlier = key.and_then(|it| self.receipts.get(&it.key));
-            match earlier.filter(|it| !is_older(it.time_ms, KEY_LIFETIME, time_ms)).zip(key) {
-                Some((earlier, key)) if earlier.body == key.body => Outcome::Repeated(earlier.rows),
-                Some(_) => Outcome::KeyReused,
-                None if rows == 0 => Outcome::Stored(0),
-                None if size > size_limit => Outcome::TooLarge,
-                None if bytes + size > size_limit => full.clone(),
-                None if key.is_some() && self.receipts.len() >= KEYS_MAX => {
-                    Outcome::TooManyKeys(KEYS_MAX)
-                }
-                None => {
-                    if let Some(IdempotencyKey { key, body }) = key {
-                        let receipt = Receipt { key, body, rows, time_ms };
-                        self.receipts.insert(key, receipt);
-                        receipts.push(receipt);
-                    }
-                    bytes += size;
-                    added.push(batch);
-                    Outcome::Stored(rows)
-                }
-            }
-        };
-        let outcomes = requests.into_iter().map(decide).collect();
-        if let Some(schema) = added.first().map(RecordBatch::schema) {
-            self.seal(&schema).await?;
-            let rows = concat_batches(&schema, self.head.rows.iter().chain(&added));
-            self.head.rows = Some(rows.map_err(not_combined)?);
-            self.head.receipts.extend(receipts);
-            self.is_changed = true;
-        }
-        Ok(outcomes)
-    }
-
-    /// Moves the committed rows and keys of the head to files of their own, if there are enough of
-    /// them or if the next rows have other columns.
-    async fn seal(&mut self, next: &Schema) -> Result<()> {
-        if let Some((segment, rows)) = self.head.extent().zip(self.head.rows.clone())
-            && (segment.bytes >= SEGMENT_BYTES_MIN || rows.schema_ref().fields() != next.fields())
-        {
-            let (path, file) =
-                (self.log.segment_path(&segment), LogFile::of_rows(segment.first, rows));
-            self.log.write(&path, &file, PutMode::Overwrite).await?;
-            (self.head.first, self.head.rows) = (segment.end, None);
-            self.segments.push(segment);
-        }
-        if self.head.receipts.len() >= KEYS_PER_FILE {
-            let file = LogFile::of_receipts(std::mem::take(&mut self.head.receipts));
-            let time_ms = file.receipts.iter().map(|it| it.time_ms).max().unwrap_or_default();
-            let path = self.log.keys_path(self.head.end(), time_ms);
-            self.log.write(&path, &file, PutMode::Overwrite).await?;
-            self.key_files.push((path, time_ms));
-        }
-        Ok(())
-    }
-}
-
-fn is_older(time_ms: TimestampMs, age: Duration, now_ms: TimestampMs) -> bool {
-    u128::try_from(now_ms - time_ms).is_ok_and(|elapsed| elapsed >= age.as_millis())
-}
-
-/// Appends the column with the time at which rows are stored. Readers find it by its position.
-fn with_time(rows: &RecordBatch, time_ms: TimestampMs) -> Result<RecordBatch, ArrowError> {
-    let field = Arc::new(Field::new("", DataType::Int64, false));
-    let fields: Vec<_> = rows.schema_ref().fields().iter().cloned().chain([field]).collect();
-    let times: ArrayRef = Arc::new(Int64Array::from_value(time_ms, rows.num_rows()));
-    let columns = rows.columns().iter().cloned().chain([times]).collect();
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
-}
-
-fn not_combined(error: ArrowError) -> Error {
-    Error::compute("combine the rows of requests", error)
+    files.seal_keys().await?;
+    let rows: Vec<_> = files.head.rows.iter().chain([new]).cloned().collect();
+    files.head.rows = combined(&rows)?;
+    files.head.receipts.extend(&admitted.receipts);
+    files.is_changed = true;
+    Ok(())
 }
