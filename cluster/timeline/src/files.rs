@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::connector::filesystem::managed::{Difference, Files, Part, StoredTable};
+use rainstorm_engine::connector::http::StoredLog;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 use rainstorm_engine::{Error, Result};
+use rainstorm_sdfs::using_reserve;
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 
 use crate::state::record::Entry;
@@ -42,6 +44,11 @@ impl Timeline {
 
     /// Registers a relation and lists its files, unless that has been done.
     pub(crate) async fn load(self: &Arc<Self>, relation: &Arc<Definition>) -> Result<Arc<Handle>> {
+        if relation.is_log && self.with(relation.url(), |_| ()).is_err() {
+            let take_over = StoredLog::take_over(relation.url(), &self.context);
+            let end_row = Box::pin(using_reserve(take_over)).await?;
+            self.shared().state.register_log(relation, end_row);
+        }
         let (handle, is_loaded) = {
             let mut shared = self.shared();
             let known = shared.state.register(relation);

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use rainstorm_engine::connector::filesystem::managed::{
     Part, Reply, Request, Snapshot, TimelineClient,
 };
+use rainstorm_engine::connector::http::log_definition;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
 use rainstorm_engine::{Error, Result};
 use tokio::sync::oneshot;
@@ -20,6 +21,8 @@ use crate::timeline::Timeline;
 
 /// How long a request for the new rows of an `http` table waits for one.
 const TAIL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Its reply takes no further change once it has this many bytes of rows.
+const TAIL_BYTES: u64 = 4 << 20;
 
 /// The rows that a statement reads.
 #[derive(Debug, Clone, Default)]
@@ -68,6 +71,10 @@ impl Timeline {
         let mut handles = Vec::with_capacity(relations.len());
         for relation in relations {
             handles.push(self.load(relation).await?);
+        }
+        if floor > self.shared().state.schedule.issued() {
+            // A later leader may have issued it.
+            self.confirmed_now().await?;
         }
         let urls: Vec<String> = handles.iter().map(|handle| handle.url.clone()).collect();
         let (reply, answer) = oneshot::channel();
@@ -154,17 +161,11 @@ impl Timeline {
         let (Request::Snapshot { url, .. }
         | Request::Changes { url, .. }
         | Request::Tail { url, .. }) = &request;
-        let relation = self.with(url, |relation| Arc::clone(&relation.stored.definition))?;
-        let handle = self.load(&relation).await?;
         if let Request::Tail { next_row, until: None, .. } = request {
-            let mut changed = handle.changed.subscribe();
-            if self.with(url, |relation| relation.stored.rows <= next_row)? {
-                tokio::select! {
-                    _ = changed.changed() => {}
-                    () = self.context.clock.sleep(TAIL_TIMEOUT) => {}
-                }
-            }
+            self.await_row(url, next_row).await?;
         }
+        let relation = self.with(url, |relation| Arc::clone(&relation.stored.definition))?;
+        self.load(&relation).await?;
         let mut reply = reply(&self.shared().state, &request).ok_or_else(|| Error::External {
             message: format!("the leader no longer has the changes of '{}'", relation.name),
             is_transient: true,
@@ -173,6 +174,26 @@ impl Timeline {
             *parts = Part::coalesce(std::mem::take(parts));
         }
         Ok(reply)
+    }
+
+    /// Registers an `http` table. If its next row will have this offset, it waits some time for that.
+    async fn await_row(self: &Arc<Self>, url: &str, offset: u64) -> Result<()> {
+        let log = Arc::new(log_definition(url, url));
+        let mut changed = self.load(&log).await?.changed.subscribe();
+        let end_row = self.with(url, |relation| relation.stored.rows)?;
+        if offset == end_row {
+            tokio::select! {
+                _ = changed.changed() => {}
+                () = self.context.clock.sleep(TAIL_TIMEOUT) => {}
+                () = self.stopped.cancelled() => {}
+            }
+            // If it has been dropped meanwhile, its reader learns that from its files.
+            self.load(&log).await?;
+        } else if offset > end_row && offset != u64::MAX {
+            // The reader may have its rows from a later leader.
+            self.confirmed_now().await?;
+        }
+        if self.stopped.is_cancelled() { Err(superseded()) } else { Ok(()) }
     }
 }
 
@@ -212,12 +233,16 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
         }
         Request::Tail { url, next_row, until } => {
             let relation = until.map_or_else(|| state.relations.get(url), |at| exact(url, at))?;
-            let end_row = relation.snapshot(until.unwrap_or(Timestamp::MAX))?.end_row;
+            let end_row = relation.end_row(until.unwrap_or(Timestamp::MAX));
             let changes = &relation.stored.changes;
             let start = changes.partition_point(|change| change.first_row <= *next_row);
             let later = changes.range(start.saturating_sub(1)..);
-            let later =
-                later.take_while(|change| change.first_row < end_row && *next_row < end_row);
+            let mut bytes = 0;
+            let later = later.take_while(|change| {
+                let has_room = bytes < TAIL_BYTES;
+                bytes += change.parts.iter().map(Part::bytes).sum::<u64>();
+                has_room && change.first_row < end_row && *next_row < end_row
+            });
             Reply::Tail { changes: later.cloned().collect(), end_row }
         }
     })

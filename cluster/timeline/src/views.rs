@@ -159,6 +159,14 @@ impl Timeline {
         self.with(url, |relation| relation.stored.checkpoint.clone()).ok()?
     }
 
+    /// Returns the URLs of the views that read a relation, each with its last committed checkpoint.
+    pub fn views_of(&self, url: &str) -> Vec<(String, Option<Checkpoint>)> {
+        let state = &self.shared().state;
+        let Some(relation) = state.relations.get(url) else { return Vec::new() };
+        let views = state.schedule.dependents(relation.id).filter_map(|id| state.by_id(id));
+        views.map(|view| (view.handle.url.clone(), view.stored.checkpoint.clone())).collect()
+    }
+
     /// Connects the running job of a view, and disconnects any earlier one.
     ///
     /// # Errors

@@ -104,13 +104,12 @@ impl Timeline {
             let message = format!("cannot write '{}': its files belong to a view", new.name);
             return Err(Error::Invalid(message));
         }
-        if old == *new {
+        // The parts of a log have their own columns.
+        if old == *new || old.is_log {
             return Ok(());
         }
         let alone = Alone::lock(handle).await;
-        if !old.is_log {
-            Box::pin(self.store_alone(&alone)).await?;
-        }
+        Box::pin(self.store_alone(&alone)).await?;
         let (foreign, rows) = self.with(&handle.url, |it| (it.stored.foreign, it.stored.rows))?;
         let mut entries = vec![Entry::Define { definition: Arc::clone(new), foreign, rows }];
         if old.key_names() != new.key_names() {
@@ -157,16 +156,22 @@ impl Timeline {
         self.with(url, |it| Arc::strong_count(&it.handle.overwriters) > 1).unwrap_or(false)
     }
 
-    /// Adds an `http` table whose files have the rows before an offset, unless it has the table.
+    /// Makes an `http` table have at least the rows before an offset, which its files have. It may lack
+    /// them if it was first used while a writer outside the timeline was creating those files.
     ///
     /// # Errors
-    /// If the record cannot be stored.
-    pub async fn define_log(&self, log: &Arc<Definition>, end_row: u64) -> Result<()> {
-        if self.with(log.url(), |relation| relation.is_recorded).unwrap_or(false) {
+    /// If its files cannot be read, or the record cannot be stored.
+    pub async fn define_log(self: &Arc<Self>, log: &Arc<Definition>, end_row: u64) -> Result<()> {
+        let handle = self.load(log).await?;
+        if self.with(log.url(), |relation| relation.stored.rows >= end_row)? {
             return Ok(());
         }
-        let entry = Entry::Define { definition: Arc::clone(log), foreign: 0, rows: end_row };
-        self.commit(vec![(log.url().to_owned(), entry)], ()).await.map(drop)
+        let entries = [
+            Entry::Define { definition: Arc::clone(log), foreign: 0, rows: end_row },
+            // Its readers wait for a change.
+            Entry::Write { parts: Vec::new(), is_update: false, notes: Vec::new() },
+        ];
+        self.commit(entries.map(|entry| (handle.url.clone(), entry)).into(), ()).await.map(drop)
     }
 
     /// Notes that the files of an `http` table have its changes up to a timestamp.

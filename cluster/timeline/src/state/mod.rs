@@ -101,6 +101,13 @@ impl State {
         self.relations.get_mut(definition.url()).expect("it has been inserted")
     }
 
+    /// Adds an `http` table whose files have the rows before an offset, unless it has the table.
+    pub(crate) fn register_log(&mut self, definition: &Arc<Definition>, rows: u64) {
+        if !self.relations.contains_key(definition.url()) {
+            self.insert(Stored { rows, ..Stored::new(Arc::clone(definition)) }, false);
+        }
+    }
+
     /// Removes a relation from memory.
     pub(crate) fn remove(&mut self, url: &str) {
         let Some(relation) = self.relations.remove(url) else { return };

@@ -165,7 +165,7 @@ impl Relation {
             relation: Arc::clone(&self.stored.definition),
             changed: self.stored.changed.min(at),
             changes: changes.cloned().collect(),
-            end_row: self.ends.iter().rfind(|(from, _)| *from <= at).map_or(0, |(_, end)| *end),
+            end_row: self.end_row(at),
             files,
         }
     }
@@ -174,6 +174,11 @@ impl Relation {
     pub(crate) fn followed_at(&self) -> impl Iterator<Item = Timestamp> {
         let positions = self.followers.values().map(|position| position.changed);
         positions.filter(|changed| *changed >= self.stored.lost_until)
+    }
+
+    /// For an `http` table, returns the offset after its last row at a timestamp.
+    pub(crate) fn end_row(&self, at: Timestamp) -> u64 {
+        self.ends.iter().rfind(|(from, _)| *from <= at).map_or(0, |(_, end)| *end)
     }
 
     /// Drops the files and changes that nobody needs, and returns those changes. The relation is read
