@@ -59,6 +59,7 @@ use rainstorm_planner::script::{CreatedTable, JobPlan, RUN_ID, Step};
 use rainstorm_planner::user::{USER, User};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Finished, JobStarted, RowsFinished};
+use rainstorm_timeline::Timestamp;
 use tokio::sync::mpsc;
 
 use self::background::with_background;
@@ -74,7 +75,7 @@ use crate::events::{Events, Stop, cancelled, rows_started, send};
 use crate::job_names;
 use crate::planning::{Planned, ReplanInputs, ScriptPlanner, VIEW_VARIABLE, is_durable};
 use crate::rescale::Rescaler;
-use crate::session::floors::Floors;
+use crate::session::floors::{Floor, Floors};
 use crate::show::analyze;
 use crate::statements::Statements;
 
@@ -118,10 +119,10 @@ impl Scripts {
         let identity = request.variables.get(USER).cloned();
         let ended = match self.answer_lookup(&request, &events).boxed().await {
             Ok(false) => Arc::clone(&self).run(request, resumed, &events).await,
-            answered => answered.map(drop),
+            answered => answered.map(|_| Timestamp::default()),
         };
         let last = match ended {
-            Ok(()) => Event::Finished(Finished::default()),
+            Ok(Timestamp(timestamp)) => Event::Finished(Finished { timestamp }),
             Err(Stop::Failed(failed)) => {
                 self.planner.users.log.statement_failed(identity.as_deref(), &failed);
                 Event::Failed(failed)
@@ -135,12 +136,13 @@ impl Scripts {
         let _ = send(&events, last).await;
     }
 
+    /// Returns the timestamp of the script's last write, or 0.
     async fn run(
         self: Arc<Self>,
         mut request: ExecuteRequest,
         resumed: Option<Resumed>,
         events: &Events,
-    ) -> Result<(), Stop> {
+    ) -> Result<Timestamp, Stop> {
         if resumed.is_none() {
             // Only a reconciler submits the job of a view.
             request.variables.remove(VIEW_VARIABLE);
@@ -166,14 +168,14 @@ impl Scripts {
         if request.detached {
             let submission = resumed.map_or_else(|| unique_id().to_string(), |it| it.submission);
             script.submission = script.named.then_some(submission);
-            return script.detach(&request, steps, events).await;
+            return script.detach(&request, steps, events).await.map(|()| Timestamp::default());
         }
         let purges = purge::purged_by(&steps);
         let ended = script.steps(steps, events).await;
         if ended.is_err() {
             script.scripts.warn_of_unpurged(&purges, events).await;
         }
-        script.undoing_on_error(ended).await
+        script.undoing_on_error(ended).await.map(|()| script.written.get())
     }
 }
 
@@ -215,6 +217,8 @@ pub(crate) struct ScriptRun {
     /// The session time zone of each step.
     zones: Vec<Zone>,
     reader: std::sync::Mutex<Reader>,
+    /// The timestamp of its last write.
+    written: Floor,
     /// The inputs for planning its jobs at another parallelism.
     replan_inputs: Arc<ReplanInputs>,
     /// The steps that take checkpoints, if the script is named.
@@ -259,6 +263,7 @@ impl ScriptRun {
         Ok(Self {
             scripts,
             reader: reader.into(),
+            written: Floor::default(),
             location: Location::new(&name, &planned.checkpoint_storage),
             name,
             user: planned.user.clone(),

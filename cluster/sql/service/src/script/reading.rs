@@ -10,6 +10,7 @@ use rainstorm_engine::batch_query::{map_tables, tables_of};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::filesystem::managed::{Snapshot, StatementRows};
 use rainstorm_engine::connector::filesystem::{MONITOR_INTERVAL, overlap};
+use rainstorm_engine::connector::http::LogEnds;
 use rainstorm_engine::connector::timeline::{DIRECTORY, ManagedScan, Reads, is_managed_directory};
 use rainstorm_engine::graph::{BatchQuery, JobGraph, SinkTarget, SourceSpec};
 use rainstorm_engine::{Error, Result};
@@ -132,10 +133,12 @@ impl ScriptRun {
         lock(&self.reader).clone()
     }
 
-    /// Makes the later reads of the session see what it has just written.
+    /// Makes the later reads of the session see what it has just written, and notes the timestamp for
+    /// its client.
     pub(super) fn note_write(&self) {
         if let Some(timeline) = self.scripts.runner.timeline().if_open() {
-            self.reader().floor.raise(timeline.now());
+            self.written.raise(timeline.now());
+            self.reader().floor.raise(self.written.get());
         }
     }
 
@@ -189,8 +192,12 @@ impl ScriptRun {
         for query in queries.iter_mut().filter(|_| needs_pins) {
             **query = pinned_query(query, &read)?;
         }
-        let rows = read.snapshots.into_iter().map(|(url, rows)| (url, timeline.row_source(rows)));
-        context.storage = context.storage.with_extension(StatementRows(rows.collect()));
+        let (logs, others): (Vec<_>, Vec<_>) =
+            read.snapshots.into_iter().partition(|(_, rows)| rows.relation.is_log);
+        let ends = LogEnds(logs.into_iter().map(|(url, log)| (url, log.end_row)).collect());
+        let rows = others.into_iter().map(|(url, rows)| (url, timeline.row_source(rows)));
+        context.storage =
+            context.storage.with_extension(StatementRows(rows.collect())).with_extension(ends);
         Ok(context)
     }
 
@@ -328,7 +335,9 @@ fn pin(scan: &mut SourceSpec, read: &Read) -> Result<()> {
     if let Some(mut mark) = ManagedScan::of(&scan.options)?
         && let Some(snapshot) = read.snapshots.get(mark.relation.url())
     {
-        let json = serde_json::to_string(snapshot);
+        // The source of an `http` table asks the leader for the recent rows.
+        let changes = if snapshot.relation.is_log { Vec::new() } else { snapshot.changes.clone() };
+        let json = serde_json::to_string(&Snapshot { changes, ..snapshot.clone() });
         mark.files = Some(json.map_err(|error| Error::Internal(error.to_string()))?);
         mark.add_to(&mut scan.options);
     }

@@ -71,6 +71,8 @@ pub struct Execution {
     progress: Progress,
     /// The confirmations that have not been taken, such as `table t created`.
     messages: Vec<String>,
+    /// The timestamp of its write, or 0.
+    timestamp: u64,
 }
 
 struct Events {
@@ -138,6 +140,11 @@ impl Execution {
         self.progress.rows_out
     }
 
+    /// Returns a timestamp at which its write is visible, if it has finished and has written a table.
+    pub fn timestamp(&self) -> Option<u64> {
+        Some(self.timestamp).filter(|timestamp| *timestamp > 0)
+    }
+
     /// Waits until the statement has finished, and keeps its output.
     pub(super) async fn finish(&mut self) -> Result<()> {
         while self.events.is_some() {
@@ -171,7 +178,8 @@ impl Execution {
             }
             Some(Event::Rows(rows)) => self.push(&rows)?,
             Some(Event::RowsFinished(_)) => self.finish_rows().await?,
-            Some(Event::Finished(_)) => {
+            Some(Event::Finished(finished)) => {
+                self.timestamp = finished.timestamp;
                 self.warn(&dropped_row_notes(std::slice::from_ref(&self.progress)));
                 self.events = None;
             }
