@@ -64,7 +64,7 @@ impl Master {
         let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs, limits));
         let planner = Arc::new(ScriptPlanner::new(&node, &workers, runner.timeline()));
-        let ingest = Arc::new(Ingest::new(&planner, node.connectors.clone()));
+        let ingest = Arc::new(Ingest::new(&planner, runner.timeline(), &jobs, &node.connectors));
         let views = Views::default();
         let scripts = Arc::new(Scripts {
             lookups: LookupPlans::default(),
@@ -89,7 +89,7 @@ impl Master {
     pub fn resume_submitted(&self) {
         let resume = script::resume::resume_submitted(Arc::clone(&self.scripts));
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(resume));
-        let maintain = Arc::clone(&self.ingest).maintain(Arc::clone(&self.coordinator.jobs));
+        let maintain = Arc::clone(&self.ingest).maintain();
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(maintain));
         let purge = Arc::clone(&self.scripts).finish_purges();
         tokio::spawn(self.is_leader.clone().run_until_cancelled_owned(purge));

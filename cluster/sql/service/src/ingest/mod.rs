@@ -1,10 +1,14 @@
 //! Stores the rows that are posted to `http` tables. It runs on the leader.
 //!
+//! - `maintenance`: visits the logs in the background, and deletes those of dropped tables
 //! - `queue`: combines the requests for one log into commits
-//! - `maintenance`: applies the retention periods, and deletes the logs of dropped tables
+//! - `log`: commits to the timeline, copies the commits to the files, and removes old rows
+//! - `readers`: finds the jobs and views for which a log keeps rows
 
+mod log;
 mod maintenance;
 mod queue;
+mod readers;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,14 +20,18 @@ use rainstorm_engine::connector::http::{
 };
 use rainstorm_engine::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
+use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::catalog::{Namespace, Relation, TableDefinition};
 use rainstorm_planner::user::{Role, name_of};
 use rainstorm_proto::session::append_reply::Refusal;
 use rainstorm_proto::session::{AppendReply, AppendRequest, BodyFormat as WireFormat};
+use rainstorm_timeline::Opener;
 use ring::digest::{SHA256, digest};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
+use self::log::{Log, Shared};
 use self::queue::LogQueue;
+use self::readers::Readers;
 use crate::own_thread::on_own_thread;
 use crate::planning::ScriptPlanner;
 
@@ -33,7 +41,7 @@ const DECODINGS_MAX: usize = 4;
 /// The logs of the `http` tables.
 pub(crate) struct Ingest {
     planner: Arc<ScriptPlanner>,
-    context: ConnectorContext,
+    shared: Arc<Shared>,
     /// By the URL of each log.
     queues: Mutex<BTreeMap<String, LogQueue>>,
     decodings: Semaphore,
@@ -71,9 +79,20 @@ impl From<BodyError> for Refused {
 }
 
 impl Ingest {
-    pub(crate) fn new(planner: &Arc<ScriptPlanner>, context: ConnectorContext) -> Self {
+    pub(crate) fn new(
+        planner: &Arc<ScriptPlanner>,
+        timeline: &Arc<Opener>,
+        jobs: &Arc<Jobs>,
+        context: &ConnectorContext,
+    ) -> Self {
+        let shared = Arc::new(Shared {
+            context: context.clone(),
+            timeline: Arc::clone(timeline),
+            readers: Readers { context: context.clone(), jobs: Arc::clone(jobs) },
+            flushes: Notify::new(),
+        });
         let (planner, decodings) = (Arc::clone(planner), Semaphore::new(DECODINGS_MAX));
-        Self { planner, context, queues: Mutex::default(), decodings }
+        Self { planner, shared, queues: Mutex::default(), decodings }
     }
 
     /// Returns once the rows of a request are durable, or have been refused.
@@ -90,8 +109,10 @@ impl Ingest {
         })?;
         let (Body { rows, ignored_keys, warnings, .. }, key) = self.decode(&table, request).await?;
         let (append, limit) = (Append { rows, key }, settings.size_limit);
-        let reply = AppendReply { ignored_keys, warnings, ..AppendReply::default() };
-        let (refusal, message) = match self.queue(&settings.url).append(settings, append).await? {
+        let (outcome, at) = self.queue(name, &settings.url).append(settings, append).await?;
+        let reply =
+            AppendReply { ignored_keys, warnings, timestamp: at.0, ..AppendReply::default() };
+        let (refusal, message) = match outcome {
             Outcome::Stored(rows) => return Ok(AppendReply { rows, ..reply }),
             Outcome::Repeated(rows) => return Ok(AppendReply { rows, is_repeated: true, ..reply }),
             Outcome::KeyReused => {
@@ -168,8 +189,9 @@ impl Ingest {
         Ok(on_own_thread(decode).await??)
     }
 
-    fn queue(&self, url: &str) -> LogQueue {
-        let start = || LogQueue::start(self.context.clone());
+    /// Returns the queue of a table's log, which is maintained from then on.
+    fn queue(&self, name: &str, url: &str) -> LogQueue {
+        let start = || LogQueue::start(Log::new(&self.shared, name, url));
         lock(&self.queues).entry(url.to_owned()).or_insert_with(start).clone()
     }
 }

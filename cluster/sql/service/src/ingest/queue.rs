@@ -1,81 +1,73 @@
-//! The task that writes one log. Requests that arrive during a commit share the next one.
+//! The task that commits to one log. Requests that arrive during a commit share the next one.
 
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::http::{Append, LogSettings, LogWriter, Outcome};
+use std::sync::Arc;
+
+use rainstorm_engine::connector::http::{Append, LogSettings, Outcome};
 use rainstorm_engine::{Error, Result};
-use rainstorm_sdfs::using_reserve;
+use rainstorm_timeline::Timestamp;
 use tokio::sync::{mpsc, oneshot};
+
+use super::log::Log;
 
 /// The capacity of the queue, and so the most requests in one commit.
 const QUEUED_MAX: usize = 256;
 /// The size of the rows at which a commit takes no further request.
 const COMMIT_BYTES: usize = 16 << 20;
 
-enum Work {
-    Append(Append, oneshot::Sender<Result<Outcome>>),
-    Expire(oneshot::Sender<Result<()>>),
+struct Queued {
+    settings: LogSettings,
+    request: Append,
+    reply: oneshot::Sender<Result<(Outcome, Timestamp)>>,
 }
 
 /// A handle to the task, which ends when all handles have been dropped.
 #[derive(Clone)]
-pub(super) struct LogQueue(mpsc::Sender<(LogSettings, Work)>);
+pub(super) struct LogQueue {
+    pub(super) log: Arc<Log>,
+    requests: mpsc::Sender<Queued>,
+}
 
 impl LogQueue {
-    pub(super) fn start(context: ConnectorContext) -> Self {
-        let (sender, queue) = mpsc::channel(QUEUED_MAX);
-        tokio::spawn(write(LogWriter::new(context), queue));
-        Self(sender)
+    pub(super) fn start(log: Log) -> Self {
+        let (log, (requests, queue)) = (Arc::new(log), mpsc::channel(QUEUED_MAX));
+        tokio::spawn(write(Arc::clone(&log), queue));
+        Self { log, requests }
     }
 
-    pub(super) async fn append(&self, settings: LogSettings, rows: Append) -> Result<Outcome> {
-        self.ask(settings, |reply| Work::Append(rows, reply)).await
-    }
-
-    pub(super) async fn expire(&self, settings: LogSettings) -> Result<()> {
-        self.ask(settings, Work::Expire).await
-    }
-
-    async fn ask<T>(
+    /// Returns the outcome of a request, with a timestamp that is not before its commit.
+    pub(super) async fn append(
         &self,
         settings: LogSettings,
-        work: impl FnOnce(oneshot::Sender<Result<T>>) -> Work,
-    ) -> Result<T> {
+        request: Append,
+    ) -> Result<(Outcome, Timestamp)> {
         let (reply, answer) = oneshot::channel();
-        self.0.send((settings, work(reply))).await.map_err(|_| Error::Closed)?;
+        self.requests.send(Queued { settings, request, reply }).await.map_err(|_| Error::Closed)?;
         answer.await.map_err(|_| Error::Closed)?
     }
 }
 
-async fn write(mut writer: LogWriter, mut queue: mpsc::Receiver<(LogSettings, Work)>) {
+async fn write(log: Arc<Log>, mut queue: mpsc::Receiver<Queued>) {
     let mut next = None;
-    while let Some((settings, work)) = if next.is_some() { next.take() } else { queue.recv().await }
-    {
-        let (first, reply) = match work {
-            Work::Append(first, reply) => (first, reply),
-            Work::Expire(reply) => {
-                drop(reply.send(using_reserve(writer.expire(&settings)).await));
-                continue;
-            }
-        };
-        let (schema, mut bytes) = (first.rows.schema(), first.rows.get_array_memory_size());
-        let (mut requests, mut replies) = (vec![first], vec![reply]);
+    while let Some(first) = if next.is_some() { next.take() } else { queue.recv().await } {
+        let Queued { settings, request, reply } = first;
+        let (schema, mut bytes) = (request.rows.schema(), request.rows.get_array_memory_size());
+        let (mut requests, mut replies) = (vec![request], vec![reply]);
         while next.is_none() && bytes < COMMIT_BYTES && requests.len() < QUEUED_MAX {
             match queue.try_recv() {
-                Ok((same, Work::Append(request, reply)))
-                    if same == settings && request.rows.schema() == schema =>
-                {
-                    bytes += request.rows.get_array_memory_size();
-                    requests.push(request);
-                    replies.push(reply);
+                Ok(same) if same.settings == settings && same.request.rows.schema() == schema => {
+                    bytes += same.request.rows.get_array_memory_size();
+                    requests.push(same.request);
+                    replies.push(same.reply);
                 }
                 Ok(other) => next = Some(other),
                 Err(_) => break,
             }
         }
-        let outcomes = writer.append(&settings, &requests).await;
+        let committed = Box::pin(log.append(&settings, &requests)).await;
         for (index, reply) in replies.into_iter().enumerate() {
+            let outcome = committed.as_ref().map(|all| (all.outcomes[index].clone(), all.at));
             // The client may have disconnected.
-            drop(reply.send(outcomes.as_ref().map(|all| all[index].clone()).map_err(Error::clone)));
+            drop(reply.send(outcome.map_err(Error::clone)));
         }
     }
 }

@@ -1,0 +1,272 @@
+//! One log on the leader. It commits requests to the timeline, and copies them to the log's files later.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rainstorm_base::sync::lock;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::connector::http::{
+    Append, Keys, LogSettings, Outcome, Requests, Space, StoredLog, log_definition,
+};
+use rainstorm_sdfs::using_reserve;
+use rainstorm_timeline::{Access, Definition, Opener, Timeline, Timestamp, Write};
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
+
+use super::readers::Readers;
+use crate::own_thread::on_own_thread;
+use crate::upgrade::ingest::HeadWriter;
+
+/// Commits are copied to the files at this age, size or number.
+const FLUSH_AGE: Duration = Duration::from_secs(30);
+const FLUSH_BYTES: u64 = 4 << 20;
+const FLUSH_COMMITS: usize = 1024;
+/// The size of the commits at which a request waits until they have been copied.
+const UNSTORED_BYTES_MAX: u64 = 64 << 20;
+/// The shortest time between two searches for the files of failed commits.
+const SWEEP_INTERVAL_MS: i64 = 3_600_000;
+
+/// What all logs share.
+pub(super) struct Shared {
+    pub(super) context: ConnectorContext,
+    pub(super) timeline: Arc<Opener>,
+    pub(super) readers: Readers,
+    /// Notified when a log has enough commits to copy.
+    pub(super) flushes: Notify,
+}
+
+/// The outcomes of the requests of one commit.
+pub(super) struct Committed {
+    pub(super) outcomes: Vec<Outcome>,
+    /// The table has their rows at this timestamp. It is 0 while the timeline is off.
+    pub(super) at: Timestamp,
+}
+
+/// The sizes of a log's rows.
+#[derive(Default)]
+struct Sizes {
+    stored: u64,
+    /// The files have the commits up to this timestamp.
+    stored_at: Timestamp,
+    /// The later commits, oldest first, and their sum.
+    commits: VecDeque<(Timestamp, u64)>,
+    unstored: u64,
+}
+
+impl Sizes {
+    fn add(&mut self, at: Timestamp, bytes: u64) {
+        // A flush may have been faster.
+        if at > self.stored_at {
+            self.commits.push_back((at, bytes));
+            self.unstored += bytes;
+        }
+    }
+
+    fn note_stored(&mut self, at: Timestamp) {
+        self.stored_at = at;
+        let count = self.commits.partition_point(|(committed, _)| *committed <= at);
+        self.unstored -= self.commits.drain(..count).map(|(_, bytes)| bytes).sum::<u64>();
+    }
+
+    fn used(&self) -> u64 {
+        self.stored + self.unstored
+    }
+
+    fn needs_flush(&self) -> bool {
+        self.unstored >= FLUSH_BYTES || self.commits.len() >= FLUSH_COMMITS
+    }
+}
+
+/// One log, for one term of a leader.
+pub(super) struct Log {
+    shared: Arc<Shared>,
+    definition: Arc<Definition>,
+    head_writer: HeadWriter,
+    /// Held during a commit. `None` before the first. It is locked before `files`.
+    keys: AsyncMutex<Option<Keys>>,
+    files: AsyncMutex<StoredLog>,
+    /// Whether the timeline is known to have all rows of the files.
+    is_open: AtomicBool,
+    sizes: Mutex<Sizes>,
+    swept_ms: AtomicI64,
+}
+
+impl Log {
+    pub(super) fn new(shared: &Arc<Shared>, name: &str, url: &str) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            definition: Arc::new(log_definition(name, url)),
+            head_writer: HeadWriter::new(&shared.context),
+            keys: AsyncMutex::default(),
+            files: AsyncMutex::new(StoredLog::new(url, &shared.context)),
+            is_open: AtomicBool::new(false),
+            sizes: Mutex::default(),
+            swept_ms: AtomicI64::new(0),
+        }
+    }
+
+    /// Stores requests that have the same columns with one commit. It is not cancel safe.
+    pub(super) async fn append(
+        self: &Arc<Self>,
+        settings: &LogSettings,
+        requests: &[Append],
+    ) -> Result<Committed> {
+        let opener = &self.shared.timeline;
+        loop {
+            if let Some(timeline) = opener.timeline().await? {
+                return self.commit(&timeline, settings, requests).await;
+            }
+            let stored = Box::pin(self.head_writer.append(settings, requests, opener)).await?;
+            let Some(outcomes) = stored else { continue };
+            let Some(timeline) = opener.timeline().await? else {
+                return Ok(Committed { outcomes, at: Timestamp::default() });
+            };
+            // The timeline has been switched on meanwhile, and must have the rows before the reply.
+            drop(self.files(&timeline).await?);
+            return Ok(Committed { outcomes, at: timeline.now() });
+        }
+    }
+
+    async fn commit(
+        self: &Arc<Self>,
+        timeline: &Arc<Timeline>,
+        settings: &LogSettings,
+        requests: &[Append],
+    ) -> Result<Committed> {
+        let (context, url) = (&self.shared.context, self.definition.url());
+        let mut keys = self.keys.lock().await;
+        let is_behind = lock(&self.sizes).unstored >= UNSTORED_BYTES_MAX;
+        if keys.is_none() || is_behind {
+            // The commits of earlier leaders have keys too.
+            self.flush(timeline, settings.size_limit).await?;
+        }
+        if keys.is_none() {
+            let mut files = self.files(timeline).await?;
+            *keys = Some(Box::pin(files.keys()).await?);
+        }
+        let keys = keys.get_or_insert_default();
+        let requests = Requests::new(requests, context.clock.now_ms())?;
+        let space = Box::pin(self.space_for(timeline, requests.bytes(), settings)).await?;
+        let admitted = keys.admit(requests, &space)?;
+        let (parts, notes) = admitted.to_change(url, context).await?;
+        let locks = timeline.lock(&[(Arc::clone(&self.definition), Access::Insert)]).await?;
+        let at = timeline.write(url, Write { parts, notes, is_update: false }, locks).await?;
+        keys.add(&admitted);
+        let mut sizes = lock(&self.sizes);
+        if admitted.bytes > 0 {
+            sizes.add(at, admitted.bytes);
+        }
+        if sizes.needs_flush() {
+            self.shared.flushes.notify_one();
+        }
+        Ok(Committed { outcomes: admitted.outcomes, at })
+    }
+
+    /// Returns the space of the log. If more bytes would not fit, it first removes rows that have been
+    /// read.
+    async fn space_for(
+        self: &Arc<Self>,
+        timeline: &Arc<Timeline>,
+        wanted: u64,
+        settings: &LogSettings,
+    ) -> Result<Space> {
+        let (limit, used) = (settings.size_limit, lock(&self.sizes).used());
+        if used + wanted <= limit {
+            return Ok(Space { used, limit, slowest: None });
+        }
+        let (read, slowest) = self.shared.readers.slowest(timeline, &settings.url).await?.unzip();
+        if let Some(read) = read {
+            self.flush(timeline, limit).await?;
+            let mut files = self.files(timeline).await?;
+            files.make_room(wanted, limit, read).await?;
+            self.measure(&files);
+        }
+        Ok(Space { used: lock(&self.sizes).used(), limit, slowest })
+    }
+
+    /// Locks the files. The first call creates them, or takes them over from the [`HeadWriter`].
+    async fn files(&self, timeline: &Arc<Timeline>) -> Result<MutexGuard<'_, StoredLog>> {
+        let mut files = self.files.lock().await;
+        if !self.is_open.load(Ordering::Acquire) {
+            self.head_writer.close().await;
+            let end_row = Box::pin(using_reserve(files.open())).await?;
+            Box::pin(timeline.define_log(&self.definition, end_row)).await?;
+            self.measure(&files);
+            self.is_open.store(true, Ordering::Release);
+        }
+        Ok(files)
+    }
+
+    fn measure(&self, files: &StoredLog) {
+        if let Some(bytes) = files.bytes() {
+            lock(&self.sizes).stored = bytes;
+        }
+    }
+
+    /// Copies all commits to the files, so that the timeline can drop them.
+    pub(super) async fn flush(
+        self: &Arc<Self>,
+        timeline: &Arc<Timeline>,
+        size_limit: u64,
+    ) -> Result<()> {
+        let (log, timeline) = (Arc::clone(self), Arc::clone(timeline));
+        on_own_thread(Box::pin(async move { log.store(&timeline, size_limit).await })).await
+    }
+
+    async fn store(&self, timeline: &Arc<Timeline>, size_limit: u64) -> Result<()> {
+        let (mut files, url) = (self.files(timeline).await?, self.definition.url());
+        let changes = timeline.latest(url)?.changes;
+        let Some(at) = changes.last().map(|change| change.at) else { return Ok(()) };
+        files.store(&changes, size_limit).await?;
+        drop(changes);
+        {
+            let mut sizes = lock(&self.sizes);
+            sizes.note_stored(at);
+            sizes.stored = files.bytes().unwrap_or_default();
+        }
+        timeline.note_stored(url, at)?;
+        let now_ms = self.shared.context.clock.now_ms();
+        if now_ms - self.swept_ms.load(Ordering::Relaxed) >= SWEEP_INTERVAL_MS {
+            self.swept_ms.store(now_ms, Ordering::Relaxed);
+            files.sweep().await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the rows and keys that have expired, and copies the commits that are due. After its first
+    /// call it does no I/O if there are none.
+    pub(super) async fn maintain(self: &Arc<Self>, settings: &LogSettings) -> Result<()> {
+        let Some(timeline) = self.shared.timeline.timeline().await? else {
+            return Box::pin(self.head_writer.expire(settings)).await;
+        };
+        drop(self.files(&timeline).await?);
+        let first = timeline.latest(&settings.url)?.changes.first().map(|change| change.at.ms());
+        let age_ms = FLUSH_AGE.min(settings.retention).as_millis() as i64;
+        let is_old =
+            first.is_some_and(|first| self.shared.context.clock.now_ms() - first >= age_ms);
+        let is_due = is_old || lock(&self.sizes).needs_flush();
+        let flushed =
+            if is_due { self.flush(&timeline, settings.size_limit).await } else { Ok(()) };
+        // If the disks are full, this frees them.
+        flushed.and(Box::pin(using_reserve(self.expire(&timeline, settings))).await)
+    }
+
+    async fn expire(&self, timeline: &Arc<Timeline>, settings: &LogSettings) -> Result<()> {
+        let mut files = self.files(timeline).await?;
+        if files.has_expired_rows(settings.retention) {
+            let slowest = self.shared.readers.slowest(timeline, &settings.url).await?;
+            files
+                .expire_rows(settings.retention, slowest.map_or(u64::MAX, |(read, _)| read))
+                .await?;
+            self.measure(&files);
+        }
+        let has_expired_keys = files.expire_keys().await?;
+        drop(files);
+        if has_expired_keys && let Some(keys) = self.keys.lock().await.as_mut() {
+            keys.expire(self.shared.context.clock.now_ms());
+        }
+        Ok(())
+    }
+}
