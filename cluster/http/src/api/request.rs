@@ -1,5 +1,6 @@
 //! Reads the parts of a request within limits, and reports their errors in the API's shape.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -153,4 +154,13 @@ impl FromRequestParts<Api> for Name {
 pub(super) fn media_type(headers: &HeaderMap) -> String {
     let value = headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok()).unwrap_or_default();
     value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
+/// Adds the field `min_timestamp` to the settings of a request. If both are given, the later one counts.
+pub(super) fn set_min_timestamp(settings: &mut BTreeMap<String, String>, timestamp: Option<u64>) {
+    let Some(timestamp) = timestamp.filter(|timestamp| *timestamp > 0) else { return };
+    let value = settings.entry("read.min-timestamp".to_owned()).or_insert_with(|| "0".to_owned());
+    if value.parse::<u64>().is_ok_and(|given| given < timestamp) {
+        *value = timestamp.to_string();
+    }
 }

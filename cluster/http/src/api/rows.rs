@@ -54,6 +54,9 @@ pub(super) async fn append(
 /// Returns the reply to a request whose rows are stored. Empty lists are left out.
 fn confirmation(reply: AppendReply) -> Json {
     let mut body = json!({ "rows": reply.rows, "repeated": reply.is_repeated });
+    if reply.timestamp > 0 {
+        body["timestamp"] = reply.timestamp.into();
+    }
     for (name, list) in [("ignored_keys", reply.ignored_keys), ("warnings", reply.warnings)] {
         if !list.is_empty() {
             body[name] = list.into();

@@ -24,7 +24,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::encode::{ArrowStream, csv, json_columns, json_rows};
 use super::parameters::values_of;
-use super::request::{Buffer, JsonBody, Query};
+use super::request::{Buffer, JsonBody, Query, set_min_timestamp};
 use super::{Api, TIMEOUT};
 use crate::error::{ApiError, Code, Result};
 use crate::login::Principal;
@@ -40,6 +40,8 @@ const QUEUED_EVENTS: usize = 4;
 const WARNING_HEADER: &str = "rainstorm-warning";
 const WARNINGS_MAX: usize = 8;
 const WARNING_CHARACTERS_MAX: usize = 400;
+/// The header that has the timestamp of a request's writes.
+const TIMESTAMP_HEADER: &str = "rainstorm-timestamp";
 const CSV: &str = "text/csv";
 const ARROW: &str = "application/vnd.apache.arrow.stream";
 
@@ -53,6 +55,7 @@ pub(super) struct Statements {
     settings: BTreeMap<String, String>,
     #[serde(default)]
     strings: bool,
+    min_timestamp: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -80,13 +83,17 @@ struct Running {
     /// Those of all statements so far.
     messages: Vec<String>,
     warnings: Vec<String>,
+    /// The timestamp of their last write.
+    timestamp: Option<u64>,
     session: Session,
 }
 
 impl Running {
     /// Runs the statements of a request in a new session, up to the start of the last.
     async fn start(session: Session, request: Statements) -> Result<Self> {
-        let Statements { sql, parameters, settings, strings: as_strings } = request;
+        let Statements { sql, parameters, mut settings, strings: as_strings, min_timestamp } =
+            request;
+        set_min_timestamp(&mut settings, min_timestamp);
         let (statements, values) = (split(&sql)?, values_of(&parameters)?);
         let expected = statements.iter().map(StatementText::parameter_count).max().unwrap_or(0);
         if values.len() != expected {
@@ -94,7 +101,8 @@ impl Running {
             return Err(ApiError::new(Code::StatementFailed, message));
         }
         let (execution, messages, warnings) = (Execution::default(), Vec::new(), Vec::new());
-        let mut running = Self { sql, as_strings, execution, messages, warnings, session };
+        let mut running =
+            Self { sql, as_strings, execution, messages, warnings, timestamp: None, session };
         for (key, value) in &settings {
             running.session.set(key, Some(value)).await?;
         }
@@ -118,7 +126,16 @@ impl Running {
             self.warnings.push(warning.clone());
         }
         self.messages.extend(self.execution.take_messages());
+        self.timestamp = self.timestamp.max(self.execution.timestamp());
         Ok(output)
+    }
+
+    /// Adds the header with the timestamp to a response, if a statement has written a table.
+    fn stamped(&self, mut response: Response) -> Response {
+        if let Some(timestamp) = self.timestamp {
+            response.headers_mut().insert(TIMESTAMP_HEADER, HeaderValue::from(timestamp));
+        }
+        response
     }
 }
 
@@ -181,7 +198,7 @@ async fn whole(
     }
     let media_type = match (format, &columns) {
         (Format::Json, _) => write_json(&mut running, columns.as_ref(), &mut body).await?,
-        (_, None) => return Ok(StatusCode::NO_CONTENT.into_response()),
+        (_, None) => return Ok(running.stamped(StatusCode::NO_CONTENT.into_response())),
         (Format::Csv, Some(columns)) => {
             body.push(&csv(
                 &RecordBatch::new_empty(columns.schema.clone()),
@@ -213,7 +230,7 @@ async fn whole(
             response.headers_mut().append(WARNING_HEADER, value);
         }
     }
-    Ok(response)
+    Ok(running.stamped(response))
 }
 
 async fn next_rows(running: &mut Running) -> Result<Option<RecordBatch>> {
@@ -243,7 +260,11 @@ async fn write_json(
         body.push(json_rows(&rows, running.as_strings)?.as_bytes())?;
     }
     let (messages, warnings) = (json!(running.messages), json!(running.warnings));
-    body.push(format!("],\"messages\":{messages},\"warnings\":{warnings}}}\n").as_bytes())?;
+    body.push(format!(r#"],"messages":{messages},"warnings":{warnings}"#).as_bytes())?;
+    if let Some(timestamp) = running.timestamp {
+        body.push(format!(r#","timestamp":{timestamp}"#).as_bytes())?;
+    }
+    body.push(b"}\n")?;
     Ok("application/json")
 }
 
@@ -260,7 +281,8 @@ pub(super) async fn follow(
     tokio::spawn(async move {
         let answer = async {
             let last = match Box::pin(send_answer(session, request, &events)).await {
-                Ok(()) => event("end", "{}"),
+                Ok(None) => event("end", "{}"),
+                Ok(Some(timestamp)) => event("end", &json!({ "timestamp": timestamp }).to_string()),
                 Err(error) => event("error", &error.to_json()),
             };
             drop(events.send(last).await);
@@ -282,11 +304,12 @@ pub(super) async fn follow(
     Ok((headers, body).into_response())
 }
 
+/// Returns the timestamp of the last write.
 async fn send_answer(
     session: Session,
     request: Statements,
     events: &mpsc::Sender<String>,
-) -> Result<()> {
+) -> Result<Option<u64>> {
     let mut running = Running::start(session, request).await?;
     loop {
         let output = running.next().await?;
@@ -305,7 +328,7 @@ async fn send_answer(
             _ => {}
         }
         if (!text.is_empty() && events.send(text).await.is_err()) || output.is_none() {
-            return Ok(());
+            return Ok(running.timestamp);
         }
     }
 }
