@@ -70,22 +70,21 @@ impl Log {
             let mut summary = stored.unwrap_or_default();
             let first = summary.next_record;
             let is_complete = self.replay(&mut summary).await?;
-            let number = if is_complete {
-                self.fence(&mut summary, term).await?
-            } else {
-                summary.next_record
-            };
-            // If another leader has stored a summary meanwhile, a record may have been missing
-            // only because it was deleted.
+            if is_complete {
+                self.fence(&mut summary, term).await?;
+            }
+            // If another leader has stored a summary meanwhile, a record may have been missing only
+            // because it was deleted, or a third leader's fence may have taken its place.
             let latest = self.summary().await?.map_or(0, |(summary, _)| summary.next_record);
-            if latest > number {
+            if latest > first {
                 continue;
             }
+            let next = summary.next_record;
             if !is_complete {
-                return Err(unreadable(format!("record {number} is missing; restore a backup")));
+                return Err(unreadable(format!("record {next} is missing; restore a backup")));
             }
             summary.version = FORMAT.version();
-            return Ok((summary, number + 1 - first));
+            return Ok((summary, next - first));
         }
         Err(superseded())
     }
@@ -101,8 +100,8 @@ impl Log {
         Ok(summary.next_record >= end)
     }
 
-    /// Appends a fence after any records that the former leader still writes. Returns its number.
-    async fn fence(&self, summary: &mut Summary, term: u64) -> Result<u64> {
+    /// Appends a fence after any records that the former leader still writes.
+    async fn fence(&self, summary: &mut Summary, term: u64) -> Result<()> {
         loop {
             if summary.term > term {
                 return Err(superseded());
@@ -115,7 +114,7 @@ impl Log {
             match using_reserve(self.create(number, body)).await {
                 Ok(()) => {
                     summary.apply(fence);
-                    return Ok(number);
+                    return Ok(());
                 }
                 Err(object_store::Error::AlreadyExists { .. }) => {
                     self.record(number).await?.into_iter().for_each(|it| summary.apply(it));

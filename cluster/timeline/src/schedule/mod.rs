@@ -93,6 +93,8 @@ struct View {
     known_since: Timestamp,
     /// The last tick that its job has begun. The job cannot go back before it.
     begun: Timestamp,
+    /// The tick that its job has given up, if it has not completed one since.
+    abandoned: Option<Timestamp>,
     /// The ticks that it has yet to complete, in order. At most one for each waiting reader and
     /// each view that depends on it.
     queue: VecDeque<Timestamp>,
@@ -210,6 +212,7 @@ impl Schedule {
             at,
             known_since: now,
             begun: at.unwrap_or_default(),
+            abandoned: None,
             queue: VecDeque::new(),
             issued: Duration::ZERO,
             is_running: false,
@@ -280,6 +283,7 @@ impl Schedule {
     pub(crate) fn set_job(&mut self, id: RelationId, has_job: bool, is_restless: bool) {
         let Some(view) = self.view_mut(id) else { return };
         view.queue.clear();
+        view.abandoned = None;
         (view.is_running, view.forced, view.wants_checkpoint) = (false, None, false);
         (view.has_job, view.is_restless) = (has_job, is_restless);
         // A job that has just started catches up at once.
@@ -355,11 +359,11 @@ impl Schedule {
         self.view(id).is_some_and(|view| view.has_job)
     }
 
-    /// Returns the last tick that the job of a view has begun. The job may have read its inputs that
-    /// far without committing.
-    pub(crate) fn begun(&self, id: RelationId) -> Option<Timestamp> {
-        let view = self.view(id).filter(|view| view.has_job);
-        view.map(|view| view.begun).filter(|begun| *begun > Timestamp::default())
+    /// Returns the ticks up to which the job of a view may have read its inputs without committing,
+    /// oldest first. A job that is still at an earlier one may have to restart.
+    pub(crate) fn uncommitted(&self, id: RelationId) -> impl Iterator<Item = Timestamp> {
+        let ticks = |view: &View| [view.abandoned, view.is_running.then_some(view.begun)];
+        self.view(id).into_iter().flat_map(ticks).flatten()
     }
 
     /// Returns how many ticks a view has yet to complete.

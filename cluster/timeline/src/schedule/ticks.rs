@@ -60,6 +60,7 @@ impl Schedule {
         let Some(view) = &mut relation.view else { return };
         view.is_running &= view.queue.front().is_some_and(|tick| *tick > at);
         view.queue.retain(|tick| *tick > at);
+        view.abandoned = None;
         view.forced.take_if(|tick| *tick <= at);
         (view.at, view.is_restless) = (Some(at), outcome.is_restless);
     }
@@ -68,7 +69,7 @@ impl Schedule {
     pub(crate) fn abandon(&mut self, id: RelationId) {
         let Some(view) = self.view_mut(id) else { return };
         if std::mem::take(&mut view.is_running) {
-            view.queue.pop_front();
+            view.abandoned = view.queue.pop_front();
             (view.forced, view.has_missed) = (None, true);
         }
     }

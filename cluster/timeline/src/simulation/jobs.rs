@@ -30,6 +30,8 @@ pub(super) struct Job {
     is_attached: bool,
     /// Whether it has outlived a leader, which took with it what it knew of the job's positions.
     is_adopted: bool,
+    /// How many ticks it has given up since its last commit.
+    abandoned: u32,
     has_tick: bool,
     pub(super) is_down: bool,
     /// Whether it never completes its next tick.
@@ -122,6 +124,7 @@ impl Simulation {
     fn abandon(&mut self, view: usize) {
         self.note("a tick is abandoned");
         self.jobs[view].has_tick = false;
+        self.jobs[view].abandoned += 1;
         let id = self.relation(view).id;
         self.change().schedule.abandon(id);
     }
@@ -143,8 +146,9 @@ impl Simulation {
         for (number, input) in self.graph.0[view].inputs.clone().into_iter().enumerate() {
             let Some(read) = self.read_input(input, known.get(number), at) else {
                 // The files at the tick are unknown if a foreign commit was left to this leader.
+                let Job { is_adopted, abandoned, .. } = self.jobs[view];
                 let is_excused =
-                    self.jobs[view].is_adopted || at < self.relation(input).readable_from();
+                    is_adopted || abandoned > 1 || at < self.relation(input).readable_from();
                 assert!(is_excused, "r{view} cannot read r{input} at {at}");
                 return self.stop(view);
             };
@@ -209,7 +213,10 @@ impl Simulation {
                 simulation.note("a job finishes");
                 simulation.stop(view);
             }
-            Some(_) => simulation.jobs[view].has_tick = false,
+            Some(_) => {
+                let job = &mut simulation.jobs[view];
+                (job.has_tick, job.is_adopted, job.abandoned) = (false, false, 0);
+            }
         });
     }
 }

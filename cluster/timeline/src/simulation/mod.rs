@@ -55,7 +55,7 @@ enum Planted {
     ForgetsFlushAttempts,
     LosesTheLastRecord,
     NeverTrims,
-    OversleepsDueTimes,
+    Oversleeps,
     TicksIdleViews,
 }
 
@@ -160,9 +160,9 @@ impl Simulation {
     /// Polls the schedule only when the ticker would, so that a missing wake-up shows.
     fn poll(&mut self) {
         let elapsed = Duration::from_millis(self.now_ms - self.leader.started_ms);
-        let is_due = self.leader.due.is_some_and(|due| due <= elapsed)
-            && self.planted != Some(Planted::OversleepsDueTimes);
-        if !std::mem::take(&mut self.leader.has_changed) && !is_due {
+        let is_due = self.leader.due.is_some_and(|due| due <= elapsed);
+        let oversleeps = self.planted == Some(Planted::Oversleeps) && self.phase == Phase::Writes;
+        if oversleeps || !std::mem::take(&mut self.leader.has_changed) && !is_due {
             return;
         }
         let (now, mut effects) = (Now { wall_ms: self.wall_ms(), elapsed }, Vec::new());

@@ -9,12 +9,14 @@ use super::{Planted, Simulation};
 use crate::state::State;
 use crate::state::record::{Entry, Record, Summary};
 
-/// Entries that concern one relation, and what their writer does with the record's timestamp. That is
-/// `None` if the disks are full.
+/// What a writer does with the timestamp of its record, which is `None` if the disks are full.
+type Done = Box<dyn FnOnce(&mut Simulation, Option<Timestamp>)>;
+
+/// Entries that concern one relation.
 struct Commit {
     relation: usize,
     entries: Vec<(String, Entry)>,
-    done: Box<dyn FnOnce(&mut Simulation, Option<Timestamp>)>,
+    done: Done,
 }
 
 /// The memory of a leader.

@@ -17,13 +17,14 @@ fn run(seed: u64, planted: Option<Planted>) -> Result<Vec<&'static str>, String>
 fn views_are_exact_and_keep_up_whatever_fails() {
     let count = number("RAINSTORM_TIMELINE_SEEDS").unwrap_or(100);
     let seeds = number("RAINSTORM_TIMELINE_SEED").map_or(0..count, |seed| seed..seed + 1);
-    let mut seen = BTreeSet::new();
+    let (mut seen, mut failures) = (BTreeSet::new(), Vec::new());
     for seed in seeds.clone() {
         match run(seed, None) {
             Ok(situations) => seen.extend(situations),
-            Err(message) => panic!("RAINSTORM_TIMELINE_SEED={seed} shows it: {message}"),
+            Err(message) => failures.push(format!("RAINSTORM_TIMELINE_SEED={seed}: {message}")),
         }
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(seeds.count() < 30 || seen.len() == 11, "only these have occurred: {seen:#?}");
 }
 
@@ -35,7 +36,7 @@ fn the_checks_notice_planted_faults() {
         (Planted::ForgetsFlushAttempts, "wrong rows"),
         (Planted::LosesTheLastRecord, "wrong rows"),
         (Planted::NeverTrims, "grows"),
-        (Planted::OversleepsDueTimes, "lags"),
+        (Planted::Oversleeps, "lags"),
         (Planted::TicksIdleViews, "busy"),
     ] {
         let is_noticed = |seed| run(seed, Some(planted)).is_err_and(|it| it.contains(complaint));

@@ -239,7 +239,7 @@ impl State {
         let views = views.filter(|view| view.handle.broken.borrow().is_none());
         let position = |view: &Relation| {
             let checkpoint = view.stored.checkpoint.as_ref().map(|checkpoint| checkpoint.at);
-            Some((view.id, checkpoint.or(self.schedule.begun(view.id))?))
+            Some((view.id, checkpoint.or_else(|| self.schedule.uncommitted(view.id).next())?))
         };
         views.filter_map(position).collect()
     }
@@ -262,7 +262,8 @@ impl State {
             positions.extend(relation.followed_at().chain(relation.attempts.iter().copied()));
             positions.extend(relation.bases.iter().flat_map(|(from, files)| [*from, files.at]));
         }
-        positions.extend(self.schedule.dependents(id).filter_map(|view| self.schedule.begun(view)));
+        positions
+            .extend(self.schedule.dependents(id).flat_map(|view| self.schedule.uncommitted(view)));
         positions.extend(held);
         positions
     }
