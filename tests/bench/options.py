@@ -17,7 +17,7 @@ PARALLELISM = 2
 ENGINES = ["rainstorm", "duckdb", "flink"]
 MEASURES = ["json-lines", "nested-json", "cores", "workers", "checkpoints", "memory", "delay"]
 MEASURES += ["hot-key", "subtasks", "growth", "spill", "json-functions", "kafka", "postgres"]
-MEASURES += ["views", "tables", "s3", "masters", "sdfs"]
+MEASURES += ["views", "timeline", "many-views", "kafka-view", "tables", "s3", "masters", "sdfs"]
 SPILL_CASES = ["q17", "q18", "q20", "random"]
 KAFKA_PARTS = ["q0", "q3", "q5", "q7", "q8", "latency"]
 # The default input of each measure, as a multiple of --events.
@@ -25,7 +25,7 @@ SIZES = dict.fromkeys(["nested-json", "cores", "workers", "memory", "subtasks", 
 SIZES |= {"json-lines": 1.2, "checkpoints": 5, "delay": 0.05, "hot-key": 2, "kafka": 1}
 SIZES |= {"spill-q17": 20, "spill-q18": 4, "spill-q20": 6, "spill-random": 8}
 SIZES |= {"json-functions": 1, "postgres": 0.2, "views": 0.1, "tables": 0.005, "s3": 3}
-SIZES |= {"masters": 0.1}
+SIZES |= {"masters": 0.1, "timeline": 0.01, "many-views": 0.0001, "kafka-view": 1}
 MAX_CHECK_EVENTS = 1_000_000
 
 DESCRIPTION = """Compares Rainstorm with DuckDB and Flink on Nexmark, and takes further measures.
@@ -153,7 +153,7 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
     limit = "for spill; default: %(default)s"
     add("--memory-limit", type=positive, default=256, metavar="MIB", help=limit)
     for flag, value, text in [
-        ("--seconds", 10, "for views: the length of each run of pgbench"),
+        ("--seconds", 10, "for views, timeline and many-views: the length of each run"),
         ("--updates", 50_000, "for views: updates per second"),
         ("--rows-per-tick", 200, "for tables: lower it for a debug build"),
     ]:

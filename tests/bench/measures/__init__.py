@@ -10,6 +10,8 @@ from . import (
     json_files,
     json_functions,
     kafka,
+    kafka_view,
+    many_views,
     memory,
     postgres_connectors,
     s3,
@@ -17,6 +19,7 @@ from . import (
     sdfs,
     spill,
     tables,
+    timeline,
     views,
 )
 
@@ -36,6 +39,9 @@ MEASURES: dict[str, tuple[str, Callable[[Runner], Iterator[Figure]]]] = {
     "kafka": ("Kafka: CPU time over Flink's", kafka.measure),
     "postgres": ("rate over that of PostgreSQL's tool", postgres_connectors.measure),
     "views": ("a materialized view", views.measure),
+    "timeline": ("tables and views", timeline.measure),
+    "many-views": ("small views of one table; the rows are views", many_views.measure),
+    "kafka-view": ("a view of a topic: rows per second", kafka_view.measure),
     "tables": ("a table after many checkpoints", tables.measure),
     "s3": ("a scan of S3", s3.measure),
     "masters": ("the masters", sdfs.masters),

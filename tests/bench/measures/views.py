@@ -5,9 +5,6 @@ The view aggregates a log that the benchmark appends to.
 
 import bisect
 import random
-import re
-import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -16,16 +13,17 @@ from functools import partial
 from pathlib import Path
 
 import psycopg
-from host import free_ports, wait_until
-from postgres import postgres_server, tool
+from database import Database
+from host import wait_until
+from postgres import postgres_server
 
 from ..engines.rainstorm import Runner
 from ..options import Options
 from ..process import Usage, timed
 from ..results import Figure
 from .pairs import in_turns, latency
+from .pgbench import CLIENTS, pgbench, run
 
-CLIENTS = 8
 TICKS_PER_SECOND = 100
 # The rate at which the paced clients send lookups, whether or not the earlier ones are answered.
 PACED_RATE = 2000
@@ -47,16 +45,10 @@ INSERT INTO accounts SELECT id, 'account-' || id, 1, id % 1000 FROM generate_ser
 LOOKUP = "\\set id random(1, {keys})\nSELECT name, n, total FROM accounts WHERE id = :id\n"
 
 
-def run(server: str, text: str) -> list[tuple[object, ...]]:
-    with psycopg.connect(server, autocommit=True) as connection:
-        cursor = connection.execute(text)
-        return cursor.fetchall() if cursor.description else []
-
-
 class Benchmark:
     def __init__(self, options: Options, servers: tuple[str, str], directory: Path) -> None:
         self.ours, self.theirs = servers
-        self.options, self.directory = options, directory
+        self.options = options
         self.keys, self.seconds = options.size_of("views"), options.seconds
         self.log = directory / "in" / "payments.csv"
 
@@ -71,19 +63,9 @@ class Benchmark:
         first = timed(lambda: run(self.ours, "SELECT * FROM accounts WHERE id = 1"))
         return Figure("the first lookup, which builds the index: s", self.keys, [first.seconds])
 
-    def pgbench(self, server: str, script: str, *flags: str) -> tuple[float, list[float]]:
-        """Returns the rate, and with `--log` each latency in milliseconds."""
-        with tempfile.TemporaryDirectory(dir=self.directory) as directory:
-            Path(directory, "script").write_text(script)
-            command = [str(tool("pgbench")), "-n", "-f", "script", "-T", str(self.seconds), *flags]
-            printed = subprocess.check_output([*command, server], cwd=directory, text=True)
-            logs = [log.read_text().splitlines() for log in Path(directory).glob("pgbench_log*")]
-        latencies = [int(line.split()[2]) / 1000 for lines in logs for line in lines]
-        return float(re.findall(r"tps = ([\d.]+)", printed)[0]), latencies
-
     def lookups(self, server: str, *flags: str) -> tuple[float, list[float]]:
         script = LOOKUP.format(keys=self.keys)
-        return self.pgbench(server, script, "-M", "prepared", "-c", str(CLIENTS), "-j", "2", *flags)
+        return pgbench(self.options, server, script, *CLIENTS, *flags)
 
     def compare(self, case: str, read_all_keys: Callable[[str], Usage]) -> Figure:
         jobs = partial(read_all_keys, self.ours), partial(read_all_keys, self.theirs)
@@ -93,7 +75,8 @@ class Benchmark:
     def measure_while_idle(self) -> Iterator[Figure]:
         yield self.compare("lookups", lambda at: Usage(self.keys / self.lookups(at)[0], 0, 0))
         for name, server in (("Rainstorm", self.ours), ("PostgreSQL", self.theirs)):
-            yield latency(f"SELECT 1 in {name}", self.pgbench(server, "SELECT 1", "--log")[1])
+            _, latencies = pgbench(self.options, server, "SELECT 1", "--log")
+            yield latency(f"SELECT 1 in {name}", latencies)
         everything = "SELECT * FROM accounts"
         if set(run(self.ours, everything)) != set(run(self.theirs, everything)):
             raise RuntimeError("the view and the table have different rows")
@@ -157,10 +140,7 @@ class Benchmark:
 def measure(runner: Runner) -> Iterator[Figure]:
     server = postgres_server("shared_buffers=512MB", version=15)
     with runner.cluster() as rainstorm, server as postgres:
-        (port,) = free_ports(1)
-        rainstorm.master_flags = ["--pg-listen", f"127.0.0.1:{port}"]
-        rainstorm.start_cluster()
-        servers = f"host=127.0.0.1 port={port}", postgres.address
+        servers = Database(rainstorm).address(), postgres.address
         benchmark = Benchmark(runner.options, servers, rainstorm.directory)
         yield benchmark.load()
         yield from benchmark.measure_while_idle()
