@@ -3,7 +3,7 @@
 //! - `preparation`, `adoption`: find where a job starts, or take over its running tasks
 //! - `removed_data`: refuses a restore that needs rows which have left their table
 //! - [`attempts`]: the record of each attempt, which the next leader needs for adoption
-//! - `worker_channel`: sends the commands for one worker in order
+//! - `deployment`, `worker_channel`: deploy tasks, and send the commands for one worker in order
 //! - `store_effects`: writes manifests and `head`
 //! - `sources`: lists splits, and announces commits to readers
 //! - `status`: logs the job's state, and saves it for the next leader
@@ -14,6 +14,7 @@
 mod adoption;
 pub mod attempts;
 mod committer;
+mod deployment;
 mod leases;
 mod outboxes;
 mod positions;
@@ -35,13 +36,10 @@ use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::time::{Clock, Instant};
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::connector::JobPositions;
-use rainstorm_engine::graph::{SinkTarget, Stage};
 use rainstorm_engine::semantics::Semantics;
-use rainstorm_engine::task::TaskId;
-use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
+use rainstorm_engine::{ErrorKind, Result};
 use rainstorm_jobs::{
-    Adopted, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
-    JobState, Message, WorkerId,
+    CheckpointStore, Effect, Failure, HeldHead, JobConfig, JobManager, JobState, Message, WorkerId,
 };
 use rainstorm_proto::client;
 use rainstorm_timeline::Opener;
@@ -56,9 +54,9 @@ use self::sources::{InitialSplits, enumerated_stages};
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
 use self::table_maintenance::TableMaintenance;
-use self::worker_channel::{Command, WorkerChannel};
+use self::worker_channel::Command;
 use crate::context::Context;
-use crate::convert::{SharedGraph, deploy_request};
+use crate::convert::SharedGraph;
 use crate::nodes::failover::LossWatcher;
 use crate::nodes::workers::Workers;
 use crate::registry::job::Job;
@@ -241,16 +239,6 @@ async fn drive_to_end(
     driver.finish(losses).await;
 }
 
-fn has_client_task(worker: &WorkerId, deployment: &Deployment) -> bool {
-    let is_client = |stage: &Stage| {
-        stage.sink.as_ref().is_some_and(|sink| matches!(sink.target, SinkTarget::Client))
-    };
-    deployment
-        .placement
-        .iter()
-        .any(|(task, place)| place == worker && is_client(deployment.graph.0.stage(task.stage)))
-}
-
 async fn sleep_until(clock: &dyn Clock, deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => clock.sleep_until(deadline).await,
@@ -353,78 +341,6 @@ impl Driver {
         }
     }
 
-    fn command(&self, worker: &WorkerId, command: Command) {
-        if let Some(channel) = self.channels.get(worker) {
-            // A channel ends only after its sender has been dropped.
-            let _ = channel.send(command);
-        }
-    }
-
-    fn deploy(&mut self, worker: WorkerId, deployment: &Deployment) {
-        let attempt = (deployment.generation, deployment.attempt);
-        let (job_id, peer, attempt_number) = (&self.job.id, &worker, deployment.attempt.0);
-        tracing::info!(target: EVENTS, %job_id, %peer, attempt = attempt_number, "tasks deployed");
-        self.job.set_graph(Arc::clone(&deployment.graph.0));
-        self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
-        self.open_channel(&worker, deployment.generation, deployment.attempt);
-        let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
-        let mut peers = self.runner.workers.addresses();
-        peers.retain(|worker, _| members.contains(worker));
-        self.addresses.extend(peers.clone());
-        let directory = self.store.state_directory();
-        let request = deploy_request(
-            self.job.wire_attempt(deployment.generation, deployment.attempt),
-            &self.writes_as(),
-            &deployment.graph.0,
-            &worker,
-            deployment,
-            &peers,
-            directory.as_ref(),
-        );
-        match request {
-            Ok(mut request) => {
-                request.known_splits = self.known_splits(deployment);
-                let has_results = has_client_task(&worker, deployment);
-                self.command(&worker, Command::Deploy(Box::new(request), has_results));
-            }
-            Err(error) => self.job.send(Message::Worker(
-                worker,
-                deployment.generation,
-                deployment.attempt,
-                rainstorm_jobs::WorkerMessage::Failed(error.into()),
-            )),
-        }
-    }
-
-    fn attach(&mut self, generation: Generation, adopted: &Adopted) {
-        let Adopted { attempt, placement, counts, .. } = adopted;
-        tracing::info!(target: EVENTS, job_id = %self.job.id, attempt = attempt.0, "tasks adopted");
-        let slots = slots_of(placement);
-        for worker in slots.keys() {
-            self.open_channel(worker, generation, *attempt);
-        }
-        self.addresses = self.runner.workers.addresses();
-        self.job.set_graph(Arc::clone(&self.run.graph));
-        self.job.placed(slots, (generation, *attempt), *counts);
-    }
-
-    fn open_channel(&mut self, worker: &WorkerId, generation: Generation, attempt: Attempt) {
-        let channel = WorkerChannel {
-            job: Arc::clone(&self.job),
-            worker: worker.clone(),
-            generation,
-            attempt,
-            client: self.runner.workers.client(worker),
-            notices: self.runner.workers.notices_client(worker),
-            results: self.run.results.clone(),
-            lost: CancellationToken::new(),
-        };
-        self.losses.insert(worker.clone(), channel.lost.clone());
-        let (sender, commands) = mpsc::unbounded_channel();
-        self.channel_tasks.spawn(channel.run(commands));
-        self.channels.insert(worker.clone(), sender);
-    }
-
     /// Waits for the channels to deliver the client's remaining rows, then publishes the final
     /// state. If the job was stopped, it does not wait for workers that have not replied: they
     /// learn of the end when their next report is refused.
@@ -489,21 +405,6 @@ impl Driver {
             && !self.has_checkpointed
             && failure.is_some_and(|it| matches!(it.kind, ErrorKind::Invalid | ErrorKind::Bug))
     }
-}
-
-/// Returns the slots that an attempt uses on each worker: the largest number of subtasks of one
-/// stage.
-fn slots_of(placement: &BTreeMap<TaskId, WorkerId>) -> BTreeMap<WorkerId, usize> {
-    let mut by_stage: BTreeMap<(&WorkerId, StageId), usize> = BTreeMap::new();
-    for (task, worker) in placement {
-        *by_stage.entry((worker, task.stage)).or_default() += 1;
-    }
-    let mut slots: BTreeMap<WorkerId, usize> = BTreeMap::new();
-    for ((worker, _), subtasks) in by_stage {
-        let most = slots.entry(worker.clone()).or_default();
-        *most = (*most).max(subtasks);
-    }
-    slots
 }
 
 #[cfg(test)]
