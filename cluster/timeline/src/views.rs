@@ -1,12 +1,13 @@
 //! Defines views, and connects their jobs with the ticks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::select_all;
 use rainstorm_engine::Result;
 use rainstorm_engine::connector::filesystem::managed::Part;
 use rainstorm_engine::connector::timeline::{Definition, Timestamp};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::files::{Alone, dropped};
 use crate::schedule::{Outcome, RelationId};
@@ -98,9 +99,20 @@ impl ViewJob {
     /// `Storage` if the disks are full; nothing is committed, and the tick must be abandoned. Any other
     /// error means that this master no longer leads, or that the view has been dropped.
     pub fn commit(&self, commit: ViewCommit) -> impl Future<Output = Result<()>> + Send + use<> {
+        self.commit_when(std::future::ready(Ok(commit)))
+    }
+
+    /// Like [`commit`](Self::commit), for a checkpoint whose output has yet to be prepared.
+    ///
+    /// # Errors
+    /// Also those of `commit`, after which nothing is committed.
+    pub fn commit_when<F: Future<Output = Result<ViewCommit>> + Send>(
+        &self,
+        commit: F,
+    ) -> impl Future<Output = Result<()>> + Send + use<F> {
         let attachment = Arc::clone(&self.attachment);
         async move {
-            let ViewCommit { tick, number, manifest, parts, is_restless } = commit;
+            let ViewCommit { tick, number, manifest, parts, is_restless } = commit.await?;
             let (timeline, url) = (Arc::clone(&attachment.timeline), attachment.url.clone());
             let current = timeline.shared().jobs.get(&attachment.id).map(|(number, _)| *number);
             if current != Some(attachment.number) {
@@ -206,13 +218,32 @@ impl Timeline {
         std::future::pending::<()>().await;
     }
 
-    /// Waits until a managed input of a view has changed after a timestamp, and forever if it has none.
+    /// Returns the timestamps of the last changes of a view's managed inputs, and of their inputs.
+    fn changes_of_ancestors(&self, url: &str) -> Vec<watch::Receiver<Timestamp>> {
+        let relations = &self.shared().state.relations;
+        let (mut ancestors, mut next) = (BTreeMap::new(), Vec::from_iter(relations.get(url)));
+        while let Some(relation) = next.pop() {
+            for input in relation.stored.view.iter().flat_map(|view| &view.inputs) {
+                if let Some(input) = relations.get(input.relation.url())
+                    && ancestors.insert(input.id, input.handle.changed.subscribe()).is_none()
+                {
+                    next.push(input);
+                }
+            }
+        }
+        ancestors.into_values().collect()
+    }
+
+    /// Returns whether a managed relation on which a view depends has changed after a timestamp.
+    pub fn has_changed(&self, url: &str, after: Timestamp) -> bool {
+        self.changes_of_ancestors(url).iter().any(|changed| *changed.borrow() > after)
+    }
+
+    /// Waits until [`has_changed`](Self::has_changed) holds, and forever if the view has no managed
+    /// input.
     pub async fn input_changed(&self, url: &str, after: Timestamp) {
-        let spec = self.with(url, |view| view.stored.view.clone()).ok().flatten();
-        let inputs = spec.iter().flat_map(|spec| &spec.inputs).filter_map(|input| {
-            let mut changed =
-                self.with(input.relation.url(), |it| it.handle.changed.subscribe()).ok()?;
-            Some(Box::pin(async move { _ = changed.wait_for(|at| *at > after).await }))
+        let inputs = self.changes_of_ancestors(url).into_iter().map(|mut changed| {
+            Box::pin(async move { _ = changed.wait_for(|at| *at > after).await })
         });
         let inputs: Vec<_> = inputs.collect();
         if inputs.is_empty() {
