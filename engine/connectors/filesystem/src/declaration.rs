@@ -19,6 +19,7 @@ use rainstorm_core::storage::s3;
 
 use super::file_format::FileFormat;
 use super::maintenance::Settings;
+use super::managed::{ticked_source, view_sink};
 use super::partition::commit::{PREFIXES, PartitionCommit};
 use super::source::file_metadata;
 use super::source::sequence::FileSequence;
@@ -97,6 +98,9 @@ impl Connector for Filesystem {
     }
 
     fn source(&self, spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<SourceRef> {
+        if let Some(source) = ticked_source(spec, context) {
+            return Ok(source);
+        }
         let lines = lines_of(spec);
         let files = Arc::new(FilesystemSource::from_spec(lines.as_ref().unwrap_or(spec), context)?);
         let is_ordered = files.has_changes() || lines.is_some() || spec.request().feeds_lookups;
@@ -129,6 +133,9 @@ impl Connector for Filesystem {
     }
 
     fn sink(&self, spec: &SinkSpec, context: &ConnectorContext) -> OptionResult<SinkRef> {
+        if let Some(sink) = view_sink(spec, context) {
+            return Ok(sink);
+        }
         Ok(Arc::new(FilesystemSink::new(spec, context)?))
     }
 

@@ -1,0 +1,240 @@
+//! The source of a view's managed input. It emits the relation's rows at the view's first tick, and at
+//! each later one the net changes since the tick before.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use rainstorm_base::format::Format;
+use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::connector::timeline::{Definition, Following, ManagedScan, Reads, Timestamp};
+use rainstorm_core::connector::{
+    ConnectorContext, Fetch, ORDER_COLUMNS, RowDetails, SourceReader, SourceRef, Split,
+    SplitEnumerator, enumerated,
+};
+use rainstorm_core::graph::SourceSpec;
+use rainstorm_core::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::change::net;
+use super::client::{Reply, Request, TimelineLink};
+use super::part::Part;
+use super::updates::Updates;
+
+const FORMAT: Format = Format::new("position in the timeline", 1);
+
+#[derive(Serialize, Deserialize)]
+struct Position {
+    version: u32,
+    /// The timestamp of the last change that has been emitted. `None` before the first tick.
+    changed: Option<Timestamp>,
+}
+
+fn position(changed: Option<Timestamp>) -> String {
+    serde_json::json!(Position { version: FORMAT.version(), changed }).to_string()
+}
+
+/// Returns the source of a scan that follows ticks, or `None` for any other scan.
+pub(crate) fn ticked_source(spec: &SourceSpec, context: &ConnectorContext) -> Option<SourceRef> {
+    let ManagedScan { relation, reads, .. } = ManagedScan::of(&spec.options).ok()??;
+    let Reads::Ticks(following) = reads else { return None };
+    let fields = spec.schema.fields().iter();
+    let stored = fields.filter(|field| !ORDER_COLUMNS.contains(&field.name().as_str()));
+    let columns = Arc::new(Schema::new(stored.cloned().collect::<Vec<_>>()));
+    // Only these scans can be the table of a temporal join, to which a lone retraction is a deletion.
+    let has_versions = spec.watermark.is_some() || spec.request().feeds_lookups;
+    let key = relation.key_names().into_iter().map(|name| columns.index_of(name).ok());
+    let key = key.collect::<Option<Vec<_>>>().filter(|key| has_versions && !key.is_empty());
+    let (schema, has_filters) = (Arc::clone(&spec.schema), !spec.filters.is_empty());
+    let context = context.clone();
+    let scan = Scan { relation, following, schema, columns, key, has_filters, context };
+    Some(enumerated(Arc::new(TickedSource(Arc::new(scan)))))
+}
+
+#[derive(Debug)]
+struct Scan {
+    relation: Arc<Definition>,
+    following: Following,
+    /// The columns that are emitted.
+    schema: SchemaRef,
+    /// The same without the order columns.
+    columns: SchemaRef,
+    /// The key within `columns`, if the two rows of an update must be neighbors.
+    key: Option<Vec<usize>>,
+    has_filters: bool,
+    context: ConnectorContext,
+}
+
+/// The next part of a tick.
+enum Piece {
+    /// The rows that follow have the changes up to this timestamp.
+    Start(Timestamp),
+    Rows(Batch),
+}
+
+type Pieces = BoxStream<'static, Result<Piece>>;
+
+impl Scan {
+    /// Reads what a reader at the position `after` lacks at a tick.
+    async fn read(self: Arc<Self>, after: Option<Timestamp>, tick: Timestamp) -> Result<Pieces> {
+        let (url, name) = (self.relation.url().to_owned(), &self.relation.name);
+        let link = self.context.storage.extension::<TimelineLink>().cloned();
+        let link =
+            link.ok_or_else(|| Error::Invalid(format!("only a cluster can follow '{name}'")))?;
+        let request = match after {
+            None => Request::Snapshot { url, at: tick },
+            Some(after) => Request::Changes { url, after, until: tick },
+        };
+        let (changed, rows) = match link.0.call(request).await? {
+            Reply::Snapshot(snapshot) => {
+                let rows = snapshot.read(&self.columns, &self.context);
+                (snapshot.changed, rows.map_ok(Batch::insert).boxed())
+            }
+            Reply::Changes { parts, changed } => (changed, self.changes(parts)?),
+            Reply::Tail { .. } => return Err(Error::Internal("an unexpected reply".to_owned())),
+        };
+        Ok(stream::iter([Ok(Piece::Start(changed))]).chain(rows.map_ok(Piece::Rows)).boxed())
+    }
+
+    fn changes(&self, parts: Vec<Part>) -> Result<BoxStream<'static, Result<Batch>>> {
+        if parts.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+        let has_retractions = parts.iter().any(Part::has_retractions);
+        if has_retractions && self.following == Following::Insertions {
+            // A view without a checkpoint can start again. Any other is rebuilt.
+            let message = format!("rows have been removed from '{}'", self.relation.name);
+            return Err(Error::External { message, is_transient: true });
+        }
+        let changes = net(parts, &self.columns, &self.context);
+        Ok(match self.key.as_ref().filter(|_| has_retractions) {
+            Some(key) => Updates::new(&self.columns, key)?.pair(changes),
+            None => changes,
+        })
+    }
+
+    /// Adds the order columns that the scan reads: the timestamp, no file name, and the row's number.
+    fn numbered(&self, rows: RecordBatch, changed: Timestamp, first: i64) -> Result<RecordBatch> {
+        if self.schema.fields().len() == self.columns.fields().len() {
+            return Ok(rows);
+        }
+        let (count, mut columns) = (rows.num_rows(), rows.columns().to_vec());
+        for field in &self.schema.fields()[columns.len()..] {
+            let column: ArrayRef = match ORDER_COLUMNS.iter().position(|it| it == field.name()) {
+                Some(0) => Arc::new(Int64Array::from_value(changed.0 as i64, count)),
+                Some(1) => Arc::new(StringViewArray::from(vec![""; count])),
+                _ => Arc::new(Int64Array::from_iter_values(first..first + count as i64)),
+            };
+            columns.push(column);
+        }
+        record_batch(Arc::clone(&self.schema), columns, count)
+            .map_err(|error| Error::compute("number the rows of a table", error))
+    }
+}
+
+#[derive(Debug)]
+struct TickedSource(Arc<Scan>);
+
+#[async_trait]
+impl SplitEnumerator for TickedSource {
+    fn bounded(&self) -> bool {
+        false
+    }
+
+    fn is_ticked(&self) -> bool {
+        true
+    }
+
+    async fn initial_splits(&self) -> Result<Vec<Split>> {
+        Ok(vec![Split { id: self.0.relation.name.clone(), position: position(None) }])
+    }
+
+    async fn reader(&self) -> Result<Box<dyn SourceReader>> {
+        let scan = Arc::clone(&self.0);
+        if scan.has_filters || !matches!(scan.following, Following::Insertions | Following::Changes)
+        {
+            let name = &scan.relation.name;
+            return Err(Error::Internal(format!("'{name}' cannot be followed as it was planned")));
+        }
+        Ok(Box::new(TickedReader { scan, changed: None, due: None, tick: None, has_ticked: false }))
+    }
+}
+
+struct TickedReader {
+    scan: Arc<Scan>,
+    /// See [`Position::changed`].
+    changed: Option<Timestamp>,
+    /// The tick that it has yet to begin.
+    due: Option<Timestamp>,
+    tick: Option<Tick>,
+    has_ticked: bool,
+}
+
+/// The tick that is being read.
+struct Tick {
+    pieces: Pieces,
+    /// The position at its end.
+    changed: Timestamp,
+    rows: i64,
+}
+
+#[async_trait]
+impl SourceReader for TickedReader {
+    fn add(&mut self, split: &Split) -> Result<()> {
+        let position = FORMAT.decode::<Position>(split.position.as_bytes());
+        let what = || format!("the position in '{}'", split.id);
+        self.changed = position.map_err(|error| Error::restore(what(), error))?.changed;
+        Ok(())
+    }
+
+    async fn read(&mut self, _wanted: &[usize]) -> Result<Fetch> {
+        if let Some(at) = self.due.take_if(|_| self.tick.is_none()) {
+            let pieces = Arc::clone(&self.scan).read(self.changed, at).try_flatten_stream().boxed();
+            self.tick = Some(Tick { pieces, changed: Timestamp::default(), rows: 0 });
+        }
+        let Some(tick) = &mut self.tick else { return pending().await };
+        let (rows, weights) = loop {
+            match tick.pieces.try_next().await? {
+                Some(Piece::Start(changed)) => tick.changed = changed,
+                Some(Piece::Rows(batch)) => {
+                    let (rows, weights) = batch.into_parts();
+                    let rows = self.scan.numbered(rows, tick.changed, tick.rows)?;
+                    tick.rows += rows.num_rows() as i64;
+                    break (rows, weights);
+                }
+                None => {
+                    (self.changed, self.has_ticked) = (Some(tick.changed), true);
+                    self.tick = None;
+                    break (RecordBatch::new_empty(Arc::clone(&self.scan.schema)), None);
+                }
+            }
+        };
+        let weights = weights.filter(|_| self.scan.following != Following::Insertions);
+        let details = RowDetails { weights, ..RowDetails::default() };
+        Ok(Fetch { split: 0, rows, details, is_last: false })
+    }
+
+    fn position(&self, _split: usize) -> String {
+        position(self.changed)
+    }
+
+    fn lag(&self, _split: usize) -> Option<u64> {
+        (self.has_ticked && self.can_checkpoint()).then_some(0)
+    }
+
+    fn can_checkpoint(&self) -> bool {
+        self.due.is_none() && self.tick.is_none()
+    }
+
+    fn tick(&mut self, at: Timestamp) {
+        self.due = Some(at);
+    }
+
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+}
