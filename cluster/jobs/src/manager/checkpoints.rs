@@ -37,8 +37,11 @@ impl JobManager {
         if !self.unfinished.iter().any(has_source) {
             return None;
         }
+        let pause = if self.failed_checkpoints == 0 { Duration::ZERO } else { RETRY_INTERVAL };
+        if let Some(view) = self.ticked_view() {
+            return view.has_tick.then_some(self.last_triggered_at + pause);
+        }
         if self.must_move || self.next_retention == Kept::ForGood {
-            let pause = if self.failed_checkpoints == 0 { Duration::ZERO } else { RETRY_INTERVAL };
             return Some(self.last_triggered_at + pause);
         }
         let interval = self.graph.settings.checkpoint_interval?;
@@ -53,6 +56,7 @@ impl JobManager {
         let epoch = self.next_epoch;
         self.next_epoch = Epoch(epoch.0 + 1);
         self.last_triggered_at = now;
+        self.view.iter_mut().for_each(|view| view.has_tick = false);
         let workers = self.members.keys().cloned();
         self.checkpoint = Some(PendingCheckpoint::new(
             epoch,
@@ -74,11 +78,11 @@ impl JobManager {
     }
 
     /// Returns when the checkpoint in progress is aborted, unless all workers have reported by
-    /// then.
+    /// then. A tick has no time limit, because it may have to read whole tables.
     pub(super) fn next_abort(&self) -> Option<Instant> {
         let pending = self.checkpoint.as_ref().filter(|pending| pending.manifest.is_none())?;
-        let is_running = self.state == JobState::Running;
-        is_running.then(|| pending.triggered_at + self.config.checkpoint_timeout)
+        let is_limited = self.state == JobState::Running && self.ticked_view().is_none();
+        is_limited.then(|| pending.triggered_at + self.config.checkpoint_timeout)
     }
 
     /// Aborts the checkpoint in progress. The job continues, and a later checkpoint covers the
@@ -134,13 +138,14 @@ impl JobManager {
             if self.config.is_view
                 && is_optional
                 && stored.is_some_and(|stored| manifest.adds_nothing_to(stored))
+                && !self.ignores_an_input(&manifest)
             {
                 (self.checkpoint, self.failed_checkpoints) = (None, 0);
                 effects.push(Effect::ReportUnchanged(epoch));
                 return self.finish_if_done(now, effects);
             }
             self.store_operation = Some(StoreOperation::WritingManifest);
-            effects.push(Effect::WriteManifest(manifest));
+            effects.push(Effect::WriteManifest(self.set_output_aside(manifest)));
         }
     }
 
@@ -151,7 +156,8 @@ impl JobManager {
             Some((manifest.checkpoint, pending.kept))
         });
         match written {
-            Some((checkpoint, kept)) if self.state == JobState::Running => {
+            // The checkpoint of a view is committed already.
+            Some((checkpoint, kept)) if self.state == JobState::Running || self.view.is_some() => {
                 self.store_operation = Some(StoreOperation::SwingingHead);
                 effects.push(Effect::SwingHead(checkpoint, kept));
             }
@@ -214,9 +220,14 @@ impl JobManager {
         effects: &mut Vec<Effect>,
     ) {
         let store_operation = self.store_operation.take();
-        if store_operation == Some(StoreOperation::WritingManifest)
-            && self.state == JobState::Running
-        {
+        let was_writing = store_operation == Some(StoreOperation::WritingManifest);
+        if was_writing && self.view.is_some() && failure.kind == ErrorKind::Invalid {
+            // It may be committed, so no attempt may start from the checkpoint before.
+            self.checkpoint = None;
+            self.end(now, failure, effects);
+            return self.end_if_stopped(effects);
+        }
+        if was_writing && self.state == JobState::Running {
             return self.abort_checkpoint(now, failure, effects);
         }
         let pending = self.checkpoint.take();

@@ -93,6 +93,7 @@ impl JobManager {
             self.checkpoint = None;
         }
         self.prepared = None;
+        self.view.iter_mut().for_each(|view| view.has_tick = false);
         self.deadline = Some(now + self.config.cancel_timeout);
     }
 

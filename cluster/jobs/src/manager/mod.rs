@@ -7,6 +7,7 @@ mod pending;
 mod placement;
 mod restart;
 mod splits;
+mod view;
 pub mod worker_loss;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,6 +107,7 @@ pub struct JobManager {
     takes_initial_checkpoint: bool,
     /// What [`Effect::Prepare`] is waiting for, if that is not the store.
     wait: Option<String>,
+    view: Option<view::View>,
 }
 
 /// The starting point of an attempt.
@@ -181,6 +183,7 @@ impl JobManager {
             failure: None,
             takes_initial_checkpoint: false,
             wait: None,
+            view: None,
             outline: Arc::new(Outline::of(&graph)),
             semantics: Semantics::default(),
             graph,
@@ -270,6 +273,7 @@ impl JobManager {
                 self.stop(now, effects);
             }
         }
+        self.move_if_idle(now, effects);
     }
 
     /// Handles the timers that have expired. Call it at [`next_timeout`](Self::next_timeout).
@@ -400,8 +404,8 @@ impl JobManager {
         effects.push(Effect::Attach(self.generation, adopted));
         self.run(now, effects);
         // The previous leader may have triggered only some sources. Tasks wait for that barrier
-        // until a newer one arrives.
-        if self.next_epoch.0 > 1 {
+        // until a newer one arrives. A view gets that one with its first tick.
+        if self.next_epoch.0 > 1 && self.ticked_view().is_none() {
             self.trigger(now, false, effects);
         }
     }

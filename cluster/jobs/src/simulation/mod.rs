@@ -10,6 +10,7 @@ pub(crate) mod graph;
 pub(crate) mod satisfied;
 pub(crate) mod sink;
 mod start;
+mod view;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};

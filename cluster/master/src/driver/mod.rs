@@ -10,6 +10,7 @@
 //! - `committer`: publishes and rolls back the output of sinks
 //! - `outboxes`: has workers publish the output of sinks that deliver exactly once
 //! - `table_maintenance`: runs compaction and retention on the job's tables
+//! - `view`, `view_plan`: connect the job of a view with the timeline
 
 mod adoption;
 pub mod attempts;
@@ -24,6 +25,8 @@ mod sources;
 mod status;
 mod store_effects;
 mod table_maintenance;
+mod view;
+mod view_plan;
 pub(crate) mod worker_channel;
 
 use std::collections::BTreeMap;
@@ -54,6 +57,8 @@ use self::sources::{InitialSplits, enumerated_stages};
 use self::status::{log_state, retry_save_status};
 use self::store_effects::StoreResult;
 use self::table_maintenance::TableMaintenance;
+use self::view::{View, next_tick};
+use self::view_plan::ViewPlan;
 use self::worker_channel::Command;
 use crate::context::Context;
 use crate::convert::SharedGraph;
@@ -109,7 +114,7 @@ struct Driver {
     store_effect: JoinSet<StoreResult>,
     /// Whether this driver has committed a checkpoint.
     has_checkpointed: bool,
-    /// Whether any source has an enumerator.
+    /// Whether any source has an enumerator and is not ticked.
     has_enumerators: bool,
     initial_splits: InitialSplits,
     /// The positions in logs at the checkpoint whose manifest was written last.
@@ -117,6 +122,7 @@ struct Driver {
     /// Cancelled when the job is being stopped, which ends the waits for splits and sinks.
     stopping: CancellationToken,
     end: Option<(JobState, Option<Failure>)>,
+    view: Option<View>,
 }
 
 /// Runs jobs on the workers. Cheap to clone.
@@ -177,43 +183,20 @@ async fn drive_to_end(
 ) {
     let mut losses = LossWatcher::watch(&runner.workers);
     let clock = Arc::clone(&runner.node.clock);
-    let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
-    let has_enumerators = !enumerated_stages(&graph, &runner.connectors).is_empty();
-    let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects)
-        .with_semantics(run.semantics)
-        .with_initial_checkpoint(has_enumerators);
-    let stopping = CancellationToken::new();
-    let tables = Arc::new(Committer::new(runner.connectors_of(&store), &runner.timeline));
-    let mut driver = Driver {
-        maintenance: TableMaintenance::new(&tables, &run.graph, &job, &clock),
-        tables,
-        outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
-        interruption: None,
-        runner,
-        job,
-        run,
-        store,
-        held: None,
-        savepoint: None,
-        positions: None,
-        channels: BTreeMap::new(),
-        losses: BTreeMap::new(),
-        addresses: BTreeMap::new(),
-        channel_tasks: JoinSet::new(),
-        store_effect: JoinSet::new(),
-        has_checkpointed: false,
-        has_enumerators,
-        initial_splits: InitialSplits::new(),
-        stopping,
-        end: None,
-    };
+    let mut driver = Driver::new(runner, job, run);
+    let mut manager = JobManager::start(config, graph, clock.instant(), &mut effects)
+        .with_semantics(driver.run.semantics)
+        .with_initial_checkpoint(driver.has_enumerators);
+    if let Some(View { plan, .. }) = &driver.view {
+        manager = manager.on_timeline(plan.sink, plan.ticked.clone());
+    }
     let Job { id, script, .. } = &*driver.job;
     tracing::info!(target: EVENTS, job_id = %id, script, "job created");
     driver.offer_workers(&mut manager, &mut effects);
     loop {
-        driver.perform(&mut effects);
+        driver.perform(&mut manager, &mut effects);
         if manager.state().is_end() {
             break;
         }
@@ -225,6 +208,7 @@ async fn drive_to_end(
                 let message = driver.stored(done);
                 manager.handle_message(clock.instant(), message, &mut effects);
             }
+            () = next_tick(driver.view.as_mut()) => manager.handle_tick(clock.instant(), &mut effects),
             lost = losses.next(&*clock) => driver.lose(lost, &mut manager, &mut effects),
             () = sleep_until(&*clock, manager.next_timeout()) => {
                 if manager.state() == JobState::Restarting {
@@ -247,10 +231,45 @@ async fn sleep_until(clock: &dyn Clock, deadline: Option<Instant>) {
 }
 
 impl Driver {
+    fn new(runner: JobRunner, job: Arc<Job>, run: JobRun) -> Self {
+        let (store, stopping) = (run.store.clone(), CancellationToken::new());
+        let tables = Arc::new(Committer::new(runner.connectors_of(&store), &runner.timeline));
+        let view = ViewPlan::of(&run.graph).map(|plan| View::new(plan, &runner.timeline, &job));
+        // Every ticked source has an enumerator.
+        let ticked = view.as_ref().map_or(0, |view| view.plan.ticked.len());
+        Self {
+            has_enumerators: enumerated_stages(&run.graph, &runner.connectors).len() > ticked,
+            maintenance: TableMaintenance::new(&tables, &run.graph, &job, &runner.node.clock),
+            tables,
+            outboxes: Arc::new(Outboxes::new(&runner, &job, &run.graph, &store, &stopping)),
+            interruption: None,
+            runner,
+            job,
+            run,
+            store,
+            held: None,
+            savepoint: None,
+            positions: None,
+            channels: BTreeMap::new(),
+            losses: BTreeMap::new(),
+            addresses: BTreeMap::new(),
+            channel_tasks: JoinSet::new(),
+            store_effect: JoinSet::new(),
+            has_checkpointed: false,
+            initial_splits: InitialSplits::new(),
+            stopping,
+            end: None,
+            view,
+        }
+    }
+
     /// Tells the manager which workers are available. Workers that have failed this job are offered
     /// only if there are no others.
     fn offer_workers(&self, manager: &mut JobManager, effects: &mut Vec<Effect>) {
-        let mut workers = self.runner.workers.slots(&self.runner.jobs.used_slots());
+        // Counting takes a pass over all jobs, and a running job gets another offer before it restarts.
+        let is_running = manager.state() == JobState::Running;
+        let used = if is_running { BTreeMap::new() } else { self.runner.jobs.used_slots() };
+        let mut workers = self.runner.workers.slots(&used);
         let lost = self.job.lost_workers();
         if workers.iter().any(|worker| !lost.contains(&worker.worker)) {
             workers.retain(|worker| !lost.contains(&worker.worker));
@@ -287,7 +306,7 @@ impl Driver {
 
     /// Performs effects, in order for each worker. The manager guarantees that store effects do not
     /// overlap.
-    fn perform(&mut self, effects: &mut Vec<Effect>) {
+    fn perform(&mut self, manager: &mut JobManager, effects: &mut Vec<Effect>) {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Prepare => self.prepare(),
@@ -299,14 +318,17 @@ impl Driver {
                 Effect::Start(worker, ..) => self.command(&worker, Command::Start),
                 Effect::TriggerCheckpoint(worker, _, _, trigger) => {
                     self.job.checkpoint_triggered(trigger.epoch, self.runner.node.clock.now_ms());
-                    self.command(&worker, Command::Trigger(trigger));
+                    let tick = self.view.as_mut().and_then(|it| it.trigger(trigger.epoch, manager));
+                    self.command(&worker, Command::Trigger(trigger, tick));
                 }
                 Effect::EndSources(worker, _, _, stages) => {
                     self.command(&worker, Command::EndSources(stages));
                 }
                 Effect::Stop(worker, ..) => self.command(&worker, Command::Stop),
                 Effect::Release(worker, ..) => self.command(&worker, Command::Release),
-                Effect::WriteManifest(manifest) => self.write_manifest(manifest),
+                Effect::WriteManifest(manifest) => {
+                    self.write_manifest(manifest, manager.take_output());
+                }
                 Effect::SwingHead(checkpoint, kept) => {
                     self.has_checkpointed = true;
                     self.swing_head(checkpoint, kept);
@@ -320,24 +342,32 @@ impl Driver {
                     let error = failure.text();
                     tracing::warn!(job_id = %self.job.id, %epoch, error, "a checkpoint failed");
                     self.job.checkpoint_failed(epoch, &error);
+                    self.view.iter().for_each(View::abandon);
                 }
-                Effect::ReportUnchanged(epoch) => self.job.checkpoint_unchanged(epoch),
-                Effect::Report(state, failure) if state.is_end() => {
-                    self.end = Some((state, failure));
+                Effect::ReportUnchanged(epoch) => {
+                    self.view.iter().for_each(View::unchanged);
+                    self.job.checkpoint_unchanged(epoch);
                 }
-                Effect::Report(state, failure) => {
-                    let now = self.runner.node.clock.now_ms();
-                    log_state(&self.job, state, failure.as_ref());
-                    self.job.enter(state, failure, now);
-                    if state == JobState::Cancelling {
-                        self.stopping.cancel();
-                    }
-                    if self.run.is_named && state == JobState::Running {
-                        self.channel_tasks
-                            .spawn(self.save_status(self.job.describe()).map(|_| Ok(())));
-                    }
-                }
+                Effect::Report(state, failure) => self.enter(state, failure),
             }
+        }
+        self.view.iter().filter(|_| manager.wants_tick()).for_each(View::request_tick);
+    }
+
+    /// Publishes a new state. The final one is published when the driver has finished.
+    fn enter(&mut self, state: JobState, failure: Option<Failure>) {
+        self.view.iter_mut().for_each(|view| view.enter(state));
+        if state.is_end() {
+            self.end = Some((state, failure));
+            return;
+        }
+        log_state(&self.job, state, failure.as_ref());
+        self.job.enter(state, failure, self.runner.node.clock.now_ms());
+        if state == JobState::Cancelling {
+            self.stopping.cancel();
+        }
+        if self.run.is_named && state == JobState::Running {
+            self.channel_tasks.spawn(self.save_status(self.job.describe()).map(|_| Ok(())));
         }
     }
 

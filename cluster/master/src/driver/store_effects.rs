@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::TryFutureExt as _;
 use rainstorm_engine::connector::{CommitId, Committable};
 use rainstorm_engine::graph::Stage;
 use rainstorm_engine::state::Counts;
@@ -41,8 +42,16 @@ impl Driver {
             stopping: self.stopping.clone(),
         };
         let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
+        let view = self.view.as_ref().map(|view| Arc::clone(&view.plan));
         self.store_effect.spawn(async move {
+            let view = match view {
+                Some(view) => Some((view.define(&preparation.runner.timeline).await?, view)),
+                None => None,
+            };
             let (held, mut prepared) = preparation.prepare(last.as_ref()).await?;
+            if let Some((timeline, view)) = view {
+                view.check_start(&timeline, &prepared)?;
+            }
             if prepared.adopted.is_none() {
                 preparation.ask_for_warnings().await;
             }
@@ -93,7 +102,8 @@ impl Driver {
         });
     }
 
-    pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>) {
+    /// Writes a manifest, or commits it to the timeline with the `output` of a view.
+    pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>, output: Vec<Committable>) {
         let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
         self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
         if self.has_enumerators {
@@ -104,6 +114,11 @@ impl Driver {
             let positions = self.runner.positions(job, &self.run.graph, splits_of);
             self.positions =
                 (!positions.offsets.is_empty()).then_some((manifest.checkpoint.epoch, positions));
+        }
+        if let Some(view) = &mut self.view {
+            let commit = view.commit(manifest, output, self.held.as_ref());
+            self.store_effect.spawn(commit.map_ok(|()| (None, Message::ManifestWritten)));
+            return;
         }
         let (store, is_durable) = (self.store.clone(), self.run.config.durable);
         self.store_effect.spawn(async move {
@@ -124,6 +139,8 @@ impl Driver {
         let clock = Arc::clone(&self.runner.node.clock);
         let (runner, is_durable) = (self.runner.clone(), self.run.config.durable);
         let positions = self.positions.take().filter(|(epoch, _)| *epoch == checkpoint.epoch);
+        let view = self.view.as_mut().zip(held.as_ref());
+        let copy = view.map(|(view, held)| view.copy(held, kept, clock.instant()));
         self.store_effect.spawn(async move {
             if !is_durable {
                 job.committed(checkpoint.epoch, clock.now_ms());
@@ -133,7 +150,11 @@ impl Driver {
                 other.forget(leader_epoch).await?;
             }
             let held = held.ok_or_else(without_head)?;
-            let held = store.commit(&held, checkpoint, kept).await?;
+            let held = match copy {
+                None => Some(store.commit(&held, checkpoint, kept).await?),
+                Some(Some(copy)) => copy.write(&store, &held, kept).await?,
+                Some(None) => None,
+            };
             if let Some((_, positions)) = positions
                 && let Err(error) = runner.record_positions(&positions).await
             {
@@ -141,7 +162,7 @@ impl Driver {
                 tracing::warn!(job_id = %job.id, %error, "cannot record the job's positions");
             }
             job.committed(checkpoint.epoch, clock.now_ms());
-            Ok((Some(held), Message::HeadSwung))
+            Ok((held, Message::HeadSwung))
         });
     }
 
@@ -182,6 +203,9 @@ impl Driver {
     }
 
     pub(super) fn collect_garbage(&self) {
+        if self.view.as_ref().is_some_and(|view| !view.is_copied) {
+            return;
+        }
         let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
         tokio::spawn(async move {
             let Some(held) = held else { return };

@@ -9,9 +9,12 @@ use rainstorm_engine::connector::{
     self, Capabilities, Committable, Connector, SourceReader, SourceRef, Split, SplitEnumerator,
     SplitState, TableOptions,
 };
-use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SourceSpec};
+use rainstorm_engine::graph::{
+    ChangelogMode, JobGraph, JobSettings, SinkSpec, SinkTarget, SourceSpec, Stage,
+};
 use rainstorm_engine::option::{OptionResult, OptionSpec};
-use rainstorm_engine::{Epoch, Error, JobId, OperatorId};
+use rainstorm_engine::task::TaskId;
+use rainstorm_engine::{Attempt, Epoch, Error, Generation, JobId, OperatorId, StageId};
 use rainstorm_jobs::{RestorePoint, WorkerMessage, WorkerSnapshot};
 
 use super::*;

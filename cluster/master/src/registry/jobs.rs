@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::job::Job;
 use super::retained_logs::RetainedLogs;
 
-/// How many jobs are kept for `SHOW JOBS`.
+/// How many ended jobs are kept for `SHOW JOBS`.
 const REMEMBERED_JOBS: usize = 1000;
 
 /// The jobs of this leader, and the saved status of those of earlier leaders. Cheap to clone.
@@ -220,7 +220,7 @@ impl Jobs {
         let (job, receiver) = Job::new(id, self.leader_epoch, run, script, durable, now);
         let job = Arc::new(job);
         jobs.push(Arc::clone(&job));
-        if jobs.len() > REMEMBERED_JOBS {
+        if jobs.iter().filter(|job| job.state().is_end()).count() >= REMEMBERED_JOBS {
             // Queries are forgotten first, so that they do not displace the history of INSERTs.
             let ended = jobs.iter().enumerate().filter(|(_, job)| job.state().is_end());
             if let Some((oldest, _)) = ended.min_by_key(|(_, job)| job.durable) {
@@ -287,12 +287,9 @@ impl Jobs {
         let mut jobs: Vec<_> = lock(&self.all).iter().rev().map(|job| describe(job)).collect();
         let past = lock(&self.past);
         // A job that was resumed here is listed only once.
-        let mut gone: Vec<_> = past
-            .iter()
-            .rev()
-            .filter(|old| jobs.iter().all(|job| job.id != old.id))
-            .cloned()
-            .collect();
+        let listed: BTreeSet<_> = jobs.iter().map(|job| &job.id).collect();
+        let gone = past.iter().rev().filter(|old| !listed.contains(&old.id));
+        let mut gone: Vec<_> = gone.cloned().collect();
         for source in gone.iter_mut().flat_map(|job| &mut job.sources) {
             // The stored values are out of date.
             (source.lag_records, source.retained_bytes) = (None, None);

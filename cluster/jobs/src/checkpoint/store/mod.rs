@@ -10,6 +10,8 @@
 //! jobs/<name>/state/<generation>-<attempt>-<epoch>-…        state files, written by workers
 //! ```
 
+mod write_ahead;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

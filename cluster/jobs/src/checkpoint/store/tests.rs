@@ -275,3 +275,21 @@ async fn a_write_is_not_mistaken_for_that_of_another_store_of_the_same_process()
     first.replace(Some(&held), held.head.clone()).await.unwrap();
     second.replace(Some(&held), held.head.clone()).await.expect_err("the head has changed");
 }
+
+#[tokio::test]
+async fn a_store_catches_up_with_the_timeline_and_never_goes_back() {
+    let store = open(&Arc::new(InMemory::new()), "old leader");
+    let taken = |epoch| Manifest { query: Some(Arc::default()), ..manifest(1, epoch) };
+    let (held, _) = claim(&store, 1, None).await.unwrap();
+    assert!(taken(1).to_json(&held).unwrap().contains("query"));
+    let held = store.copy_in(&held, &taken(1), Kept::Shortly).await.unwrap();
+    let last = taken(5).to_json(&held).unwrap();
+    assert!(!last.contains("query"), "{last}");
+
+    let next = open_beside(&store, "new leader");
+    next.catch_up(&last).await.unwrap();
+    store.copy_in(&held, &taken(4), Kept::Shortly).await.unwrap();
+    next.catch_up(&last).await.unwrap();
+    let (held, restored) = claim(&next, 2, Some(RestorePoint::Latest)).await.unwrap();
+    assert_eq!((restored, held.head.checkpoints.len()), (Some(taken(5)), 2));
+}

@@ -16,6 +16,7 @@ use rainstorm_proto::worker::{
     CancelRequest, CheckpointCommittedRequest, DeployRequest, EndSourcesRequest, ResultsEvent,
     ResultsRequest, StartRequest, TriggerCheckpointRequest,
 };
+use rainstorm_timeline::Timestamp;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -35,7 +36,8 @@ pub(crate) enum Command {
     /// The flag says whether a subtask on that worker sends rows to the client.
     Deploy(Box<DeployRequest>, bool),
     Start,
-    Trigger(Trigger),
+    /// A view may have a tick.
+    Trigger(Trigger, Option<Timestamp>),
     Committed {
         epoch: Epoch,
         is_last: bool,
@@ -134,7 +136,7 @@ impl WorkerChannel {
                 }
             }
             Command::Start => self.start().await,
-            Command::Trigger(trigger) => self.trigger(trigger).await,
+            Command::Trigger(trigger, tick) => self.trigger(trigger, tick).await,
             Command::Committed { epoch, is_last } => {
                 // No row depends on the notice, and the next one covers it.
                 if let Err(status) = self.committed(epoch, is_last).await {
@@ -174,7 +176,7 @@ impl WorkerChannel {
         self.client()?.start(with_timeout(StartRequest { attempt })).await.map(drop)
     }
 
-    async fn trigger(&mut self, trigger: Trigger) -> Result<(), Status> {
+    async fn trigger(&mut self, trigger: Trigger, tick: Option<Timestamp>) -> Result<(), Status> {
         let Trigger { epoch, committed, is_full: full } = trigger;
         let attempt = Some(self.wire_attempt());
         let request = TriggerCheckpointRequest {
@@ -182,7 +184,7 @@ impl WorkerChannel {
             epoch: epoch.0,
             committed: committed.0,
             full,
-            tick: None,
+            tick: tick.map(|tick| tick.0),
         };
         self.client()?.trigger_checkpoint(with_timeout(request)).await.map(drop)
     }

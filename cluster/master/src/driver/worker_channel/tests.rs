@@ -72,7 +72,7 @@ async fn commands_reach_the_worker_in_their_order() {
     test.tell([
         deploy(false),
         Command::Start,
-        Command::Trigger(Trigger { epoch: Epoch(7), committed: Epoch(6), is_full: false }),
+        Command::Trigger(Trigger { epoch: Epoch(7), committed: Epoch(6), is_full: false }, None),
         ends,
         Command::Stop,
     ]);

@@ -2,6 +2,8 @@
 
 use rainstorm_base::time::TimestampMs;
 use rainstorm_engine::Epoch;
+use rainstorm_timeline::Timestamp;
+use tokio::sync::watch;
 
 use super::{Job, JobStatus};
 
@@ -17,6 +19,12 @@ pub struct Freshness {
     /// Whether they lack rows of the files that existed when the job started.
     #[doc(hidden)]
     pub has_backlog: bool,
+    /// For a view, the last tick that it has begun.
+    #[doc(hidden)]
+    pub tick: Timestamp,
+    /// For a view, whether it is current for as long as its managed inputs do not change.
+    #[doc(hidden)]
+    pub is_settled: bool,
 }
 
 impl JobStatus {
@@ -34,12 +42,29 @@ impl Job {
         self.status().freshness
     }
 
+    /// Returns a receiver that is notified when its state, its freshness or the notes about its
+    /// input change.
+    #[doc(hidden)]
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    pub(crate) fn tick_begun(&self, tick: Timestamp) {
+        self.status().freshness.tick = tick;
+    }
+
+    pub(crate) fn tick_completed(&self, is_restless: bool) {
+        self.status().freshness.is_settled = !is_restless;
+    }
+
     /// Records that the sinks have published a checkpoint.
     pub(crate) fn checkpoint_published(&self, epoch: Epoch) {
         let status = &mut *self.status();
         let as_of_ms = status.as_of_ms(epoch);
         let has_backlog = epoch.0 <= status.last_with_backlog;
-        status.freshness = Freshness { checkpoint: epoch.0, as_of_ms, has_backlog };
+        status.freshness =
+            Freshness { checkpoint: epoch.0, as_of_ms, has_backlog, ..status.freshness };
+        self.changes.send_replace(());
     }
 
     /// Records that a checkpoint was not stored, because it equals the last published one.
@@ -50,7 +75,9 @@ impl Job {
         let as_of_ms = status.as_of_ms(epoch);
         if status.checkpoints.pop_back_if(|it| it.epoch == epoch.0).is_some() {
             let has_backlog = epoch.0 <= status.last_with_backlog;
-            status.freshness = Freshness { checkpoint: status.epoch, as_of_ms, has_backlog };
+            status.freshness =
+                Freshness { checkpoint: status.epoch, as_of_ms, has_backlog, ..status.freshness };
+            self.changes.send_replace(());
         }
     }
 }

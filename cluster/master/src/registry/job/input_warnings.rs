@@ -9,6 +9,9 @@ use super::Job;
 
 impl Job {
     pub(super) fn record_input_notes(&self, notes: Vec<InputNote>) {
+        if notes.is_empty() {
+            return;
+        }
         let known = &mut self.status().input_notes;
         for InputNote { topic, text } in notes {
             let note = match text {
@@ -18,6 +21,7 @@ impl Job {
             };
             known.add(topic, note);
         }
+        self.changes.send_replace(());
     }
 
     /// Returns whether a warning is waiting for more of the input to be read.

@@ -50,6 +50,7 @@ pub struct Job {
     /// The path of the last savepoint.
     savepoint: watch::Sender<String>,
     status: Mutex<JobStatus>,
+    changes: watch::Sender<()>,
     /// Its current graph, and the means to plan it for another parallelism.
     scalable: Mutex<Option<Scalable>>,
     pub(crate) sources: SourceStatus,
@@ -140,6 +141,7 @@ impl Job {
             state: watch::Sender::new((JobState::Created, None)),
             savepoint: watch::Sender::default(),
             status: Mutex::new(JobStatus { run, started_ms: now, ..JobStatus::default() }),
+            changes: watch::Sender::default(),
             scalable: Mutex::default(),
             sources: SourceStatus::default(),
             sink_wait: Mutex::default(),
@@ -236,6 +238,7 @@ impl Job {
         }
         drop(status);
         self.state.send_replace((state, failure));
+        self.changes.send_replace(());
     }
 
     /// Records that a checkpoint has been committed or restored.

@@ -1,0 +1,104 @@
+//! Reads from the graph of a job which view it maintains on the timeline.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::WatermarkOptions;
+use rainstorm_engine::connector::timeline::{ManagedScan, ManagedSink, Reads};
+use rainstorm_engine::graph::{JobGraph, OperatorSpec, PatternTime, SinkTarget, SourceSpec};
+use rainstorm_engine::{Error, OperatorId, Result};
+use rainstorm_jobs::Prepared;
+use rainstorm_timeline::{Definition, Input, Opener, Timeline, ViewSpec};
+
+use super::committer::tables;
+
+/// The view that a job maintains.
+#[derive(Debug)]
+pub(super) struct ViewPlan {
+    pub(super) relation: Arc<Definition>,
+    /// See [`ManagedSink::has_upserts`].
+    pub(super) has_upserts: bool,
+    pub(super) sink: OperatorId,
+    /// The sources that read its managed inputs.
+    pub(super) ticked: BTreeSet<OperatorId>,
+    /// Whether it may change as time passes, apart from its time predicates.
+    pub(super) has_timers: bool,
+    spec: ViewSpec,
+}
+
+impl ViewPlan {
+    /// Returns `None` for any other job. Its tasks report a mark that cannot be read.
+    pub(super) fn of(graph: &JobGraph) -> Option<Self> {
+        let (sink, mark) = tables(graph).find_map(|spec| match &spec.target {
+            SinkTarget::Connector { options, .. } => {
+                Some((spec.id, ManagedSink::of(options).ok()??))
+            }
+            _ => None,
+        })?;
+        let sources = || graph.stages.iter().filter_map(|stage| stage.source.as_ref());
+        let operators = || graph.stages.iter().flat_map(|it| &it.chain).map(|node| &node.spec);
+        let (mut ticked, mut inputs) = (BTreeSet::new(), Vec::new());
+        for (id, input) in sources().filter_map(|spec| Some((spec.id, input_of(spec)?))) {
+            ticked.insert(id);
+            if !inputs.contains(&input) {
+                inputs.push(input);
+            }
+        }
+        let settings = &graph.settings;
+        let may_be_idle = |spec: &SourceSpec| {
+            let options = WatermarkOptions::of(&spec.options).ok();
+            spec.watermark.is_some()
+                && options.is_some_and(|it| it.idle_timeout(settings.idle_timeout).is_some())
+        };
+        let has_timers = settings.state_ttl.is_some()
+            || operators().any(has_timers)
+            || sources().any(may_be_idle);
+        let spec = ViewSpec {
+            inputs,
+            period_ms: settings.checkpoint_interval.unwrap_or_default().as_millis() as u64,
+            uses_clock: operators().any(|spec| matches!(spec, OperatorSpec::TimeFilter(_))),
+        };
+        let ManagedSink { relation, has_upserts } = mark;
+        Some(Self { relation, has_upserts, sink, ticked, has_timers, spec })
+    }
+
+    /// Adds the view to the timeline, unless it is there.
+    pub(super) async fn define(&self, opener: &Arc<Opener>) -> Result<Arc<Timeline>> {
+        let closed = || Error::Invalid("the view needs release 0.3 or later on every node".into());
+        let timeline = opener.timeline().await?.ok_or_else(closed)?;
+        Box::pin(timeline.define_view(&self.relation, self.spec.clone(), None)).await?;
+        Ok(timeline)
+    }
+
+    /// Refuses to start from another checkpoint than the one whose output the view has.
+    pub(super) fn check_start(&self, timeline: &Timeline, start: &Prepared) -> Result<()> {
+        let committed = timeline.checkpoint(self.relation.url()).map_or(0, |it| it.number);
+        let restored = start.restored.as_ref().map_or(0, |it| it.checkpoint.epoch);
+        if committed == restored {
+            return Ok(());
+        }
+        let reason = format!("the view has the rows of checkpoint {committed}");
+        Err(Error::restore(format!("checkpoint {restored}"), reason))
+    }
+}
+
+/// Returns the managed input that a source follows by ticks.
+fn input_of(spec: &SourceSpec) -> Option<Input> {
+    let ManagedScan { relation, reads, .. } = ManagedScan::of(&spec.options).ok()??;
+    let Reads::Ticks(following) = reads else { return None };
+    Some(Input { relation, following })
+}
+
+fn has_timers(operator: &OperatorSpec) -> bool {
+    match operator {
+        OperatorSpec::GroupAggregate(spec) => spec.ttl.is_some(),
+        OperatorSpec::TopN(spec) => spec.ttl.is_some(),
+        OperatorSpec::ChangelogNormalize(spec) => spec.ttl.is_some(),
+        OperatorSpec::ChangelogJoin(spec) => spec.ttl.iter().any(Option::is_some),
+        OperatorSpec::MatchRecognize(spec) => {
+            spec.time == PatternTime::Processing && spec.within_ms.is_some()
+        }
+        OperatorSpec::TimeFilter(_) => false,
+        other => other.facts().follows_clock,
+    }
+}
